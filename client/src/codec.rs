@@ -10,8 +10,8 @@ use bytes::Bytes;
 use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
 };
-use millet_json::travel;
-use serde::{Serialize, de::DeserializeOwned};
+use millet_json::{named, travel};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
 /// What may travel as an argument, result or error of a Rust-first method.
 #[diagnostic::on_unimplemented(
@@ -75,12 +75,46 @@ pub fn decode_message_result<T: prost::Message + Default>(
 /// # Errors
 /// `TooLarge` over [`limits::MESSAGE_BYTES`]; `BadArgument` if the type's `Serialize` fails.
 pub fn encode_named<T: Serialize>(value: &T, place: &str) -> Result<Bytes, ErrorKind> {
-    let bytes = rmp_serde::to_vec_named(value)
-        .map_err(|e| ErrorKind::BadArgument { why: format!("{place}: cannot be encoded: {e}") })?;
-    if bytes.len() > limits::MESSAGE_BYTES {
-        return Err(too_large("arguments", bytes.len(), place));
+    within_limit(named::write(value).map_err(|e| unencodable(place, &e))?.bytes, place)
+}
+
+/// As [`encode_named`], for a value that its receiver will `decode`.
+///
+/// # Errors
+/// Also `BadArgument` if it would arrive as another value.
+pub fn encode_named_exactly<T: Serialize>(
+    value: &T,
+    place: &str,
+    decode: fn(Bytes) -> Result<T, ErrorKind>,
+) -> Result<Bytes, ErrorKind> {
+    let written = named::write(value).map_err(|e| unencodable(place, &e))?;
+    let bytes = within_limit(written.bytes, place)?;
+    if written.is_ambiguous {
+        named::unchanged(value, decode(bytes.clone()).ok().as_ref()).map_err(|e| unencodable(place, &e))?;
     }
-    Ok(bytes.into())
+    Ok(bytes)
+}
+
+fn within_limit(bytes: Vec<u8>, place: &str) -> Result<Bytes, ErrorKind> {
+    match bytes.len() {
+        ..=limits::MESSAGE_BYTES => Ok(bytes.into()),
+        more => Err(too_large("arguments", more, place)),
+    }
+}
+
+fn unencodable(place: &str, why: &millet_json::Error) -> ErrorKind {
+    ErrorKind::BadArgument { why: format!("{place}: cannot be encoded: {why}") }
+}
+
+/// A result, or a method's own error.
+fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
+    let decode = |bytes: Bytes| read(&bytes).map_err(|why| ErrorKind::Unknown { why });
+    encode_named_exactly(value, place, decode).map_err(unsent)
+}
+
+fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    named::reading(bytes, || rmp_serde::from_slice(bytes).map_err(|e| e.to_string()))
+        .map_err(|e| e.to_string())?
 }
 
 /// A value from MessagePack with named fields.
@@ -89,11 +123,20 @@ pub fn encode_named<T: Serialize>(value: &T, place: &str) -> Result<Bytes, Error
 /// `BadArgument` with the path of the field. Arguments that a caller wrote as JSON are read by its rules, and
 /// none may be missing.
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
-    if travel::is_packed(bytes) {
-        return travel::unpack(bytes).map_err(|e| ErrorKind::BadArgument { why: format!("{place}: {e}") });
-    }
-    rmp_serde::from_slice(bytes)
-        .map_err(|e| ErrorKind::BadArgument { why: format!("{place}: {}", locate::<T>(bytes, &e)) })
+    let decode = || match travel::is_packed(bytes) {
+        true => travel::unpack(bytes).map_err(|e| e.to_string()),
+        false => rmp_serde::from_slice(bytes).map_err(|e| locate::<T>(bytes, &e)),
+    };
+    let decoded = named::reading(bytes, decode).unwrap_or_else(|e| Err(e.to_string()));
+    decoded.map_err(|why| ErrorKind::BadArgument { why: format!("{place}: {why}") })
+}
+
+/// Reads an argument that was sent. Nil counts as not sent only where the type has no value for it.
+///
+/// # Errors
+/// The type's own.
+pub fn argument<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    Ok(Option::deserialize(from)?.or_else(travel::null))
 }
 
 /// The error with its path: only failures pay for finding it.
@@ -108,11 +151,8 @@ fn locate<T: DeserializeOwned>(bytes: &[u8], plain: &rmp_serde::decode::Error) -
 /// The outcome of a Rust-first method that may fail.
 pub fn encode_named_result<T: Wire, E: Wire>(result: Result<T, E>, place: &str) -> Outcome {
     match result {
-        Ok(v) => encode_named(&v, place).map_err(unsent),
-        Err(e) => match encode_named(&e, place) {
-            Ok(bytes) => Err(CallError::App(AppError::Encoded(bytes))),
-            Err(kind) => Err(unsent(kind)),
-        },
+        Ok(v) => encode_answer(&v, place),
+        Err(e) => Err(CallError::App(AppError::Encoded(encode_answer(&e, place)?))),
     }
 }
 
@@ -122,9 +162,9 @@ pub fn encode_named_result<T: Wire, E: Wire>(result: Result<T, E>, place: &str) 
 /// The method's, the platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_result<T: Wire, E: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<E>> {
     match outcome {
-        Ok(bytes) => rmp_serde::from_slice(&bytes).map_err(|e| unreadable(place, &e)),
+        Ok(bytes) => read(&bytes).map_err(|e| unreadable(place, &e)),
         Err(CallError::App(AppError::Encoded(bytes))) => {
-            Err(rmp_serde::from_slice(&bytes).map_or_else(|e| unreadable(place, &e), CallError::App))
+            Err(read(&bytes).map_or_else(|e| unreadable(place, &e), CallError::App))
         }
         Err(CallError::App(AppError::Refusal(r))) => Err(unreadable(place, &r)),
         Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
@@ -134,7 +174,7 @@ pub fn decode_named_result<T: Wire, E: Wire>(outcome: Outcome, place: &str) -> R
 /// The outcome of a Rust-first method that cannot fail.
 pub fn encode_named_value<T: Wire>(result: Result<T, Infallible>, place: &str) -> Outcome {
     match result {
-        Ok(v) => encode_named(&v, place).map_err(unsent),
+        Ok(v) => encode_answer(&v, place),
         Err(never) => match never {},
     }
 }
@@ -145,7 +185,7 @@ pub fn encode_named_value<T: Wire>(result: Result<T, Infallible>, place: &str) -
 /// The platform's, or `Unknown` where the bytes cannot be read.
 pub fn decode_named_value<T: Wire>(outcome: Outcome, place: &str) -> Result<T, CallError<Infallible>> {
     match outcome {
-        Ok(bytes) => rmp_serde::from_slice(&bytes).map_err(|e| unreadable(place, &e)),
+        Ok(bytes) => read(&bytes).map_err(|e| unreadable(place, &e)),
         Err(CallError::App(e)) => Err(unreadable(place, &e)),
         Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
     }

@@ -64,3 +64,52 @@ fn announced_lengths_are_not_believed_and_nesting_has_a_limit() {
         assert!(codec::decode_named::<Vec<Args>>(&bytes, "test").is_err());
     }
 }
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Chain {
+    End,
+    To(Box<Chain>),
+    Pair(u8, Box<Chain>),
+}
+
+/// rmp-serde counts no variants towards its own limit.
+#[test]
+fn enums_that_hold_themselves_overflow_no_stack() {
+    let bytes = Bytes::from([0x81, 0xa2, b'T', b'o'].repeat(1_000_000));
+    let argument = codec::decode_named::<Chain>(&bytes, "test").expect_err("too deep");
+    assert!(argument.to_string().contains("more than 2048 deep"), "{argument}");
+    let result = codec::decode_named_value::<Chain>(Ok(bytes), "test").expect_err("too deep");
+    assert!(result.to_string().contains("more than 2048 deep"), "{result}");
+}
+
+#[test]
+fn deep_values_travel_on_a_small_stack_or_are_refused_by_their_sender() {
+    let chain = |links| (0..links).fold(Chain::End, |rest, _| Chain::Pair(1, Box::new(rest)));
+    let (fits, too_deep) = (chain(1_000), chain(1_025));
+    let travel = || {
+        assert!(codec::encode_named(&too_deep, "test").is_err());
+        codec::decode_named::<Chain>(&codec::encode_named(&fits, "test")?, "test")
+    };
+    let small = std::thread::Builder::new().stack_size(128 << 10);
+    let arrived = std::thread::scope(|scope| small.spawn_scoped(scope, travel).expect("a thread").join());
+    assert!(arrived.expect("no panic") == Ok(fits));
+}
+
+#[test]
+fn some_of_nothing_is_refused_unless_its_type_reads_it_back() {
+    let error = codec::encode_named_value(Ok(vec![Some(None::<u8>)]), "test").expect_err("ambiguous");
+    assert!(error.to_string().contains("would arrive as None"), "{error}");
+    assert!(codec::encode_named_result::<u8, _>(Err(Some(())), "test").is_err_and(|e| e == error));
+    assert!(codec::encode_named_value(Ok(vec![Some(Some(1)), None]), "test").is_ok());
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Patch {
+        #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+        title: Option<Option<u8>>,
+    }
+    fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<u8>>, D::Error> {
+        Option::deserialize(from).map(Some)
+    }
+    let sent = codec::encode_named_value(Ok(Patch { title: Some(None) }), "test");
+    assert_eq!(codec::decode_named_value(sent, "test"), Ok(Patch { title: Some(None) }));
+}

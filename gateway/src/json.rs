@@ -138,6 +138,11 @@ pub(crate) mod tests {
                 r#"{"at":"x","stance":1}"#,
                 r#"{"force":"0","seal":"","at":"x","runes":{},"stance":"STANCE_LOW","path":[]}"#,
             ),
+            // The mapping says that the last of two counts.
+            (
+                r#"{"force": 4, "force": 5}"#,
+                r#"{"force":"5","seal":"","runes":{},"stance":"STANCE_UNSPECIFIED","path":[]}"#,
+            ),
             ("", r#"{"force":"0","seal":"","runes":{},"stance":"STANCE_UNSPECIFIED","path":[]}"#),
         ] {
             let bytes = m.args_from_json(json).unwrap_or_else(|e| panic!("{json}: {e}"));

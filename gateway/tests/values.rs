@@ -40,6 +40,7 @@ struct Odd {
     id: u64,
     change: i64,
     rate: f64,
+    wide: (u128, i128),
     small: f32,
     name: String,
     seal: Vec<u8>,
@@ -220,8 +221,9 @@ fn odd() -> impl Strategy<Value = Odd> {
         any::<u32>().prop_map(f32::from_bits),
         prop::option::of(floats()),
     );
-    (numbers, any::<String>(), any::<Vec<u8>>(), keys, coin, order).prop_map(
-        |((id, change, rate, small, maybe), name, seal, keys, coin, order)| Odd {
+    (numbers, any::<String>(), any::<Vec<u8>>(), keys, coin, order, any::<(u128, i128)>()).prop_map(
+        |((id, change, rate, small, maybe), name, seal, keys, coin, order, wide)| Odd {
+            wide,
             id,
             change,
             rate,

@@ -11,6 +11,8 @@ use serde::{
 
 /// Characters of a text that a message shows.
 const SHOWN: usize = 40;
+/// Characters of a member's name that a path has.
+const NAMED: usize = 80;
 
 /// What went wrong, and where.
 pub struct Error(Box<Inner>);
@@ -47,7 +49,7 @@ impl Error {
 
     #[cold]
     pub(crate) fn in_member(mut self, name: &str) -> Self {
-        self.0.path.push(Step::Member(name.into()));
+        self.0.path.push(Step::Member(name.chars().take(NAMED).collect()));
         self
     }
 

@@ -9,8 +9,8 @@ use serde::{
 };
 
 use crate::{
-    Error, SOME,
-    read::{Guess, Reader, out_of_range, visit_text},
+    Error, Form, SOME,
+    read::{Guess, Reader, out_of_range, visit_text, wide_in},
     scan::{Number, number_in, odd_number},
     write::Writer,
 };
@@ -95,13 +95,13 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.text.parse() {
+        match wide_in(&self.text).map_or_else(|| self.text.parse(), |bytes| Ok(i128::from_be_bytes(bytes))) {
             Ok(n) => visitor.visit_i128(n),
             Err(_) => Err(self.other(&visitor)),
         }
     }
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.text.parse() {
+        match wide_in(&self.text).map_or_else(|| self.text.parse(), |bytes| Ok(u128::from_be_bytes(bytes))) {
             Ok(n) => visitor.visit_u128(n),
             Err(_) => Err(self.other(&visitor)),
         }
@@ -238,14 +238,14 @@ impl Serializer for KeyWriter<'_, '_> {
         v.serialize(self)
     }
 
-    fn serialize_bytes(self, _: &[u8]) -> Result<(), Error> {
-        no_key()
+    fn serialize_bytes(self, v: &[u8]) -> Result<(), Error> {
+        if self.0.form == Form::Sent { self.0.serialize_bytes(v) } else { no_key() }
     }
     fn serialize_none(self) -> Result<(), Error> {
-        no_key()
+        self.serialize_unit()
     }
     fn serialize_unit(self) -> Result<(), Error> {
-        no_key()
+        if self.0.form == Form::Sent { self.quoted(&()) } else { no_key() }
     }
     fn serialize_unit_struct(self, _: &'static str) -> Result<(), Error> {
         no_key()

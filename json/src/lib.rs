@@ -16,6 +16,7 @@
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
 //!   `shape`: which variant an object is.
+//! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
 
 mod copy;
 mod digest;
@@ -23,6 +24,7 @@ mod error;
 mod inside;
 mod keep;
 mod key;
+pub mod named;
 mod raw;
 mod read;
 mod scan;

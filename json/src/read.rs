@@ -5,6 +5,8 @@
 //! flattened struct first take *anything* and find out later what it was to be. They get a key as text and,
 //! where that turns out wrong, everything once more with numbers for numbers ([`Guess`]).
 
+mod numbers;
+
 use std::borrow::Cow;
 
 use base64::Engine as _;
@@ -16,7 +18,7 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
     roomy,
-    scan::{Cursor, Number, number_in, odd_number},
+    scan::{Cursor, Number, odd_number},
 };
 
 /// What a text is taken for that looks like a number, where a type takes anything.
@@ -31,6 +33,8 @@ pub(crate) struct Reader<'de> {
     pub(crate) cursor: Cursor<'de>,
     pub(crate) form: Form,
     pub(crate) guess: Guess,
+    /// Types read the form that they have in MessagePack: an address as its numbers, say.
+    pub(crate) compact: bool,
     level: usize,
     /// How many of the lists and objects around are read as anything.
     untyped: usize,
@@ -75,7 +79,7 @@ pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
 impl<'de> Reader<'de> {
     pub fn new(text: &'de str, form: Form, guess: Guess, unwanted: &'de [usize]) -> Self {
         let (cursor, seen) = (Cursor::new(text), Seen::default());
-        Self { cursor, form, guess, level: 0, untyped: 0, seen, unwanted }
+        Self { cursor, form, guess, compact: false, level: 0, untyped: 0, seen, unwanted }
     }
 
     /// Whether the next value is one that nobody may read.
@@ -152,51 +156,6 @@ impl<'de> Reader<'de> {
         Error::invalid_type(found, visitor)
     }
 
-    /// The number that is wanted here, also where it stands in a text.
-    fn number<V: Visitor<'de>>(&mut self, visitor: &V) -> Result<Number<'de>, Error> {
-        let start = self.cursor.at;
-        match self.cursor.peek()? {
-            b'-' | b'0'..=b'9' => self.cursor.number(),
-            b'"' => match self.cursor.string()? {
-                Cow::Borrowed(text) if number_in(text).is_some() => Ok(number_in(text).expect("seen")),
-                _ => {
-                    self.cursor.at = start;
-                    Err(self.other(visitor))
-                }
-            },
-            _ => Err(self.other(visitor)),
-        }
-    }
-
-    fn integer<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
-        match self.number(&visitor)?.whole() {
-            Number::Natural(n) => visitor.visit_u64(n),
-            Number::Negative(n) => visitor.visit_i64(n),
-            Number::Large(text) => Err(out_of_range(text, &visitor)),
-            real @ Number::Real(_) => visitor.visit_f64(real.to_f64().unwrap_or(f64::INFINITY)),
-        }
-    }
-
-    /// One of the floats that JSON has no number for.
-    fn odd(&mut self) -> Result<Option<f64>, Error> {
-        let start = self.cursor.at;
-        let found = match self.cursor.peek()? {
-            b'"' => odd_number(&self.cursor.string()?),
-            // What is stored may be from a time when it was written so.
-            b'n' if self.form == Form::Stored => self.cursor.name("null").map(|()| Some(f64::NAN))?,
-            _ => return Ok(None),
-        };
-        if found.is_none() {
-            self.cursor.at = start;
-        }
-        Ok(found)
-    }
-
-    /// What a caller sends as text because a number would be rounded.
-    fn long_number<'a>(&self, text: &'a str) -> Option<Number<'a>> {
-        if self.form == Form::Sent { number_in(text).filter(|n| n.is_long()) } else { None }
-    }
-
     /// A text where anything is taken.
     fn any_text<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         let text = self.cursor.string()?;
@@ -207,11 +166,19 @@ impl<'de> Reader<'de> {
                 (Guess::Number, Some(odd), _) => return visitor.visit_f64(odd),
                 (Guess::Number, _, Some(Number::Natural(n))) => return visitor.visit_u64(n),
                 (Guess::Number, _, Some(Number::Negative(n))) => return visitor.visit_i64(n),
+                (Guess::Number, _, Some(large)) if let Some(n) = large.to_f64() => {
+                    return visitor.visit_f64(n);
+                }
                 _ => {}
             }
         }
         visit_text(text, visitor)
     }
+}
+
+/// The bytes of a 128-bit integer, if the text is their base64.
+pub(crate) fn wide_in(text: &str) -> Option<[u8; 16]> {
+    base64::prelude::BASE64_STANDARD.decode(text).ok()?.try_into().ok()
 }
 
 pub(crate) fn visit_text<'de, V: Visitor<'de>>(text: Cow<'de, str>, visitor: V) -> Result<V::Value, Error> {
@@ -235,8 +202,37 @@ macro_rules! integers {
     )*};
 }
 
+macro_rules! wide_integers {
+    ($($asked:ident $visit:ident $of:ident)*) => {$(
+        fn $asked<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            if let Some(bytes) = self.wide()? {
+                return visitor.$visit($of::from_be_bytes(bytes));
+            }
+            match self.number(&visitor)? {
+                Number::Large(text) => match text.parse() {
+                    Ok(n) => visitor.$visit(n),
+                    Err(_) => Err(out_of_range(text, &visitor)),
+                },
+                Number::Negative(n) => visitor.visit_i64(n),
+                Number::Natural(n) => visitor.visit_u64(n),
+                real @ Number::Real(_) => {
+                    let real = real.to_f64().unwrap_or(f64::INFINITY);
+                    match real.to_string().parse() {
+                        Ok(n) if self.form == Form::Sent => visitor.$visit(n),
+                        _ => visitor.visit_f64(real),
+                    }
+                }
+            }
+        }
+    )*};
+}
+
 impl<'de> Deserializer<'de> for &mut Reader<'de> {
     type Error = Error;
+
+    fn is_human_readable(&self) -> bool {
+        !self.compact
+    }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.seen.unread = true;
@@ -251,7 +247,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
                 return match self.cursor.number()? {
                     Number::Natural(n) => visitor.visit_u64(n),
                     Number::Negative(n) => visitor.visit_i64(n),
-                    Number::Large(text) if self.form == Form::Sent => visitor.visit_borrowed_str(text),
+                    // As a float it would lose digits.
+                    Number::Large(text)
+                        if self.form == Form::Sent
+                            && !text.parse().is_ok_and(|n: f64| n.to_string() == text) =>
+                    {
+                        visitor.visit_borrowed_str(text)
+                    }
                     number => match number.to_f64() {
                         Some(n) => visitor.visit_f64(n),
                         None => Err(Error::new("a number too large for a 64-bit float")),
@@ -276,28 +278,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
     }
 
-    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.number(&visitor)? {
-            Number::Large(text) => match text.parse() {
-                Ok(n) => visitor.visit_i128(n),
-                Err(_) => Err(out_of_range(text, &visitor)),
-            },
-            Number::Negative(n) => visitor.visit_i64(n),
-            Number::Natural(n) => visitor.visit_u64(n),
-            real @ Number::Real(_) => visitor.visit_f64(real.to_f64().unwrap_or(f64::INFINITY)),
-        }
-    }
-
-    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.number(&visitor)? {
-            Number::Large(text) => match text.parse() {
-                Ok(n) => visitor.visit_u128(n),
-                Err(_) => Err(out_of_range(text, &visitor)),
-            },
-            Number::Negative(n) => visitor.visit_i64(n),
-            Number::Natural(n) => visitor.visit_u64(n),
-            real @ Number::Real(_) => visitor.visit_f64(real.to_f64().unwrap_or(f64::INFINITY)),
-        }
+    wide_integers! {
+        deserialize_i128 visit_i128 i128
+        deserialize_u128 visit_u128 u128
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -377,6 +360,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         }
     }
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+        // Results have it as MessagePack does.
+        if self.form == Form::Sent && self.cursor.take(b'[')? {
+            return self.cursor.need(b']').and_then(|()| visitor.visit_unit());
+        }
         self.deserialize_unit(visitor)
     }
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {

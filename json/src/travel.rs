@@ -72,17 +72,26 @@ pub fn unpack<T: for<'de> Deserialize<'de>>(arguments: &[u8]) -> Result<T, Error
     let json = write(&Copy::new(&mut rmp_serde::Deserializer::from_read_ref(arguments)), Form::Stored)?;
     let members = members(&json)?;
     let doubtful = Cell::new(false);
-    let read = |guess| T::deserialize(Arguments { members: &members, guess, doubtful: &doubtful });
-    match read(Guess::Text) {
-        Err(first) if doubtful.get() => read(Guess::Number).map_err(|_| first),
+    let read =
+        |guess, compact| T::deserialize(Arguments { members: &members, guess, compact, doubtful: &doubtful });
+    let guessing = |compact| match read(Guess::Text, compact) {
+        Err(first) if doubtful.get() => read(Guess::Number, compact).map_err(|_| first),
         read => read,
-    }
+    };
+    // Results have the compact form of a type, and callers send them back.
+    guessing(false).or_else(|first| guessing(true).map_err(|_| first))
+}
+
+/// What a type reads null as, if it takes it.
+pub fn null<'de, T: Deserialize<'de>>() -> Option<T> {
+    T::deserialize(Absent).ok()
 }
 
 #[derive(Clone, std::marker::Copy)]
 struct Arguments<'de> {
     members: &'de [(String, &'de str)],
     guess: Guess,
+    compact: bool,
     doubtful: &'de Cell<bool>,
 }
 
@@ -140,6 +149,7 @@ impl<'de> Deserializer<'de> for Argument<'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let Some(json) = self.given else { return visitor.visit_some(Absent) };
         let mut reader = Reader::new(json, Form::Sent, self.of.guess, &[]);
+        reader.compact = self.of.compact;
         let read = visitor.visit_some(&mut reader);
         self.of.doubtful.set(self.of.doubtful.get() || reader.seen.doubtful);
         read

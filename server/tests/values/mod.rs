@@ -47,6 +47,22 @@ fn three() -> u8 {
     3
 }
 
+#[derive(Serialize, Deserialize, Debug, PartialEq)]
+pub struct Limit(Option<Option<u32>>);
+impl Default for Limit {
+    fn default() -> Self {
+        Self(Some(Some(10)))
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Rare {
+    at: std::net::IpAddr,
+    mark: std::marker::PhantomData<u8>,
+    ids: BTreeMap<u128, u128>,
+    any: serde_json::Value,
+}
+
 pub struct Keeper {
     all: Persistent<All>,
 }
@@ -64,6 +80,9 @@ impl Keeper {
         *self.all = All { lives, ..example(&what) };
         ctx.deactivate_when_idle();
         format!("{:?}", *self.all)
+    }
+    async fn echo(&self, _ctx: &Ctx<Self>, limit: Limit, rare: Option<Rare>) -> (Limit, Option<Rare>) {
+        (limit, rare)
     }
     async fn say(&self, _ctx: &Ctx<Self>) -> String {
         format!("{:?}", *self.all)
@@ -181,4 +200,35 @@ async fn a_json_call_that_lacks_an_argument_is_refused() {
     let error = call(r#"{"what":5,"lives":1}"#).await.expect_err("no text").to_string();
     assert!(error.contains("field what: expected text, found 5"), "{error}");
     assert!(call(r#"{"what":"x","lives":"2"}"#).await.is_ok_and(|said| said.contains("lives: 2")));
+}
+
+#[test]
+fn an_argument_that_is_written_as_nil_arrives_as_itself_or_is_refused() {
+    use millet::core::Method as _;
+    let send = |limit| keeper::Echo::encode_args(&keeper::EchoArgs { limit, rare: None });
+    let arrive = |bytes| keeper::Echo::decode_args(bytes).expect("readable").limit;
+    assert_eq!(arrive(send(Limit(None)).expect("sent")), Limit(None));
+    assert_eq!(arrive(vec![0x80].into()), Limit::default(), "an older caller does not send it");
+    assert!(matches!(send(Limit(Some(None))), Err(ErrorKind::BadArgument { .. })));
+}
+
+/// Types that have another form in MessagePack than in JSON.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_json_result_can_be_sent_back_as_an_argument() {
+    let node = start(Arc::default()).await;
+    let echo = async |rare: &str| {
+        let args = format!(r#"{{"rare":{rare}}}"#);
+        let answer = node.json().call("test.Keeper", "a", "echo", &args, LIMIT).await.expect(rare);
+        serde_json::from_str::<serde_json::Value>(&answer).expect("JSON")[1].take()
+    };
+    let first = echo(
+        r#"{"at":"127.0.0.1","mark":null,"ids":{"1":100000000000000000000},"any":100000000000000000000}"#,
+    )
+    .await;
+    let ids = serde_json::json!({ "AAAAAAAAAAAAAAAAAAAAAQ==": "AAAAAAAAAAVrx14tYxAAAA==" });
+    assert_eq!(
+        first,
+        serde_json::json!({ "at": { "V4": [127, 0, 0, 1] }, "mark": [], "ids": ids, "any": 1e20 })
+    );
+    assert_eq!(echo(&first.to_string()).await, first);
 }

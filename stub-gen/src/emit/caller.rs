@@ -193,7 +193,7 @@ fn codec(i: &Interface, m: &Method) -> TokenStream {
                 None => (quote!(encode_named_value), quote!(decode_named_value)),
             };
             (
-                quote!(#root::rt::codec::encode_named(args, #place)),
+                quote!(#root::rt::codec::encode_named_exactly(args, #place, <Self as #root::rt::Method>::decode_args)),
                 decode_fields(i, m, &place),
                 quote_spanned!(span=> #root::rt::codec::#encode(result, #place)),
                 quote_spanned!(span=> #root::rt::codec::#decode(outcome, #place)),
@@ -223,6 +223,7 @@ fn decode_fields(i: &Interface, m: &Method, place: &str) -> TokenStream {
     let (root, args) = (&i.root, args_type(i, m));
     let serde = format!("{}::rt::serde", quote!(#root).to_string().replace(' ', ""));
     let (names, types) = split(fields);
+    let argument = format!("{}::rt::codec::argument", quote!(#root).to_string().replace(' ', ""));
     let texts = names.iter().map(|n| n.to_string().trim_start_matches("r#").to_owned());
     let read = fields.iter().zip(texts).map(|((name, ty), text)| {
         let missing = quote_spanned!(ty.span()=> (&#root::rt::codec::Missing::<#ty>::new(#place)).missing(#text)?);
@@ -233,7 +234,7 @@ fn decode_fields(i: &Interface, m: &Method, place: &str) -> TokenStream {
         use #root::rt::codec::{MissingDefault as _, MissingRequired as _};
         #[derive(#root::rt::serde::Deserialize)]
         #[serde(crate = #serde)]
-        struct __Wire { #(#names: ::core::option::Option<#types>),* }
+        struct __Wire { #(#[serde(default, deserialize_with = #argument)] #names: ::core::option::Option<#types>),* }
         let wire: __Wire = #root::rt::codec::decode_named(&args, #place)?;
         let _ = &wire;
         ::core::result::Result::Ok(#args { #(#read),* })

@@ -1,0 +1,71 @@
+//! Numbers where a type asks for one, in every form that JSON has for them.
+
+use std::borrow::Cow;
+
+use serde::de::Visitor;
+
+use super::{Reader, out_of_range, wide_in};
+use crate::{
+    Error, Form,
+    scan::{Number, number_in, odd_number},
+};
+
+impl<'de> Reader<'de> {
+    /// The number that is wanted here, also where it stands in a text.
+    pub(super) fn number<V: Visitor<'de>>(&mut self, visitor: &V) -> Result<Number<'de>, Error> {
+        let start = self.cursor.at;
+        match self.cursor.peek()? {
+            b'-' | b'0'..=b'9' => self.cursor.number(),
+            b'"' => match self.cursor.string()? {
+                Cow::Borrowed(text) if number_in(text).is_some() => Ok(number_in(text).expect("seen")),
+                _ => {
+                    self.cursor.at = start;
+                    Err(self.other(visitor))
+                }
+            },
+            _ => Err(self.other(visitor)),
+        }
+    }
+
+    pub(super) fn integer<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        match self.number(&visitor)?.whole() {
+            Number::Natural(n) => visitor.visit_u64(n),
+            Number::Negative(n) => visitor.visit_i64(n),
+            Number::Large(text) => Err(out_of_range(text, &visitor)),
+            real @ Number::Real(_) => visitor.visit_f64(real.to_f64().unwrap_or(f64::INFINITY)),
+        }
+    }
+
+    /// A 128-bit integer as callers get it in results: MessagePack has it as 16 bytes, and those become base64.
+    pub(super) fn wide(&mut self) -> Result<Option<[u8; 16]>, Error> {
+        if self.form != Form::Sent || self.cursor.peek()? != b'"' {
+            return Ok(None);
+        }
+        let start = self.cursor.at;
+        let found = wide_in(&self.cursor.string()?);
+        if found.is_none() {
+            self.cursor.at = start;
+        }
+        Ok(found)
+    }
+
+    /// One of the floats that JSON has no number for.
+    pub(super) fn odd(&mut self) -> Result<Option<f64>, Error> {
+        let start = self.cursor.at;
+        let found = match self.cursor.peek()? {
+            b'"' => odd_number(&self.cursor.string()?),
+            // What is stored may be from a time when it was written so.
+            b'n' if self.form == Form::Stored => self.cursor.name("null").map(|()| Some(f64::NAN))?,
+            _ => return Ok(None),
+        };
+        if found.is_none() {
+            self.cursor.at = start;
+        }
+        Ok(found)
+    }
+
+    /// What a caller sends as text because a number would be rounded.
+    pub(super) fn long_number<'a>(&self, text: &'a str) -> Option<Number<'a>> {
+        if self.form == Form::Sent { number_in(text).filter(|n| n.is_long()) } else { None }
+    }
+}
