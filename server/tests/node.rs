@@ -81,3 +81,17 @@ async fn g3_the_grains_of_a_node_that_dies_answer_elsewhere() {
     assert_ne!(elsewhere, session);
     cluster.end().await;
 }
+
+/// `--init` stays in a unit file for ever. With one disk lost, the majority depends on this node's start.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_made_the_cluster_starts_again_although_another_founder_is_empty() {
+    let Cluster { mut nodes, members, dirs } = Cluster::start().await;
+    let empty = tempfile::tempdir().expect("a folder");
+    for (n, dir) in [(2, &empty), (0, &dirs[0])] {
+        nodes.remove(n).shutdown().await;
+        let launched = async || builder(settings(dir.path(), &members[n], &members)).launch().await.ok();
+        nodes.insert(n, until_some("its port is free", launched, LIMIT).await);
+    }
+    nodes[0].form_cluster().await.expect("it is made");
+    until_some("it serves", async || nodes[0].get::<BumperService>(1).bump().await.ok(), LIMIT).await;
+}

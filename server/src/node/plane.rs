@@ -137,6 +137,11 @@ impl Plane {
                 {
                     return Ok(());
                 }
+                // Members were added or replaced since, or one has lost its disk: this one is needed all the more.
+                Err(MemberError::Refused(why)) if is_made(member) => {
+                    tracing::info!(why, "the cluster is made already; init changes nothing");
+                    return Ok(());
+                }
                 Err(e @ MemberError::Unavailable(_)) => {
                     if waited.as_millis().is_multiple_of(SAY.as_millis()) {
                         tracing::info!(why = %e, "the cluster cannot be made yet; still trying");
@@ -270,6 +275,13 @@ fn stop_with(member: Arc<Member>, world: &World) {
         fatal(why);
     };
     world.io.spawn("member watch", Box::pin(watch));
+}
+
+/// Whether this member's cluster is past its making: its log names voters, or it came in later.
+fn is_made(member: &Member) -> bool {
+    let came_later =
+        member.membership().is_some_and(|place| place.founders.iter().all(|(id, _)| *id != place.member));
+    came_later || member.status().is_some_and(|status| !status.members.is_empty())
 }
 
 /// Asks the members until one says which cluster it belongs to, which must be the one named.
