@@ -13,8 +13,9 @@ use tracing_subscriber::filter::{LevelFilter, filter_fn};
 
 use crate::{config::Config, world::World};
 
-/// What is logged unless `MILLET_LOG` says otherwise: openraft reports elections as warnings.
-const DEFAULT: &str = "info,openraft=error";
+/// What is logged unless `MILLET_LOG` says otherwise: openraft reports elections as warnings, and each request that
+/// is under way when a member stops as an error. A member whose Raft fails says so itself.
+const DEFAULT: &str = "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 type Boxed = Box<dyn Layer<Registry> + Send + Sync>;
 

@@ -22,18 +22,21 @@ impl Nodes {
     /// Starts all of them and waits until each is ready.
     pub fn start(dir: &Path, ports: &[String], first: bool) -> Self {
         let (peers, apis) = ports.split_at(NODES);
-        let start = |i: usize| {
-            Command::new(env!("CARGO_BIN_EXE_realm"))
-                .args(["node", "--name", &format!("n{i}"), "--peer", &peers[i], "--api", &apis[i]])
+        Self::of(|i, node| {
+            node.args(["--name", &format!("n{i}"), "--peer", &peers[i], "--api", &apis[i]])
                 .args(["--members", &peers.join(",")])
                 .arg("--dir")
                 .arg(dir.join(i.to_string()))
-                .args((first && i == 0).then_some("--init"))
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::null())
-                .spawn()
-                .expect("the program starts")
+                .args((first && i == 0).then_some("--init"));
+        })
+    }
+
+    /// The same, each with the flags and variables that `set` gives it.
+    pub fn of(set: impl Fn(usize, &mut Command)) -> Self {
+        let start = |i: usize| {
+            let mut node = Command::new(env!("CARGO_BIN_EXE_realm"));
+            set(i, node.arg("node").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()));
+            node.spawn().expect("the program starts")
         };
         let mut nodes = Self((0..NODES).map(start).collect());
         for child in &mut nodes.0 {
