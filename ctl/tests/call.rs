@@ -3,6 +3,8 @@
 
 mod support;
 
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+
 use support::{closed, ctl, program, purse, refused};
 
 /// One node for the whole road: a result, a refusal, a wrong name, an unknown outcome.
@@ -20,6 +22,14 @@ async fn a_call_prints_its_result_and_the_exit_code_says_whether_anything_ran() 
     assert_eq!(code, Some(1));
     assert!(what.contains("test.Purse/7 take: refused") && what.contains(r#"{"has":5}"#), "{what}");
     assert!(at.contains(&api), "{at}");
+
+    let file = dir.path().join("gold.json");
+    std::fs::write(&file, "\u{feff}{\"gold\": 2}\r\n").expect("written");
+    assert_eq!(call(&["test.Purse/8", "put", &format!("@{}", file.display())]).await.stdout, b"2\n");
+    let mut piped = program(dir.path());
+    piped.args(["--endpoint", &api, "grain", "call", "test.Purse/8", "put", "-"]);
+    let piped = piped.stdin(std::fs::File::open(&file).expect("there")).output().await;
+    assert_eq!(piped.expect("it runs").stdout, b"4\n");
 
     let (code, [what, _, next]) = refused(&call(&["test.Puree/7", "put"]).await);
     assert!(code == Some(3) && what.contains("test.Purse"), "the known ones are listed: {what}");
@@ -64,4 +74,13 @@ async fn wrong_usage_is_three_lines_and_help_has_the_exit_codes() {
     let help = ctl(&["--help"]).await;
     let text = String::from_utf8(help.stdout).expect("text");
     assert!(help.status.success() && text.contains("Exit codes") && text.contains("130"), "{text}");
+}
+
+#[tokio::test]
+async fn an_argument_that_is_not_utf8_is_wrong_usage() {
+    let (home, latin) = (tempfile::tempdir().expect("a folder"), OsStr::from_bytes(b"caf\xe9"));
+    let mut command = program(home.path());
+    command.env("GREETING", latin).args(["grain", "call", "test.Purse/7"]).arg(latin);
+    let (code, [what, ..]) = refused(&command.output().await.expect("it runs"));
+    assert!(code == Some(2) && what.contains("UTF-8"), "{what}");
 }

@@ -375,5 +375,7 @@ fn not_told() -> String {
 }
 
 pub(crate) fn no_session() -> String {
-    "this node has no valid session with the metadata store".to_owned()
+    "this node has no valid session with the metadata store: most members are not reached, or the cluster was never \
+     made (millet init, or --init at one member); its /readyz says which"
+        .to_owned()
 }

@@ -93,6 +93,8 @@ async fn a_node_is_alive_at_once_and_ready_and_started_with_its_session() {
         let (status, why) = page(addr(&waiting), path).await;
         assert!(status == 503 && why.contains("belongs to no cluster yet"), "{path}: {status} {why}");
     }
+    let refused = waiting.get::<CounterService>(1).add(1).await.expect_err("no session");
+    assert!(refused.to_string().contains("millet init"), "{refused}");
     let seen = scrape(&waiting).await;
     assert_eq!(seen["millet_node_ready"], 0.0);
     assert_eq!(seen["millet_session_validity_seconds"], 0.0);

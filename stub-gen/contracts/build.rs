@@ -40,6 +40,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         let name = file.file_name().and_then(|n| n.to_str()).ok_or("a name")?;
         say(name, configure().out_dir(&refused).compile(&[&file], &["refused"]))?;
     }
+    let nothing_left = configure().skip_streaming(true).out_dir(folder("nothing")?);
+    say("nothing left", nothing_left.compile(&["refused/only_service.proto"], &["refused"]))?;
     let calls = folder("calls")?;
     let call = |file: &str, includes: &[&str]| configure().out_dir(&calls).compile(&[file], includes);
     say("first call", call("calls/first.proto", &["calls"]))?;

@@ -52,3 +52,18 @@ where
     }
     Ok(answer)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{super::NOT_DONE_HEADER, *};
+
+    #[tokio::test]
+    async fn only_a_request_that_never_reached_the_leader_is_marked_not_done() {
+        let marked = async |failure: Status| {
+            let passed = pass_on::<(), (), _>("leader:7400", (), |_| async { Err(failure) }).await;
+            passed.expect_err("it failed").metadata().contains_key(NOT_DONE_HEADER)
+        };
+        assert!(marked(Status::from_error(Box::new(tonic::ConnectError("no such name".into())))).await);
+        assert!(!marked(Status::unavailable("the connection broke")).await);
+    }
+}

@@ -74,6 +74,18 @@ async fn two_of_three_members_that_return_elsewhere_are_found_again() {
     cluster.end().await;
 }
 
+/// As a pod whose new address the others do not know yet: a rollout must not take the next one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_the_leader_does_not_reach_is_not_ready() {
+    let mut cluster = Cluster::of(3, Settings::default()).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    cluster.settles(follower).await;
+    cluster.nodes[follower].as_mut().unwrap().close_port();
+    let why = until_some("it is not ready", async || cluster.member(follower).waits_for(), LIMIT).await;
+    assert!(why.contains("lead"), "{why}");
+    cluster.end().await;
+}
+
 /// Two processes with one vote could elect two leaders.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g2_a_copy_of_a_members_directory_never_takes_part() {

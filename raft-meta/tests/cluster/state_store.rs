@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millet_core::{
-    Epoch, Grant,
+    Epoch, Grant, ShardId,
     store::{StateStore, Token, Version, Write},
 };
-use millet_raft_meta::EngineKind;
+use millet_raft_meta::{EngineKind, Timing};
 use millet_testkit::until_async;
 
 use crate::cluster::{Cluster, LIMIT, Settings, open, player};
@@ -93,5 +93,26 @@ async fn r2_the_store_learns_of_the_oldest_living_session() {
     };
     until_async("the ended session is refused", refused, LIMIT).await;
     store.open(&player(1), "main", token(young, 1_000)).await.unwrap();
+    cluster.end().await;
+}
+
+/// For all that it knows, the others have a new leader and newer states.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
+    // It does not find out that it is alone.
+    let timing = Timing { quorum_probe: LIMIT, ..Timing::default() };
+    let mut cluster = Cluster::of(3, Settings { timing, ..Settings::default() }).await;
+    let session = open(&cluster.keeper(), 1, Duration::from_secs(60)).await.session;
+    let (store, grain) = (cluster.state(), player(1));
+    let load = || store.load(&grain, "main", ShardId(0), token(session, 5));
+    load().await.unwrap();
+    let leader = cluster.groups(0).await.groups[1].leader;
+    for n in 0..3 {
+        if cluster.id_of(n) != leader {
+            cluster.kill(n).await;
+        }
+    }
+    let answer = tokio::time::timeout(Duration::from_secs(2), load()).await;
+    assert!(!matches!(answer, Ok(Ok(_))), "{answer:?}");
     cluster.end().await;
 }

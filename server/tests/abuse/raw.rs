@@ -150,8 +150,13 @@ impl Raw {
 
     /// Waits until the other side has closed, or the time is over.
     pub async fn closed(&self, within: Duration) -> Heard {
+        self.until(within, |_| false).await
+    }
+
+    /// The same, or until enough was heard.
+    pub async fn until(&self, within: Duration, enough: impl Fn(&Heard) -> bool) -> Heard {
         let waiting = async {
-            while self.heard().closed.is_none() {
+            while self.heard().closed.is_none() && !enough(&self.heard()) {
                 // tidy: sleep: between two looks of a bounded wait
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }

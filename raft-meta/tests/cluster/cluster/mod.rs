@@ -320,7 +320,14 @@ impl Cluster {
 impl Node {
     /// Stops without a hand-over, as a crash would: its connections break, its threads end.
     pub async fn abandon(mut self) {
-        self.server.take().unwrap().shutdown_background();
+        self.close_port();
         self.member.abandon().await;
+    }
+
+    /// Nobody reaches it any more; it still reaches the others.
+    pub fn close_port(&mut self) {
+        if let Some(server) = self.server.take() {
+            server.shutdown_background();
+        }
     }
 }

@@ -99,12 +99,16 @@ async fn bad_key(target: &Target) -> Result<String, String> {
 
 async fn header(target: &Target) -> Result<String, String> {
     let mut seen = Vec::new();
-    let long = "x".repeat(64 * 1024);
+    let long = "x".repeat(16 * 1024);
     for (port, addr) in target.ports() {
         let connection = Connection::open(addr).await?;
         let (path, headers, message) = good(port);
-        let headers: Vec<_> = headers.iter().copied().chain([("x-long", long.as_str())]).collect();
-        let answer = connection.call(path, &headers, message).await;
+        let with = |bytes: usize| [headers, &[("x-long", &long[..bytes])]].concat();
+        let below = connection.call(path, &with(15 * 1024), message.clone()).await;
+        if below.http != 200 {
+            return Err(format!("{port}, 15 KiB: {}", below.short()));
+        }
+        let answer = connection.call(path, &with(long.len()), message).await;
         if answer.http != 431 && answer.http != 0 {
             return Err(format!("{port} {}", answer.short()));
         }

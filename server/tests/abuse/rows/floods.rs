@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Row, row};
 use crate::{
-    call::{CHECK, KEY, STATUS, STRIKE, good},
+    call::{CHECK, KEY, LIMIT, STATUS, STRIKE, good},
     child::Target,
     raw::{
         CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, Heard, PING, PRIORITY, RST, Raw, SETTINGS,
@@ -25,6 +25,7 @@ pub fn rows() -> Vec<Row> {
         row!("rapid-reset", "closed", resets),
         row!("continuation-flood", "closed", continuations),
         row!("empty-data-flood", "closed", empty_data),
+        row!("malformed-streams", "closed above 10,000", malformed),
         row!("open-streams", "REFUSED_STREAM above 1024", streams),
     ]
 }
@@ -119,6 +120,24 @@ async fn empty_data(target: &Target) -> Result<String, String> {
     flood(target, 200_000, |port| open(port, 1), |_, _| frame(DATA, 0, 1, &[])).await
 }
 
+/// Requests with a header that HTTP/2 forbids: each costs its stream, and too many the connection.
+async fn malformed(target: &Target) -> Result<String, String> {
+    const AT_ONCE: usize = 500;
+    let wrong = request(STRIKE, &[("connection", "close")]);
+    let mut raw = Raw::open(target.api).await?;
+    for sent in (0..=10_000).step_by(AT_ONCE) {
+        if raw.heard().closed.is_some() {
+            return Err(format!("{} after {sent} streams", raw.heard().short()));
+        }
+        raw.flood(AT_ONCE, |n| frame(HEADERS, END_HEADERS | END_STREAM, 2 * number(sent + n) + 1, &wrong))
+            .await;
+        let is_answered = |heard: &Heard| heard.resets.values().sum::<u64>() >= (sent + AT_ONCE) as u64;
+        raw.until(LIMIT, is_answered).await;
+    }
+    let heard = raw.closed(SOON).await;
+    if heard.closed.is_some() { Ok(heard.short()) } else { Err("open after 10,500 streams".into()) }
+}
+
 /// 10,000 streams on each port of which none is ever ended.
 async fn streams(target: &Target) -> Result<String, String> {
     const REFUSED: u32 = 7;
@@ -127,14 +146,7 @@ async fn streams(target: &Target) -> Result<String, String> {
         let mut raw = Raw::open(addr).await?;
         raw.flood(10_000, |n| open(port, 2 * number(n) + 1)).await;
         let refused = |heard: &Heard| heard.resets.get(&REFUSED).copied().unwrap_or(0);
-        let waiting = async {
-            while refused(&raw.heard()) < 8_976 && raw.heard().closed.is_none() {
-                // tidy: sleep: between two looks of a bounded wait
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        drop(tokio::time::timeout(SOON, waiting).await);
-        let heard = raw.heard();
+        let heard = raw.until(LIMIT, |heard| refused(heard) >= 8_976).await;
         // Closing is as good: what must not be is that all of them are kept.
         if heard.closed.is_none() && refused(&heard) < 8_976 {
             return Err(format!("{port}: {} refused, {}", refused(&heard), heard.short()));

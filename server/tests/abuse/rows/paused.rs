@@ -1,8 +1,6 @@
 //! A node that stands still for a moment, as under a processor quota or in a paused machine: whoever gives up meanwhile
 //! costs nobody else a call, and next to nothing runs that nobody waits for.
 
-use std::time::Duration;
-
 use super::{
     Row,
     calls::{SLOW, busy, total},
@@ -11,14 +9,14 @@ use super::{
 use crate::{
     call::{LIMIT, STRIKE, framed},
     child::Target,
-    raw::{DATA, END_HEADERS, END_STREAM, HEADERS, RST, Raw, frame, request},
+    raw::{DATA, END_HEADERS, END_STREAM, HEADERS, Heard, RST, Raw, frame, request},
 };
 
 pub fn rows() -> Vec<Row> {
     vec![
         row!("paused-21-give-up", "another call answered", few),
         row!("paused-200-give-up", "another call answered", some),
-        row!("paused-5000-give-up", "another call answered", many),
+        row!("paused-8000-give-up", "another call answered", many),
     ]
 }
 
@@ -31,7 +29,7 @@ async fn some(target: &Target) -> Result<String, String> {
 }
 
 async fn many(target: &Target) -> Result<String, String> {
-    paused(target, "5000", 5_000).await
+    paused(target, "8000", 8_000).await
 }
 
 /// A call of a message to this grain.
@@ -55,15 +53,8 @@ async fn paused(target: &Target, key: &str, count: u32) -> Result<String, String
         raw.flood(count as usize, each).await;
     }
     // An answer has a head and trailers.
-    let answered = || raw.heard().frames.get(&HEADERS).copied().unwrap_or(0) >= 2;
-    let waiting = async {
-        while !answered() && raw.heard().closed.is_none() {
-            // tidy: sleep: between two looks of a bounded wait
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    drop(tokio::time::timeout(LIMIT, waiting).await);
-    if !answered() {
+    let answered = |heard: &Heard| heard.frames.get(&HEADERS).copied().unwrap_or(0) >= 2;
+    if !answered(&raw.until(LIMIT, answered).await) {
         return Err(format!("the call under way got no answer: {}", raw.heard().short()));
     }
     // Each adds 6. Between two reads one may be seen without its end.

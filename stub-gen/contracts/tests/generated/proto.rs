@@ -34,6 +34,12 @@ fn refusals_say_where_and_what_to_do() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// prost-build panics over a package for which nothing is generated.
+#[test]
+fn a_package_without_messages_and_usable_methods_is_accepted() {
+    assert_eq!(said("nothing left"), "accepted");
+}
+
 /// The second call would replace the code of the first: a service would be gone, and nothing would say so.
 #[test]
 fn a_later_call_takes_nothing_away_that_an_earlier_one_was_asked_for() {
