@@ -18,11 +18,13 @@ type Life = (&'static str, fn(&Release<'_>, &str) -> Result<()>);
 
 /// The one that needs the published chart.
 const PUBLISHED: &str = "published";
-const LIVES: [Life; 5] = [
+const LIVES: [Life; 7] = [
     ("scaler", an_autoscaler_that_is_turned_on_ends_no_worker),
     ("born-scaled", a_rollback_leaves_the_number_to_the_autoscaler),
     ("certificate", a_rollback_leaves_the_certificate),
     ("shrink", members_that_may_vote_are_not_lost),
+    ("by-hand", a_change_by_hand_can_be_overruled),
+    ("to-tls", the_check_speaks_plaintext_to_nodes_without_tls),
     (PUBLISHED, a_release_of_the_published_chart_goes_on),
 ];
 
@@ -122,6 +124,40 @@ fn members_that_may_vote_are_not_lost(release: &Release<'_>, _: &str) -> Result<
     Ok(())
 }
 
+/// As docs/operate/rolling-upgrade.md says it. helm 3 overrules it unasked.
+fn a_change_by_hand_can_be_overruled(release: &Release<'_>, _: &str) -> Result<()> {
+    let values = "mode=split,workers.replicas=4";
+    release.helm(&["install", "game", "helm/millet", "--set", values])?;
+    scale(release, 2)?;
+    if let Err(refused) = upgrade(release, values) {
+        ensure!(refused.to_string().contains("conflict with \"kubectl\""), "{refused}");
+        release.helm(&[
+            "upgrade",
+            "game",
+            "helm/millet",
+            "--no-hooks",
+            "--set",
+            values,
+            "--force-conflicts",
+        ])?;
+    }
+    ensure!(replicas(release, WORKERS)? == 4, "the change by hand stays");
+    Ok(())
+}
+
+/// The upgrade that turns TLS on is checked against nodes that have none yet.
+fn the_check_speaks_plaintext_to_nodes_without_tls(release: &Release<'_>, _: &str) -> Result<()> {
+    release.helm(&["install", "game", "helm/millet", "--set", "tls.enabled=false"])?;
+    for nodes_have_tls in [false, true] {
+        upgrade(release, "tls.enabled=true")?;
+        let hooks = release.helm(&["get", "hooks", "game"])?;
+        let check =
+            hooks.split("\n---").find(|hook| hook.contains("name: game-millet-check")).context("no check")?;
+        ensure!(check.contains(CERTIFICATE) == nodes_have_tls, "nodes have TLS: {nodes_have_tls}; {check}");
+    }
+    Ok(())
+}
+
 /// Nothing but the pods' own template may differ: what cannot be changed would stop the upgrade.
 fn a_release_of_the_published_chart_goes_on(release: &Release<'_>, old: &str) -> Result<()> {
     let values = "mode=split,workers.replicas=4";
@@ -137,5 +173,9 @@ fn a_release_of_the_published_chart_goes_on(release: &Release<'_>, old: &str) ->
     let second = replace_certificate(release)?;
     upgrade(release, values)?;
     ensure!(key(release)? == second, "an upgrade after that makes another certificate");
+    // Its earlier revisions hold the old key, until they are removed as the page says.
+    release.kubectl(&["delete", "secret", "-l", "owner=helm,name=game,status=superseded"])?;
+    let back = release.helm(&["rollback", "game", "1", "--no-hooks"]);
+    ensure!(back.is_err() && key(release)? == second, "a rollback brings back the old key");
     Ok(())
 }

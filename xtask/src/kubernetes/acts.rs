@@ -31,7 +31,7 @@ pub struct Stage<'a> {
 pub type Act = (&'static str, bool, fn(&mut Stage<'_>) -> Result<String>);
 
 /// In this order: an act begins with what the one before has left.
-pub const ACTS: [Act; 10] = [
+pub const ACTS: [Act; 11] = [
     // Instead of all others.
     ("published", false, published),
     ("install", true, install),
@@ -43,6 +43,7 @@ pub const ACTS: [Act; 10] = [
     ("certificate", false, certificate),
     ("machine", false, dead_machine),
     ("disk", false, lost_disk),
+    ("move", false, moved),
 ];
 
 impl Stage<'_> {
@@ -75,6 +76,10 @@ impl Stage<'_> {
     fn version(&self, tag: &str) -> Result<()> {
         let image = format!("{{ repository: localhost/my-grains, tag: \"{tag}\" }}");
         self.reader.changes("image", Some(&image))
+    }
+
+    fn image(&self) -> Result<String> {
+        self.cluster.kubectl(&["get", "pod", "game-millet-0", "-o", "jsonpath={.spec.containers[0].image}"])
     }
 
     fn is_well(&self) -> Result<()> {
@@ -169,6 +174,7 @@ impl Stage<'_> {
 }
 
 fn scale(stage: &mut Stage<'_>) -> Result<String> {
+    let image = stage.image()?;
     let report = stage.under_load(|stage| {
         stage.reader.changes("replicas", Some("5"))?;
         stage.reader.follows(SCALING, "## From three members to five", 0, &[])?;
@@ -184,27 +190,38 @@ fn scale(stage: &mut Stage<'_>) -> Result<String> {
         stage.reader.follows(SCALING, "## From five members to three", 1, &[]).map(drop)
     })?;
     stage.is_well()?;
+    ensure!(stage.image()? == image, "scaling has taken the upgrade to {image} back");
     Ok(format!("3 to 5 to 3 members: {}", seen(&report)))
 }
 
-/// A version whose image is nowhere: the check stops it; without the check the rollout hangs, and the page leads back.
+/// A version whose image is nowhere: the check stops it; without the check the rollout hangs, and the page leads back,
+/// in both of its ways.
 fn way_back(stage: &mut Stage<'_>) -> Result<String> {
     let report = stage.under_load(|stage| {
+        let status: serde_json::Value =
+            serde_json::from_str(&stage.reader.runs("helm status game -o json")?)?;
         stage.version("missing")?;
         let checked = "helm upgrade game helm/millet -f game.yaml --timeout 20s";
         ensure!(stage.reader.runs(checked).is_err(), "an image that is nowhere passes the check");
-        stage.reader.runs("helm upgrade game helm/millet -f game.yaml --no-hooks")?;
-        let waiting = "jsonpath={.status.containerStatuses[0].state.waiting.reason}";
-        stage.cluster.until("a pod without its image", READY, || {
-            let reason =
-                stage.cluster.kubectl(&["get", "pod", "game-millet-2", "-o", waiting]).unwrap_or_default();
-            Ok(reason.contains("ImagePull"))
-        })?;
+        hung_rollout(stage)?;
+        stage.reader.runs(&format!("helm rollback game {}", status["version"]))?;
+        stage.all_ready()?;
+        hung_rollout(stage)?;
         stage.version("2")?;
         stage.reader.follows(UPGRADE, "**If a pod does not get ready.**", 0, &[]).map(drop)
     })?;
     stage.is_well()?;
     Ok(format!("an upgrade to an image that is nowhere, and back: {}", seen(&report)))
+}
+
+fn hung_rollout(stage: &Stage<'_>) -> Result<()> {
+    stage.reader.runs("helm upgrade game helm/millet -f game.yaml --no-hooks")?;
+    let waiting = "jsonpath={.status.containerStatuses[0].state.waiting.reason}";
+    stage.cluster.until("a pod without its image", READY, || {
+        let reason =
+            stage.cluster.kubectl(&["get", "pod", "game-millet-2", "-o", waiting]).unwrap_or_default();
+        Ok(reason.contains("ImagePull"))
+    })
 }
 
 fn certificate(stage: &mut Stage<'_>) -> Result<String> {
@@ -239,4 +256,17 @@ fn lost_disk(stage: &mut Stage<'_>) -> Result<String> {
     stage.all_ready()?;
     stage.is_well()?;
     Ok("a member without its disk is replaced".into())
+}
+
+/// Into the same place, as docs/operate/restore.md has it.
+fn moved(stage: &mut Stage<'_>) -> Result<String> {
+    let (page, reader) = ("docs/operate/moving.md", &stage.reader);
+    reader.runs(r#"milletctl grain call realm.Player/999999999 Deed '{"deed":"4711","gold":1}'"#)?;
+    reader.follows(page, "", 0, &[])?;
+    reader.runs("helm uninstall game; kubectl delete pvc -l app.kubernetes.io/instance=game")?;
+    (1..=3).try_for_each(|block| reader.follows(page, "", block, &[]).map(drop))?;
+    stage.is_well()?;
+    let deeds = reader.runs("milletctl grain call realm.Player/999999999 Ledger")?;
+    ensure!(deeds.contains("4711"), "a deed from before the backup is lost: {deeds}");
+    Ok("a new release on new volumes has the states of the backup".into())
 }
