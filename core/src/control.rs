@@ -5,6 +5,11 @@
 //! rules of this process, read once: one run, one set of rules. A build without debug assertions has no
 //! switch at all, whoever asks for the feature: features of a workspace are shared by all that is built in it.
 
+use crate::{
+    GrainId,
+    store::{Token, Version},
+};
+
 /// A rule that can be switched off; named as in docs/guarantees.md where it has a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
@@ -162,4 +167,45 @@ pub fn reached(point: Point) {
 #[cfg(feature = "controls")]
 pub fn on_points(hook: fn(Point)) {
     let _ = HOOK.set(hook);
+}
+
+/// An open or a write that a member's state machine has accepted.
+#[derive(Debug)]
+pub struct Accepted<'a> {
+    /// The log entry, and the operation's position in it: the same on every member.
+    pub at: (u64, usize),
+    /// Whose state.
+    pub grain: &'a GrainId,
+    /// Which of its states.
+    pub slot: &'a str,
+    /// Under which token.
+    pub token: Token,
+    /// The version that a write became; `None` for an open.
+    pub version: Option<Version>,
+}
+
+/// Shows the proof what the state machine has accepted, if anything.
+#[cfg(not(feature = "controls"))]
+#[inline(always)]
+pub fn accepted<'a>(_what: impl FnOnce() -> Option<Accepted<'a>>) {}
+
+#[cfg(feature = "controls")]
+type AcceptedHook = Box<dyn Fn(Accepted<'_>) + Send + Sync>;
+#[cfg(feature = "controls")]
+static ACCEPTED: std::sync::OnceLock<AcceptedHook> = std::sync::OnceLock::new();
+
+/// Shows the proof what the state machine has accepted, if anything.
+#[cfg(feature = "controls")]
+pub fn accepted<'a>(what: impl FnOnce() -> Option<Accepted<'a>>) {
+    if let Some(hook) = ACCEPTED.get()
+        && let Some(what) = what()
+    {
+        hook(what);
+    }
+}
+
+/// Has `hook` called for every open and write that is accepted. The first one stays.
+#[cfg(feature = "controls")]
+pub fn on_accepted(hook: AcceptedHook) {
+    let _ = ACCEPTED.set(hook);
 }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 #[derive(Default)]
 pub struct MemoryStore(Mutex<Tables>);
 
-/// What the store holds, and its rules: pure, so that the proof's model runs them too.
+/// What the store holds, and its rules. Pure.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Tables {
     rows: BTreeMap<(GrainId, String), Row>,

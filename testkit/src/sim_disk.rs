@@ -93,6 +93,12 @@ impl SimDisk {
         Self::default()
     }
 
+    /// Makes it an empty one, as when it is exchanged. Handles from before are dead.
+    pub fn exchange(&self) {
+        let mut state = self.0.lock();
+        *state = State { life: state.life + 1, ..State::default() };
+    }
+
     /// Another disk with the same content, faults and unsynced writes. Whoever still runs on this one,
     /// threads of a process that counts as killed, cannot touch it. Handles and locks stay here.
     pub fn fork(&self) -> Self {

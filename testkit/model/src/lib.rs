@@ -12,4 +12,5 @@ pub mod holder;
 pub mod meta;
 pub mod shard;
 pub mod store;
+mod tables;
 pub mod timed;

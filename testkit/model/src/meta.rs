@@ -3,7 +3,7 @@
 
 use std::{
     hash::{Hash, Hasher},
-    sync::LazyLock,
+    sync::{Arc, LazyLock},
 };
 
 use millet_core::{
@@ -54,8 +54,8 @@ pub fn node_info(node: usize) -> NodeInfo {
 /// Machine and log position.
 #[derive(Clone, Debug)]
 pub struct Meta {
-    /// The product's.
-    pub machine: Machine,
+    /// The product's. A model's states share it until an entry is applied.
+    pub machine: Arc<Machine>,
     /// The last entry.
     pub index: u64,
     /// Of the machine: computed once per entry.
@@ -76,7 +76,7 @@ impl Hash for Meta {
 
 impl Default for Meta {
     fn default() -> Self {
-        let mut meta = Self { machine: Machine::new(), index: 0, hash: 0 };
+        let mut meta = Self { machine: Arc::new(Machine::new()), index: 0, hash: 0 };
         meta.apply(Command::Init(Init { cluster: "m".into(), secret: Secret([7; 16]), generation: 1 }));
         meta
     }
@@ -86,7 +86,7 @@ impl Meta {
     /// Applies the next entry.
     pub fn apply(&mut self, command: Command) -> Reply {
         self.index += 1;
-        let (reply, _) = self.machine.apply(self.index, command);
+        let (reply, _) = Arc::make_mut(&mut self.machine).apply(self.index, command);
         self.hash = self.machine.state_hash();
         reply
     }

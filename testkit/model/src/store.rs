@@ -6,12 +6,11 @@
 use bytes::Bytes;
 use millet_core::{
     Epoch, Grant, SessionId, ShardId,
-    memory_store::Tables,
     store::{Stored, Token, Version, Write},
 };
 use stateright::{Model, Property};
 
-use crate::meta::grain;
+use crate::{meta::grain, tables::Tables};
 
 const SLOT: &str = "s";
 const SESSION: SessionId = SessionId(1);

@@ -107,8 +107,7 @@ impl<'a> Findings<'a> {
         ops: &[OpId],
         what: impl Into<String>,
     ) {
-        self.tally(invariant).violations += 1;
-        if self.violations.len() < KEPT {
+        if self.count(invariant) {
             let timeline = timeline(self.run, grain, ops);
             self.keep(invariant, self.run.name(grain).to_owned(), ops, what.into(), timeline);
         }
@@ -116,10 +115,15 @@ impl<'a> Findings<'a> {
 
     /// Something that is no grain broke it.
     pub(crate) fn violated_elsewhere(&mut self, invariant: Invariant, of: &str, what: impl Into<String>) {
-        self.tally(invariant).violations += 1;
-        if self.violations.len() < KEPT {
+        if self.count(invariant) {
             self.keep(invariant, of.to_owned(), &[], what.into(), Vec::new());
         }
+    }
+
+    /// Counts a violation; whether it is kept. The first of each invariant is, however many others came before.
+    fn count(&mut self, invariant: Invariant) -> bool {
+        self.tally(invariant).violations += 1;
+        self.tally(invariant).violations == 1 || self.violations.len() < KEPT
     }
 
     fn keep(

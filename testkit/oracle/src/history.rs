@@ -8,6 +8,8 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::invariant::Invariant;
+
 /// The version of the format, in every header.
 pub const FORMAT: u32 = 1;
 
@@ -127,10 +129,13 @@ pub struct Limits {
     /// Whether clock rates stayed within the 10 % of G1(b) and clocks counted every pause. If not,
     /// overlapping execution is counted and printed, not failed; stores must hold all the same.
     pub clocks_within_bound: bool,
-    /// Answers that come so long after their session's `Lease` line ended left too late (G1(b)). Only
-    /// where nothing holds messages up.
-    #[serde(default)]
+    /// How long an answer is under way at most, unless a fault holds it up. One that comes later than this after
+    /// its session was last valid has left too late (G1(b)).
     pub late_us: Option<Micros>,
+    /// Fault kinds that may hold any answer up.
+    pub holding_kinds: Vec<String>,
+    /// Fault kinds that may hold up the answers of other sessions than their target's.
+    pub pausing_kinds: Vec<String>,
 }
 
 impl Default for Limits {
@@ -143,6 +148,8 @@ impl Default for Limits {
             failover_kinds: Vec::new(),
             clocks_within_bound: true,
             late_us: None,
+            holding_kinds: Vec::new(),
+            pausing_kinds: Vec::new(),
         }
     }
 }
@@ -165,6 +172,8 @@ pub enum Workload {
     Idle,
     /// Snowflake issuers.
     Snowflake,
+    /// Ledgers that are saved some time after the answer, several entries at once.
+    WriteBehind,
 }
 
 /// What a client asks.
@@ -349,7 +358,7 @@ pub enum Observed {
     },
     /// A fault, written when it is over (or never got to start).
     Fault(Fault),
-    /// A store accepted a write, in the order of acceptance.
+    /// A store accepted a write or an open, in the order of acceptance.
     Write {
         /// Whose state.
         grain: String,
@@ -359,8 +368,15 @@ pub enum Observed {
         session: u64,
         /// Under which token.
         epoch: Epoch,
-        /// The version it became.
-        version: u64,
+        /// The version it became; `None` for an open.
+        version: Option<u64>,
+    },
+    /// A session, written when it will not be valid again.
+    Session {
+        /// Which.
+        session: u64,
+        /// The last instant at which its node took it for valid.
+        valid_until: Micros,
     },
     /// A lease, written when it has ended for its holder.
     Lease {
@@ -422,79 +438,4 @@ pub enum Phase {
     FaultsOver,
     /// The load has ended; everything is read back from here.
     ReadBack,
-}
-
-/// What is checked. I6 (reminders) and I7 (pushes) are not here: neither feature exists yet.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Invariant {
-    /// I1: accepted writes of a grain have non-decreasing epochs, one epoch has one activation, every
-    /// version is the one before plus one.
-    SingleActivation,
-    /// I2: no acknowledged write is lost.
-    NoLostWrite,
-    /// Every operation has its effect at most once.
-    ExactlyOnce,
-    /// I3: epochs never go back, in the order of real time.
-    MonotoneEpochs,
-    /// I4: registers are linearizable.
-    Linearizable,
-    /// I5: every answer carries the epoch that served it; overlapping leases are counted.
-    Routing,
-    /// I8: ids are unique, and rise per issuer.
-    Ids,
-    /// I9: what was reported as not run is never visible.
-    HonestFailure,
-    /// I10: everything answers soon after faults stop.
-    Convergence,
-    /// I11: memory is bounded.
-    Memory,
-    /// I12: every kind of fault took effect as often as asked.
-    Coverage,
-    /// Transfers neither make nor lose money.
-    Conservation,
-    /// A singleton's operations carry epochs in the order of real time, none interleaved.
-    AtMostOne,
-    /// A grain that was collected comes back with its state.
-    IdleReturn,
-}
-
-impl Invariant {
-    /// All of them, in the order of the report.
-    pub const ALL: [Self; 14] = [
-        Self::SingleActivation,
-        Self::NoLostWrite,
-        Self::ExactlyOnce,
-        Self::MonotoneEpochs,
-        Self::Linearizable,
-        Self::Routing,
-        Self::Ids,
-        Self::HonestFailure,
-        Self::Convergence,
-        Self::Memory,
-        Self::Coverage,
-        Self::Conservation,
-        Self::AtMostOne,
-        Self::IdleReturn,
-    ];
-
-    /// For people.
-    pub fn title(self) -> &'static str {
-        match self {
-            Self::SingleActivation => "I1  single activation in stores",
-            Self::NoLostWrite => "I2  no acknowledged write lost",
-            Self::ExactlyOnce => "I2b every op at most once",
-            Self::MonotoneEpochs => "I3  epochs never go back",
-            Self::Linearizable => "I4  registers linearizable",
-            Self::Routing => "I5  answers carry their epoch",
-            Self::Ids => "I8  ids unique and rising",
-            Self::HonestFailure => "I9  failed means not run",
-            Self::Convergence => "I10 convergence",
-            Self::Memory => "I11 bounded memory",
-            Self::Coverage => "I12 fault coverage",
-            Self::Conservation => "C1  money is conserved",
-            Self::AtMostOne => "C2  at most one singleton",
-            Self::IdleReturn => "C3  idle grains keep state",
-        }
-    }
 }

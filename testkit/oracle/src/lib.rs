@@ -16,6 +16,7 @@ mod failover;
 mod findings;
 mod frontier;
 pub mod history;
+mod invariant;
 mod reader;
 mod report;
 mod run;

@@ -32,6 +32,27 @@ impl Verdict {
         .to_string()
     }
 
+    /// What was covered, as a Markdown table for the manual.
+    pub fn table(&self) -> String {
+        let mut rows = vec![
+            ("seeds".to_owned(), format!("{}, {:.1} simulated hours", self.seeds, self.hours())),
+            (
+                "operations".into(),
+                format!("{} answered, {} refused, {} unknown", self.ops.ok, self.ops.fail, self.ops.unknown),
+            ),
+        ];
+        let faults: Vec<_> =
+            self.faults.iter().map(|(kind, n)| format!("`{kind}` {}", n.effective)).collect();
+        rows.push(("faults that took effect".into(), faults.join(", ")));
+        let judged = self.invariants.iter().filter(|(_, tally)| tally.checked > 0);
+        rows.extend(judged.map(|(of, tally)| {
+            (of.title().into(), format!("{} judged, {} violations", tally.checked, tally.violations))
+        }));
+        rows.iter().fold("| what | covered |\n|---|---|\n".into(), |table, (what, n)| {
+            format!("{table}| {what} | {n} |\n")
+        })
+    }
+
     fn hours(&self) -> f64 {
         self.time_us as f64 / 3.6e9
     }

@@ -68,7 +68,7 @@ impl Op {
     }
 }
 
-/// A write that a store accepted.
+/// A write or an open that a store accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Write {
     /// When it was seen.
@@ -81,8 +81,8 @@ pub struct Write {
     pub session: u64,
     /// Under which token.
     pub epoch: Epoch,
-    /// The version it became.
-    pub version: u64,
+    /// The version it became; `None` for an open.
+    pub version: Option<u64>,
 }
 
 /// A lease as it was held.
@@ -120,6 +120,8 @@ pub struct Run {
     pub writes: Vec<Write>,
     /// Leases.
     pub leases: Vec<Lease>,
+    /// When each session was last valid.
+    pub valid_until: HashMap<u64, Micros>,
     /// Faults.
     pub faults: Vec<Fault>,
     /// Memory samples: when, which process, how many bytes.
@@ -209,6 +211,7 @@ impl Run {
             Observed::Lease { of, session, from, until } => {
                 self.leases.push(Lease { of, session, from, until });
             }
+            Observed::Session { session, valid_until } => _ = self.valid_until.insert(session, valid_until),
             Observed::Rss { process, bytes } => self.rss.push((at, process, bytes)),
             Observed::Settled { leaders, state_hashes, orphan_leases } => {
                 self.settled.push(Settled { leaders, state_hashes, orphan_leases });

@@ -27,10 +27,10 @@ pub(crate) fn timeline(run: &Run, grain: GrainNo, ops: &[OpId]) -> Vec<String> {
     }
     for write in run.writes.iter().filter(|w| w.grain == grain && (from..=until).contains(&w.at)) {
         let text = format!(
-            "{}  stored {} version {} under {} of session {}",
+            "{}  {} {} under {} of session {}",
             at(write.at),
             write.slot,
-            write.version,
+            write.version.map_or("opened".into(), |version| format!("stored as version {version}")),
             write.epoch,
             write.session
         );

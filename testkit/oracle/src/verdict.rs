@@ -82,8 +82,8 @@ pub fn check(run: &Run) -> Verdict {
         invariants: findings.tallies,
         violations: findings.violations,
         failover_ms: failovers(run),
-        overlaps: overlaps.count,
-        longest_overlap_us: overlaps.longest_us,
+        overlaps: overlaps.len() as u64,
+        longest_overlap_us: overlaps.iter().map(|overlap| overlap.length_us()).max().unwrap_or(0),
         controls_caught: 0,
         controls: 0,
     }

@@ -78,19 +78,36 @@ fn i1_a_write_that_comes_in_after_a_higher_token_has_read_is_refused() {
     refused(&run(entries), Invariant::SingleActivation, "op 4 was stored under");
 }
 
-/// G1(b): what a session's node says after it knew that the session was over.
+/// G1(b): what a session's node says after the session was last valid.
 #[test]
 fn i1_an_answer_of_an_ended_session_is_refused_where_answers_are_timed() {
     let run = |until: u64, late: Option<u64>| {
         let mut h = counter();
         h.header.limits.late_us = late;
         h.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
-        h.saw(60, Observed::Lease { of: "w1".into(), session: 9, from: 0, until: until * 1000 });
+        h.saw(60, Observed::Session { session: 9, valid_until: until * 1000 });
         h
     };
-    accepted(&run(50, Some(10_000)), Invariant::SingleActivation);
+    accepted(&run(50, Some(10_000)), Invariant::LateAnswers);
     accepted(&run(40, None), Invariant::SingleActivation);
-    refused(&run(40, Some(10_000)), Invariant::SingleActivation, "op 9 was answered under session 9");
+    refused(&run(40, Some(10_000)), Invariant::LateAnswers, "op 9 was answered under session 9");
+    for (kind, end, session, is_late) in [
+        ("hold", 50, 9, false),
+        ("hold", 39, 9, true),
+        ("stall", 50, 5, false),
+        ("stall", 50, 9, true),
+        ("crash", 50, 5, true),
+    ] {
+        let mut h = run(40, Some(10_000));
+        (h.header.limits.holding_kinds, h.header.limits.pausing_kinds) =
+            (vec!["hold".into()], vec!["stall".into()]);
+        let verdict = h.fault(kind, (38, end), session, true).verdict();
+        assert_eq!(
+            verdict.invariants[&Invariant::LateAnswers].violations > 0,
+            is_late,
+            "{kind} of {session}"
+        );
+    }
 }
 
 #[test]
@@ -104,9 +121,12 @@ fn i1_a_write_under_a_stale_epoch_is_refused() {
     observed.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
     refused(
         &observed,
-        Invariant::SingleActivation,
+        Invariant::AcceptedWrites,
         "accepted version 3 under 1.5.1 after version 2 under 1.9.1",
     );
+    let mut opened = History::new();
+    opened.stored(12, 9, epoch(9, 1), None).stored(13, 5, epoch(5, 1), 1);
+    refused(&opened, Invariant::AcceptedWrites, "version 1 under 1.5.1 after an open under 1.9.1");
     let mut in_the_ledger = counter();
     in_the_ledger.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(3, 2, 9), entry(2, 3, 5)]);
     refused(&in_the_ledger, Invariant::SingleActivation, "op 2 was stored under 1.5.1 after 1.9.1");
@@ -129,7 +149,7 @@ fn i1_an_epoch_of_two_activations_is_refused() {
     let mut stored = counter();
     stored.stored(12, 5, epoch(5, 1), 1).stored(13, 6, epoch(5, 1), 2);
     stored.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
-    refused(&stored, Invariant::SingleActivation, "used by session 5 and by session 6");
+    refused(&stored, Invariant::AcceptedWrites, "used by session 5 and by session 6");
 }
 
 #[test]
@@ -140,7 +160,7 @@ fn i1_a_version_with_a_gap_is_refused() {
     let mut stored = counter();
     stored.stored(12, 5, epoch(5, 1), 1).stored(13, 5, epoch(5, 1), 3);
     stored.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
-    refused(&stored, Invariant::SingleActivation, "version 3 of ledger was stored after 1");
+    refused(&stored, Invariant::AcceptedWrites, "version 3 of ledger was stored after 1");
 }
 
 #[test]
@@ -189,14 +209,18 @@ fn i5_an_answer_that_hides_who_gave_it_is_refused() {
 }
 
 #[test]
-fn i5_overlapping_leases_are_counted() {
-    let mut h = counter();
-    h.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
-    let lease = |session, from, until| Observed::Lease { of: "C/1".into(), session, from, until };
-    h.saw(100, lease(5, 0, 26_000)).saw(100, lease(9, 26_000, 90_000)).saw(100, lease(11, 85_500, 95_000));
-    let verdict = h.verdict();
-    assert_eq!((verdict.overlaps, verdict.longest_overlap_us), (1, 4_500));
-    assert_eq!(verdict.standing(), Standing::Pass);
+fn i1_overlapping_leases_are_refused_where_clocks_were_within_their_bound() {
+    for (of, invariant) in [("C/1", Invariant::GrainLeases), ("A#3", Invariant::ShardLeases)] {
+        let mut h = History::new();
+        let lease = |session, from, until| Observed::Lease { of: of.into(), session, from, until };
+        h.saw(100, lease(5, 0, 26_000)).saw(100, lease(9, 26_000, 90_000)).saw(100, lease(9, 30_000, 40_000));
+        accepted(&h, invariant);
+        h.saw(100, lease(11, 85_500, 95_000));
+        refused(&h, invariant, "session 11 held it from 85 ms on, session 9 until 90 ms");
+        h.header.limits.clocks_within_bound = false;
+        let verdict = h.verdict();
+        assert_eq!((verdict.overlaps, verdict.longest_overlap_us, verdict.violation_count()), (1, 4_500, 0));
+    }
 }
 
 fn register(h: &mut History, span: (u64, u64), op: u64, call: Call, value: Value) {

@@ -1,5 +1,5 @@
 //! Aimed runs: what shows the harm of one missing rule soonest. `cargo xtask sim --controls` runs each of its
-//! controls aimed, and the tests run the same seeds with all rules on.
+//! controls aimed, and then the same seed with all rules on.
 //!
 //! An aim decides the faults and the load; sizes of time, latency and chance still come from the seed.
 
@@ -29,12 +29,23 @@ pub enum Aim {
     /// Workers crash one at a time, and every grain is asked all the time by clients that know all nodes:
     /// what is measured is the cluster, not when somebody asked next.
     Failover,
+    /// Leaders are cut off or crash under clients of the state store. Shows a read from a deposed leader, and a
+    /// repeated write whose refusal is believed.
+    Leaders,
 }
 
 impl Aim {
     /// All of them.
-    pub const ALL: [Self; 7] =
-        [Self::Store, Self::Lease, Self::Exit, Self::OwnTurn, Self::Ids, Self::Watch, Self::Failover];
+    pub const ALL: [Self; 8] = [
+        Self::Leaders,
+        Self::Store,
+        Self::Lease,
+        Self::Exit,
+        Self::OwnTurn,
+        Self::Ids,
+        Self::Watch,
+        Self::Failover,
+    ];
 
     /// As the command line names it.
     pub fn name(self) -> &'static str {
@@ -46,6 +57,7 @@ impl Aim {
             Self::Ids => "ids",
             Self::Watch => "watch",
             Self::Failover => "failover",
+            Self::Leaders => "leaders",
         }
     }
 
@@ -60,7 +72,7 @@ impl Aim {
         (params.metas, params.workers, params.together) = (3, 3, false);
         // The shortest lease that goes with quick elections, or a little more.
         (params.quick, params.ttl_ms) = (true, 2_000 + params.ttl_ms % 500);
-        params.at_once = 1;
+        (params.at_once, params.linger_ms, params.orderly) = (1, 0, false);
         params.faults = Duration::from_secs(30);
         params.gap_ms = 600;
         params.deadline_ms = 8_000;
@@ -83,7 +95,6 @@ impl Aim {
                 params.kinds = vec![Kind::Stall];
                 (params.keys, params.pause_ms, params.deadline_ms) = (4, 100, 20_000);
                 params.linger_ms = 3 * params.ttl_ms;
-                params.late_ms = Some(400);
                 params.clients = vec![(Workload::Register, 10), (Workload::Counter, 4)];
             }
             Self::OwnTurn => {
@@ -106,6 +117,11 @@ impl Aim {
                 (params.at_once, params.gap_ms) = (3, 200);
                 params.split = false;
             }
+            Self::Leaders => {
+                params.kinds = vec![Kind::Partition, Kind::Crash, Kind::Crash];
+                (params.workers, params.keys, params.pause_ms) = (1, 2, 40);
+                params.clients = vec![(Workload::Store, 6), (Workload::Counter, 1)];
+            }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];
                 params.faults = Duration::from_secs(60);
@@ -118,6 +134,6 @@ impl Aim {
 
     /// Whether a partition hits a member, which only other members lose, rather than a worker.
     pub fn cuts_members(self) -> bool {
-        self == Self::Watch
+        matches!(self, Self::Watch | Self::Leaders)
     }
 }

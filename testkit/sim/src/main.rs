@@ -2,13 +2,16 @@
 //! that is not drawn from it. Runs one seed and prints its outcome as one line of JSON.
 //!
 //! - `params`: what a seed decides; `aim`: runs aimed at one rule. - `world`: what a simulated machine gives a node.
-//! - `cluster`: the machines and what runs on them. - `nemesis`: what goes wrong, and whether it hurt.
+//! - `cluster`: the machines; `process` and `callers`: what runs on them.
+//! - `nemesis`: what goes wrong, and whether it hurt.
 //! - `run`: the loop over simulated time. - `trace`: whether two runs were the same.
 
 mod aim;
+mod callers;
 mod cluster;
 mod nemesis;
 mod params;
+mod process;
 mod run;
 mod trace;
 mod world;
@@ -53,7 +56,7 @@ fn asked() -> Result<(run::Asked, Option<String>)> {
                     Some(part.with_context(|| format!("no part is called {name}; parts are {all}"))?);
             }
             "--log" => log = Some(value()?),
-            "--history" => asked.history = Some(value()?.into()),
+            "--history" => asked.history = Some(std::path::absolute(value()?)?),
             other => bail!("unknown argument {other}; {USAGE}"),
         }
     }
@@ -67,9 +70,13 @@ fn main() -> Result<()> {
         let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
         lines.with_ansi(false).with_timer(trace::SimTime).init();
     }
+    // For sled's files. Their paths are relative, and so the same in every run.
+    let folder = tempfile::Builder::new().prefix(&format!("millet-sim-{}-", std::process::id())).tempdir()?;
+    std::env::set_current_dir(&folder)?;
     // A thread of its own: hashers are seeded per thread, and what logging did on this one must not count.
     let running = std::thread::Builder::new().stack_size(STACK).spawn(move || run::seed(&asked))?;
     let outcome = running.join().map_err(|_| anyhow!("the simulation itself panicked"))??;
+    drop(folder);
     println!("{}", serde_json::to_string(&outcome)?);
     // A run that shows nothing has not passed.
     let shows = matches!(outcome.verdict.standing(), Standing::Pass | Standing::Idle);

@@ -88,8 +88,10 @@ pub struct Params {
     pub issuers: u64,
     /// How long a register's reading and a counter's append take.
     pub linger_ms: u64,
-    /// How long an answer is under way at most, where that can be said.
-    pub late_ms: Option<u64>,
+    /// The members' state engine.
+    pub engine: &'static str,
+    /// Nothing breaks: an operator lets nodes leave, drains them and moves grains, one step at a time.
+    pub orderly: bool,
     /// What it is aimed at.
     pub aim: Option<Aim>,
     /// What is left out, to see that this does not pass.
@@ -107,7 +109,9 @@ impl Params {
     /// What `seed` decides. With `only`, faults of no other kind; with `aim`, what that decides.
     pub fn of(seed: u64, only: Option<Kind>, aim: Option<Aim>) -> Self {
         let mut params = Self::drawn(seed, only);
-        if let Some(aim) = aim {
+        // Every fifth seed takes the next aim, so that campaigns see the sharpest runs too.
+        let in_turn = Aim::ALL[(seed / 5 % Aim::ALL.len() as u64) as usize];
+        if let Some(aim) = aim.or((only.is_none() && seed.is_multiple_of(5)).then_some(in_turn)) {
             aim.apply(&mut params);
         }
         params
@@ -122,12 +126,9 @@ impl Params {
         };
         let together = dice.below(3) == 0;
         let (shortest, quick) = (dice.below(3), dice.below(3) == 0);
-        let quiet = only.is_none() && dice.below(5) == 0;
-        // Swarm testing: a run has some kinds only, so that none hides what another would show. Leaves have dice of their
-        // own: the seeds that are aimed at a rule stay the runs that they were.
-        let leaves = SeededEntropy::new(seed ^ 0x006c_6561_7665).below(2) == 0;
-        let has = |kind: &Kind| if *kind == Kind::Leave { leaves } else { dice.below(2) == 0 };
-        let kinds = Kind::ALL.into_iter().filter(has).collect();
+        let orderly = only.is_none() && dice.below(5) == 0;
+        // Swarm testing: a run has some kinds only, so that none hides what another would show.
+        let kinds = Kind::ALL.into_iter().filter(|_| dice.below(2) == 0).collect();
         // From the shortest that the start-up check lets through with such elections.
         let ttl_ms = if quick { 2_000 } else { 3_500 } + 250 * dice.below(9);
         Self {
@@ -145,14 +146,16 @@ impl Params {
             pause_ms: 150 + 50 * dice.below(8),
             deadline_ms: [1_000, 2_000, 4_000, 8_000][usize::try_from(dice.below(4)).unwrap_or(0)],
             skewed: dice.below(3) > 0,
-            kinds: match (quiet, only) {
-                (true, _) => Vec::new(),
+            kinds: match (orderly, only) {
+                // While the only member is away, nothing can be saved.
+                (true, _) if metas == 1 => Vec::new(),
+                (true, _) => vec![Kind::Leave, Kind::Drain, Kind::Move],
                 (_, Some(kind)) => vec![kind],
                 (_, None) => kinds,
             },
             gap_ms: 500 + dice.below(3_000),
             faults: Duration::from_secs(40 + dice.below(40)),
-            at_once: 2,
+            at_once: if orderly { 1 } else { 2 },
             points: Point::ALL.to_vec(),
             clients: vec![
                 (Workload::Counter, 3),
@@ -161,11 +164,14 @@ impl Params {
                 (Workload::Singleton, 1),
                 (Workload::Idle, 1),
                 (Workload::Snowflake, 1),
+                (Workload::WriteBehind, 1),
+                (Workload::Store, 2),
             ],
-            split: false,
+            split: dice.below(4) == 0,
             issuers: 4,
-            linger_ms: 0,
-            late_ms: None,
+            linger_ms: if dice.below(3) == 0 { dice.below(400) } else { 0 },
+            engine: if dice.below(2) == 0 { "sled" } else { "redb" },
+            orderly,
             aim: None,
             without: None,
         }
@@ -216,19 +222,24 @@ impl Params {
         node.name = name.to_owned();
         let roles = [member.then_some("meta"), worker.then_some("worker")];
         node.roles = roles.into_iter().flatten().map(str::to_owned).collect();
-        node.data_dir = "/data".into();
-        node.state_engine = "redb".into();
+        node.data_dir = format!("data/{name}");
+        node.state_engine = self.engine.into();
         node.peer_listen = format!("0.0.0.0:{PEER}");
         node.peer_advertise = format!("{name}:{PEER}");
         let api = |listen: String| if worker { listen } else { String::new() };
         node.api_listen = api(format!("0.0.0.0:{API}"));
         node.api_advertise = api(format!("{name}:{API}"));
         node.admin_listen = String::new();
-        node.members = (1..=self.metas).map(|n| format!("m{n}:{PEER}")).collect();
+        node.members = self.members();
         node.snapshot_every = self.snapshot_every;
         node.log_segment_bytes = 256 * 1024;
         config.security.allow_plaintext = true;
         config
+    }
+
+    /// The members' addresses, in the order of [`Params::nodes`].
+    pub fn members(&self) -> Vec<String> {
+        (1..=self.metas).map(|n| format!("m{n}:{PEER}")).collect()
     }
 
     /// Where callers from outside connect.
@@ -249,6 +260,7 @@ impl Params {
             ids_at_once: 8,
             issuers: self.issuers,
             split: self.split,
+            orderly: self.orderly,
         }
     }
 }

@@ -3,10 +3,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use mad_turmoil::{rand::set_rng, time::SimClocksGuard};
-use millet_oracle::{Header, Invariant, Limits, Verdict, check_history};
-use millet_workload::{Buffer, Recorder};
+use millet_core::control::{self, Accepted};
+use millet_oracle::{Header, Invariant, Limits, Verdict, check_history, history::Observed};
+use millet_workload::{Buffer, Recorder, recorded};
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::{
@@ -20,8 +22,13 @@ use crate::{
 
 /// One step of every machine: the finest time a message can take.
 const STEP: Duration = Duration::from_millis(1);
+/// Steps between two looks at the cluster. A prime, so that faults meet every phase of the product's timers.
+const STEPS_A_LOOK: usize = 7;
 /// What every stage after the faults may take: the longest is a call's deadline and what follows it.
 const STAGE: Duration = Duration::from_secs(60);
+
+/// What an answer takes to its caller at most, where no fault holds it up: two links, and plenty to spare.
+const LATE_US: u64 = 200_000;
 
 /// What a run was.
 #[derive(Serialize, Debug)]
@@ -64,6 +71,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
     let history = Buffer::default();
     let axis = Arc::new(SimClock::of(usize::MAX));
     let recorder = Recorder::new(axis, history.clone(), &header(&params))?;
+    record_writes(recorder.clone());
     let (shortest, longest) = params.latency_ms;
     let mut sim = turmoil::Builder::new()
         .rng_seed(asked.seed)
@@ -79,7 +87,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
     let mut nemesis = Nemesis::new(params.clone(), recorder.clone());
     let mut broken = Vec::new();
     let gone = drive(&params, &mut sim, &mut cluster, &mut nemesis, &mut broken);
-    cluster.close(&recorder);
+    cluster.shared.leases.record();
     recorder.finish().context("the history")?;
     drop(clocks);
     if let Err(e) = gone {
@@ -99,11 +107,37 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
     Ok(Outcome { verdict, broken, trace, events, kinds, params })
 }
 
+/// Writes down what the state store accepts, when the first member applies it.
+fn record_writes(recorder: Arc<Recorder>) {
+    let newest = Mutex::new((0, 0));
+    control::on_accepted(Box::new(move |Accepted { at, grain, slot, token, version }| {
+        if at > *newest.lock() {
+            *newest.lock() = at;
+            let (session, epoch, version) = (token.session.0, recorded(token.epoch), version.map(|v| v.0));
+            recorder.observe(Observed::Write {
+                grain: grain.to_string(),
+                slot: slot.into(),
+                session,
+                epoch,
+                version,
+            });
+        }
+    }));
+}
+
 fn header(params: &Params) -> Header {
+    use Invariant::{
+        AcceptedWrites, Convergence, GrainLeases, LateAnswers, Linearizable, NoLostWrite, ShardLeases,
+    };
+    let mut requires = vec![NoLostWrite, Convergence, Linearizable, AcceptedWrites, GrainLeases, LateAnswers];
+    // Aimed runs may call no sharded grain.
+    requires.extend(params.aim.is_none().then_some(ShardLeases));
+    let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name().to_owned()).collect();
     let limits = Limits {
-        // What every run has.
-        requires: vec![Invariant::NoLostWrite, Invariant::Convergence, Invariant::Linearizable],
-        late_us: params.late_ms.map(|ms| ms * 1_000),
+        requires,
+        late_us: Some(LATE_US),
+        holding_kinds: names(&[Kind::Partition, Kind::OneWay, Kind::Hold, Kind::PointStall]),
+        pausing_kinds: names(&[Kind::Stall]),
         ..Limits::default()
     };
     let off = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
@@ -134,10 +168,12 @@ fn drive(
                 host.machine.take_panics().into_iter().map(|p| format!("{}: {p}", host.machine.name)),
             );
         }
-        cluster.observe(nemesis.recorder(), broken);
-        let done = *cluster.done.lock();
+        cluster.observe(broken);
+        let done = *cluster.shared.done.lock();
         let over = match stage {
             Stage::Settle => cluster.settled(nemesis.recorder()),
+            // What is cut short would not end in good order.
+            Stage::Faults if params.orderly && nemesis.is_busy() && now < params.faults + STAGE => false,
             stage => is_over(stage, now, params, done, clients),
         };
         if over {
@@ -151,8 +187,13 @@ fn drive(
         if stage != Stage::Faults && now > since + STAGE {
             bail!("{stage:?} did not end within {STAGE:?} of simulated time: {done:?}");
         }
-        sim.step().map_err(|e| anyhow!("at {now:?}: {e}"))?;
+        for _ in 0..STEPS_A_LOOK {
+            world::set_now(sim.elapsed());
+            sim.step().map_err(|e| anyhow!("at {now:?}: {e}"))?;
+        }
     }
+    let unread = cluster.shared.done.lock().read;
+    ensure!(unread == Some(0), "grains that could not be read back: {unread:?}");
     Ok(())
 }
 

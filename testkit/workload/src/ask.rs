@@ -7,7 +7,7 @@ use millet::{CallError, Key, Ran, core::Service as _};
 use millet_oracle::history::{Account, Call, OpId, Sent, Served, Value, Workload};
 
 use crate::{
-    grains::{Appended, Pages, account, counter, issuer, register, singleton, sleeper},
+    grains::{Appended, Pages, account, counter, diary, issuer, register, singleton, sleeper},
     recorder::Recorder,
     way::Way,
 };
@@ -31,6 +31,7 @@ pub(crate) fn type_name(workload: Workload) -> &'static str {
         Workload::Store => crate::store_register::TYPE,
         Workload::Singleton => singleton::SingletonService::NAME,
         Workload::Idle => sleeper::SleeperService::NAME,
+        Workload::WriteBehind => diary::DiaryService::NAME,
         Workload::Snowflake => issuer::IssuerService::NAME,
     }
 }
@@ -135,6 +136,12 @@ async fn dispatch<W: Way>(
         }
         (Workload::Idle, Call::Append) => {
             appended(way.call::<sleeper::sleeper::Append>(k, sleeper::sleeper::AppendArgs { op }, d).await)
+        }
+        (Workload::WriteBehind, Call::Append) => {
+            appended(way.call::<diary::diary::Append>(k, diary::diary::AppendArgs { op }, d).await)
+        }
+        (Workload::WriteBehind, Call::Ledger) => {
+            pages(way.call::<diary::diary::Read>(k, diary::diary::ReadArgs {}, d).await)
         }
         (Workload::Counter, Call::Ledger) => {
             pages(way.call::<counter::counter::Read>(k, counter::counter::ReadArgs {}, d).await)

@@ -1,7 +1,7 @@
 //! The grains and clients that simulation and torture run, and the history they write.
 //!
 //! - `grains`: what runs on nodes, written as a user would; [`install`] gives them to a node.
-//! - `host`: what a process lends its grains.
+//! - `host`: what a process lends its grains; `leases`: what they held when.
 //! - `recorder`: the history as it comes about.
 //! - `way`: how a client gets into the cluster, in process or over the network.
 //! - `load`: the clients; `ask`: their calls; `settings`: who does how much.
@@ -14,6 +14,7 @@ mod ask;
 mod dice;
 pub mod grains;
 mod host;
+mod leases;
 mod load;
 mod read_back;
 mod recorder;
@@ -23,7 +24,8 @@ mod way;
 
 pub use dice::Dice;
 pub use grains::install;
-pub use host::Host;
+pub use host::{Host, recorded};
+pub use leases::Leases;
 pub use load::{Stop, client};
 pub use read_back::{converge, read_back};
 pub use recorder::{Buffer, Recorder};

@@ -95,6 +95,7 @@ impl<W: Way> Client<W> {
             Workload::Counter | Workload::Singleton => self.ledger(key).await,
             // Its own, or others would keep it awake.
             Workload::Idle => self.ledger(u64::from(self.role.client) << 32 | self.base()).await,
+            Workload::WriteBehind => self.diary(key).await,
             Workload::Account => self.transfer(key).await,
             Workload::Register => self.register(key).await,
             Workload::Snowflake => {
@@ -113,7 +114,7 @@ impl<W: Way> Client<W> {
         let call = match self.dice.below(100) {
             _ if self.only_reads() => Call::Ledger,
             0..=4 => Call::Ledger,
-            95.. if self.role.workload == Workload::Counter => return self.tell(key).await,
+            90.. if self.role.workload == Workload::Counter => return self.tell(key).await,
             5..=9 if self.role.workload != Workload::Idle => Call::StepDown,
             _ => Call::Append,
         };
@@ -121,10 +122,22 @@ impl<W: Way> Client<W> {
         let _ = self.perform(way, key, call).await;
     }
 
-    /// An append that the key's neighbour tells it.
+    /// An answer promises that the entry stays only where nothing crashes.
+    async fn diary(&mut self, key: u64) {
+        let (way, workload) = (self.way(), Workload::WriteBehind);
+        let (op, call) =
+            self.recorder.invoke(self.role.client, workload, (type_name(workload), key), |_| Call::Append);
+        let end = match ask(&self.ways[way], workload, key, op, &call, self.settings.deadline).await {
+            Ok(_) if !self.settings.orderly => Err(Failed { ran: Ran::Unknown, why: "not saved yet".into() }),
+            end => end,
+        };
+        let _ = record(&self.recorder, op, end);
+    }
+
+    /// An append that the key's neighbour tells it, or that a timer of its own makes.
     async fn tell(&mut self, key: u64) {
         let base = self.base();
-        let neighbour = base + (key - base + 1) % self.settings.keys;
+        let neighbour = base + (key - base + self.dice.below(2)) % self.settings.keys;
         let grain = (type_name(Workload::Counter), key);
         let (op, _) = self.recorder.invoke(self.role.client, Workload::Counter, grain, |_| Call::Append);
         let way = self.way();

@@ -45,8 +45,10 @@ pub async fn read_back<W: Way>(
     bound: Duration,
 ) -> usize {
     recorder.phase(Phase::ReadBack);
+    // Issuers keep nothing, and refuse for as long as their wall clock is behind (R33).
+    let with_state = recorder.asked().into_iter().filter(|(workload, _)| *workload != Workload::Snowflake);
     let (accounts, others): (Vec<_>, Vec<_>) =
-        recorder.asked().into_iter().partition(|(workload, _)| *workload == Workload::Account);
+        with_state.partition(|(workload, _)| *workload == Workload::Account);
     let mut unread = 0;
     let reading = |settled| Reading {
         ways: ways.clone(),
@@ -136,7 +138,7 @@ async fn once<W: Way>(
 /// Asks one grain once.
 async fn one<W: Way>(reading: &Reading<W>, client: u32, workload: Workload, key: u64, way: usize) -> bool {
     let call = match workload {
-        Workload::Counter | Workload::Singleton | Workload::Idle => Call::Ledger,
+        Workload::Counter | Workload::Singleton | Workload::Idle | Workload::WriteBehind => Call::Ledger,
         Workload::Account => Call::Account,
         Workload::Register | Workload::Store => Call::Read,
         Workload::Snowflake => Call::Ids { count: 1 },

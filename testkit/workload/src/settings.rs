@@ -38,6 +38,8 @@ pub struct Settings {
     /// read, the others stay each at one of the further ways and only read. A caller that stays attached
     /// to a node sees what that node still says after it has lost its right.
     pub split: bool,
+    /// Whether every activation ends in good order, so that write-behind loses nothing.
+    pub orderly: bool,
 }
 
 impl Default for Settings {
@@ -59,6 +61,7 @@ impl Default for Settings {
             ids_at_once: 32,
             issuers: 6,
             split: false,
+            orderly: false,
         }
     }
 }

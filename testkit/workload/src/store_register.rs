@@ -1,6 +1,6 @@
 //! Registers straight in a state store, without any grain: compare-and-set as the store offers it, by
 //! token and version. Every operation opens the row under a token of its own, the highest so far, which
-//! fences all operations under way; then it writes what it opened.
+//! fences all operations under way; then it writes what it opened. A read only loads, as a sharded grain does.
 
 use std::{
     sync::{
@@ -12,8 +12,8 @@ use std::{
 
 use bytes::Bytes;
 use millet_core::{
-    Epoch, GrainId, GrainType, Grant, SessionId,
-    store::{StateStore, StoreError, Stored, Token, Version, Write},
+    Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
+    store::{StateStore, StoreError, Stored, Token, Write},
 };
 use millet_oracle::history::{Call, OpId, Value, Workload};
 
@@ -29,10 +29,13 @@ pub(crate) const TYPE: &str = "proof.Store";
 const SLOT: &str = "register";
 /// No session ends these tokens.
 const SESSION: SessionId = SessionId(u64::MAX);
+/// Above every session, or the store would sweep the floors of empty registers.
+const FIRST_GRANT: u64 = 1 << 40;
 
 /// The registers of one store. Share one by `Arc` between all its clients: it hands out the tokens.
 pub struct StoreRegisters {
-    store: Arc<dyn StateStore>,
+    /// Connections to the one store; a client stays with one of them.
+    stores: Vec<Arc<dyn StateStore>>,
     tokens: AtomicU64,
     ty: GrainType,
 }
@@ -49,9 +52,9 @@ impl From<StoreError> for NoAnswer {
     fn from(e: StoreError) -> Self {
         let why = e.to_string();
         match e {
-            StoreError::Unavailable(_) | StoreError::TooLarge { .. } => Self::NotDone(why),
-            // A store's client may have asked several times: fenced is the last attempt, an earlier one
-            // may have written before the floor rose.
+            StoreError::Unavailable(_) | StoreError::TooLarge { .. } | StoreError::Fenced { .. } => {
+                Self::NotDone(why)
+            }
             _ => Self::Unknown(why),
         }
     }
@@ -60,8 +63,13 @@ impl From<StoreError> for NoAnswer {
 impl StoreRegisters {
     /// Registers in this store.
     pub fn new(store: Arc<dyn StateStore>) -> Arc<Self> {
+        Self::over(vec![store])
+    }
+
+    /// The same over several connections, which may follow different leaders.
+    pub fn over(stores: Vec<Arc<dyn StateStore>>) -> Arc<Self> {
         let ty = GrainType::new(TYPE).expect("a valid type name");
-        Arc::new(Self { store, tokens: AtomicU64::new(1), ty })
+        Arc::new(Self { stores, tokens: AtomicU64::new(FIRST_GRANT), ty })
     }
 
     /// Carries out one operation and records it.
@@ -73,7 +81,7 @@ impl StoreRegisters {
         call: impl FnOnce(OpId) -> Call,
     ) -> Option<Value> {
         let (op, call) = recorder.invoke(client, Workload::Store, (TYPE, key), call);
-        match self.carry_out(key, &call).await {
+        match self.carry_out(&*self.stores[client as usize % self.stores.len()], key, &call).await {
             Ok(value) => {
                 recorder.ok(op, None, value.clone());
                 return Some(value);
@@ -84,36 +92,30 @@ impl StoreRegisters {
         None
     }
 
-    async fn carry_out(&self, key: u64, call: &Call) -> Result<Value, NoAnswer> {
+    async fn carry_out(&self, store: &dyn StateStore, key: u64, call: &Call) -> Result<Value, NoAnswer> {
         let grain = GrainId::new(self.ty.clone(), key);
         let grant = Grant { generation: 1, index: self.tokens.fetch_add(1, Ordering::Relaxed) };
         let token = Token { epoch: Epoch { grant, activation: 1 }, session: SESSION };
+        let stored = match call {
+            Call::Read => store.load(&grain, SLOT, ShardId(0), token).await,
+            _ => store.open(&grain, SLOT, token).await,
+        };
         // An open that may have been done has written nothing that a register holds.
-        let Stored { version, value } =
-            self.store.open(&grain, SLOT, token).await.map_err(|e| NoAnswer::NotDone(e.to_string()))?;
+        let Stored { version, value } = stored.map_err(|e| NoAnswer::NotDone(e.to_string()))?;
         let held = value.map_or(Ok(0), |bytes| decode(&bytes))?;
-        let write = |value: u64| self.save(&grain, token, version, value);
+        let write = |value: u64| {
+            let write = Write { grain: &grain, slot: SLOT, shard: None, token, version };
+            store.save(write, Bytes::copy_from_slice(&value.to_le_bytes()))
+        };
         match *call {
             Call::Read => Ok(Value::Register { value: held }),
-            Call::Write { value } => write(value).await.map(|()| Value::Done),
+            Call::Write { value } => Ok(write(value).await.map(|_| Value::Done)?),
             Call::Cas { from, to } if from == held => {
-                write(to).await.map(|()| Value::Swapped { done: true, seen: held })
+                Ok(write(to).await.map(|_| Value::Swapped { done: true, seen: held })?)
             }
             Call::Cas { .. } => Ok(Value::Swapped { done: false, seen: held }),
             ref other => Err(NoAnswer::NotDone(format!("a store has no {other:?}"))),
         }
-    }
-
-    async fn save(
-        &self,
-        grain: &GrainId,
-        token: Token,
-        version: Version,
-        value: u64,
-    ) -> Result<(), NoAnswer> {
-        let write = Write { grain, slot: SLOT, shard: None, token, version };
-        self.store.save(write, Bytes::copy_from_slice(&value.to_le_bytes())).await?;
-        Ok(())
     }
 }
 
@@ -139,7 +141,7 @@ pub async fn store_client(
         let key =
             done / (settings.keys * settings.ops_per_key).max(1) * settings.keys + dice.below(settings.keys);
         let expected = if last_seen.0 == key { last_seen.1 } else { 0 };
-        let act = dice.below(10);
+        let act = if settings.split && role.client % 2 == 1 { 0 } else { dice.below(10) };
         let call = |op| match act {
             0..=3 => Call::Read,
             4..=6 => Call::Write { value: op },

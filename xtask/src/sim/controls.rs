@@ -71,8 +71,10 @@ impl Control {
 }
 
 const CONTROLS: &[Control] = &[
-    Control::rule("Fence", Show::Aim("store"), "I1 ", "no fence: stores take lower tokens"),
+    Control::rule("Fence", Show::Aim("store"), "I1a ", "no fence: stores take lower tokens"),
     Control::rule("Lease", Show::Aim("lease"), "I2 ", "no lease: a node trusts its session for ever"),
+    Control::rule("Lease", Show::Aim("lease"), "I1b ", "the same: two nodes hold one grain"),
+    Control::rule("Lease", Show::Only("partition"), "I1c ", "the same: two nodes hold one shard"),
     Control::rule("R2", Show::Aim("store"), "I1 ", "loading without opening: floors do not rise"),
     Control::rule("R3", Show::Any, "I1 ", "the grant alone as token"),
     Control::rule("OwnTurn", Show::Aim("own_turn"), "I1 ", "turns that end with their caller, half-way"),
@@ -80,8 +82,8 @@ const CONTROLS: &[Control] = &[
     Control::rule("EpochKept", Show::Only("all_crash"), "I3 ", "votes and grants that a restart forgets"),
     Control::rule("SnowflakeSession", Show::Aim("ids"), "I8 ", "worker ids without a session"),
     Control::rule("R17", Show::Aim("watch"), "R17", "a watch without revision, that goes back"),
-    Control::rule("R12", Show::Aim("exit"), "I1 ", "the deadline in a global"),
-    Control::rule("Exit", Show::Aim("exit"), "I1 ", "no exit check"),
+    Control::rule("R12", Show::Aim("exit"), "I1d ", "the deadline in a global"),
+    Control::rule("Exit", Show::Aim("exit"), "I1d ", "no exit check"),
     Control::part("load", "INVALID I2 ", "nobody calls"),
     Control::part("faults", "I12", "no fault begins"),
     Control::part("read_back", "INVALID I2 ", "nothing is read once more at the end"),

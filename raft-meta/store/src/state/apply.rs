@@ -23,9 +23,27 @@ const SWEEP_ROWS: usize = 256;
 /// And read at once.
 const SWEEP_BYTES: usize = 4096;
 
+/// Where the rules read rows: an engine, or a map in the proof's models.
+pub trait RowSource {
+    /// The value of a key.
+    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>>;
+}
+
+impl RowSource for dyn Engine {
+    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.get(key)
+    }
+}
+
+/// What one operation is answered, and which rows it changes. An error is one of `source`.
+pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<Put>)> {
+    let mut rows = Rows::new(source);
+    Ok((rows.apply(op, true)?, rows.into_changes()))
+}
+
 /// The engine's rows and changes not yet made in it.
-pub(super) struct Rows<'a> {
-    engine: &'a dyn Engine,
+pub(super) struct Rows<'a, S: ?Sized = dyn Engine> {
+    engine: &'a S,
     changes: BTreeMap<Bytes, Option<Bytes>>,
 }
 
@@ -46,8 +64,8 @@ impl From<io::Error> for Fault {
     }
 }
 
-impl<'a> Rows<'a> {
-    pub fn new(engine: &'a dyn Engine) -> Self {
+impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
+    pub fn new(engine: &'a S) -> Self {
         Self { engine, changes: BTreeMap::new() }
     }
 
@@ -59,7 +77,7 @@ impl<'a> Rows<'a> {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
         match self.changes.get(key) {
             Some(changed) => Ok(changed.clone()),
-            None => self.engine.get(key),
+            None => self.engine.row(key),
         }
     }
 
@@ -235,7 +253,9 @@ impl<'a> Rows<'a> {
         self.raise_generation(&grain.ty, token.epoch.grant)?;
         Ok(next)
     }
+}
 
+impl Rows<'_> {
     /// The next heads and, where they end, one row more: behind them are values, which are long.
     fn heads(&self, mut from: Bytes) -> io::Result<Vec<(Bytes, Bytes)>> {
         let mut page = Vec::new();

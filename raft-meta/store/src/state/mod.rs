@@ -15,12 +15,17 @@ use std::{
 };
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use millet_core::{GrainId, SessionId, ShardId, store::Token};
-use millet_proto::state::Done;
+use millet_core::{
+    GrainId, SessionId, ShardId,
+    control::{self, Accepted},
+    store::Token,
+};
+use millet_proto::state::{Done, Op};
 use xxhash_rust::xxh3::Xxh3;
 
 use self::{apply::Rows, copy::Copied};
 pub use self::{
+    apply::{RowSource, decide},
     command::{StateCommand, StateReply, StateResult, Unreadable},
     recover::{StateSurvey, recover, survey},
 };
@@ -106,10 +111,11 @@ impl GroupMachine for StateGroup {
                 None => {}
                 Some(StateCommand::Batch(ops)) => {
                     let (mut results, mut bytes) = (Vec::new(), 0);
-                    for op in &ops {
+                    for (position, op) in ops.iter().enumerate() {
                         // Clients ask for the rest again.
                         let is_told = entry.wanted && bytes < REPLY_BYTES;
                         let result = rows.apply(op, is_told)?;
+                        control::accepted(|| accepted((entry.index, position), op, &result));
                         if is_told {
                             bytes += read_bytes(&result);
                             results.push(result);
@@ -176,6 +182,12 @@ impl StateReader {
         }
         Ok((applied(engine)?.index == before).then(|| (before, hash.digest())))
     }
+}
+
+fn accepted<'a>(at: (u64, usize), op: &'a Op, result: &StateResult) -> Option<Accepted<'a>> {
+    let (Op::Open { grain, slot, token } | Op::Write { grain, slot, token, .. }) = op else { return None };
+    let version = if let Done::Written(version) = result.as_ref().ok()? { Some(*version) } else { None };
+    Some(Accepted { at, grain, slot, token: *token, version })
 }
 
 fn read_bytes(result: &StateResult) -> usize {

@@ -8,11 +8,11 @@
 mod node;
 mod step;
 
-use millet_core::{Epoch, Grant, SessionId, memory_store::Tables};
+use millet_core::{Epoch, Grant, SessionId};
 use millet_directory::leases::AcquireId;
 use stateright::{Model, Property};
 
-use crate::{holder::Standing, meta::Meta};
+use crate::{holder::Standing, meta::Meta, tables::Tables};
 pub use node::{Activation, Node, Slot, Stage};
 
 /// Bounds and features of one run: the test's name states them.

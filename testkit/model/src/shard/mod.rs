@@ -8,7 +8,6 @@ mod node;
 
 use millet_core::{
     Grant, Revision, SessionId, ShardId,
-    memory_store::Tables,
     model::{ShardState, ViewSnapshot},
 };
 use millet_directory::meta::ShardAck;
@@ -19,7 +18,10 @@ use std::{
     sync::Arc,
 };
 
-use crate::meta::{Meta, sharded};
+use crate::{
+    meta::{Meta, sharded},
+    tables::Tables,
+};
 pub use node::Node;
 
 /// The one shard.

@@ -9,7 +9,6 @@ use std::{
 
 use millet_core::{
     BootTime, Grant, Revision, SessionId,
-    memory_store::Tables,
     model::{ViewSnapshot, WatchEvent, Watched},
 };
 use millet_directory::{
@@ -23,6 +22,7 @@ use super::{Action, Message, SHARD, Shards, ack};
 use crate::{
     holder::{Holder, Standing},
     meta::{Meta, TTL_MS, sharded},
+    tables::Tables,
 };
 
 /// A turn under way: the grant and the session it was claimed under.
@@ -211,7 +211,7 @@ impl Node {
     }
 
     /// As `Directory::open_shard`: only for as long as it is wanted.
-    pub fn open(&mut self, store: &mut Tables) {
+    pub(crate) fn open(&mut self, store: &mut Tables) {
         let Some((grant, session)) = self.opening.take() else { return };
         if self.book.stage(&key()) == Some((Stage::Opening, grant)) {
             let ok = store.open_shard(sharded(), SHARD, grant, session).is_ok();

@@ -1,21 +1,14 @@
 //! What answers say about who served them, in the order of real time: tokens of a grain never go back
 //! (I3), nor do grants of a singleton's one shard, whichever of its grains is asked; one token is one
-//! activation (I1); every answer of a grain names its token, and overlapping leases are counted (I5).
+//! activation (I1); every answer of a grain names its token (I5).
 
 use std::collections::HashMap;
 
 use crate::{
     findings::Findings,
     history::{Epoch, Invariant, Micros, OpId, Served, Workload},
-    run::{GrainNo, Lease, Op},
+    run::{GrainNo, Op},
 };
-
-/// Leases that overlapped, as far as they were observed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Overlaps {
-    pub(crate) count: u64,
-    pub(crate) longest_us: Micros,
-}
 
 struct Answered {
     invoked: Micros,
@@ -88,29 +81,6 @@ fn in_order(f: &mut Findings<'_>, invariant: Invariant, answers: Vec<Answered>) 
         );
         f.violated(invariant, a.grain, &[highest.1, a.op], what);
     }
-}
-
-/// Counts overlaps of leases of the same grain or shard.
-pub(crate) fn overlaps(leases: &[Lease]) -> Overlaps {
-    let mut of: HashMap<&str, Vec<&Lease>> = HashMap::new();
-    for lease in leases {
-        of.entry(&lease.of).or_default().push(lease);
-    }
-    let mut found = Overlaps::default();
-    for held in of.values_mut() {
-        held.sort_by_key(|lease| lease.from);
-        let mut longest: Option<&Lease> = None;
-        for lease in held {
-            if let Some(before) = longest.filter(|l| l.session != lease.session && l.until > lease.from) {
-                found.count += 1;
-                found.longest_us = found.longest_us.max(before.until.min(lease.until) - lease.from);
-            }
-            if longest.is_none_or(|l| lease.until > l.until) {
-                longest = Some(lease);
-            }
-        }
-    }
-    found
 }
 
 /// Whether the operation was answered by a session.

@@ -124,7 +124,8 @@ fn chain(f: &mut Findings<'_>, grain: GrainNo, (reader, _, entries): &Reading<'_
             let what = format!("op {} was stored under {} after {}", after.op, after.epoch, before.epoch);
             f.violated(Invariant::SingleActivation, grain, &ops, what);
         }
-        if after.version != before.version + 1 {
+        let together = reader.workload == Workload::WriteBehind && after.version == before.version;
+        if !together && after.version != before.version + 1 {
             let what = format!(
                 "op {} was stored as version {} right after version {}",
                 after.op, after.version, before.version

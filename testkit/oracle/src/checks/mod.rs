@@ -4,13 +4,15 @@ mod converge;
 mod epochs;
 mod ids;
 mod late;
+mod leases;
 mod ledger;
 mod register;
 mod surroundings;
 mod transfers;
 mod writes;
 
-pub(crate) use epochs::{overlaps, session_of};
+pub(crate) use epochs::session_of;
+pub(crate) use leases::overlaps;
 pub(crate) use surroundings::{effects, short_of};
 
 use crate::findings::Findings;
@@ -20,6 +22,7 @@ pub(crate) fn all(findings: &mut Findings<'_>) {
     writes::check(findings);
     ledger::check(findings);
     epochs::check(findings);
+    leases::check(findings);
     late::check(findings);
     register::check(findings);
     ids::check(findings);

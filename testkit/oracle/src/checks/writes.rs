@@ -1,5 +1,5 @@
-//! I1 on what a store was seen to accept: tokens of a state never go down, a token belongs to one
-//! session, and every version is the one before plus one.
+//! I1a, on what a store was seen to accept: tokens of a state never go down, from an open on; a token belongs to one
+//! session; and every version is the one before plus one.
 
 use std::collections::HashMap;
 
@@ -12,31 +12,33 @@ use crate::{
 pub(super) fn check(f: &mut Findings<'_>) {
     let run = f.run;
     let mut last: HashMap<(GrainNo, &str), &Write> = HashMap::new();
+    let mut stored: HashMap<(GrainNo, &str), (Epoch, u64)> = HashMap::new();
     let mut sessions: HashMap<(GrainNo, Epoch), u64> = HashMap::new();
-    f.checked(Invariant::SingleActivation, run.writes.len());
+    f.checked(Invariant::AcceptedWrites, run.writes.len());
     for write in &run.writes {
-        let holder = *sessions.entry((write.grain, write.epoch)).or_insert(write.session);
-        if holder != write.session {
-            let what = format!(
-                "token {} was used by session {holder} and by session {}",
-                write.epoch, write.session
-            );
-            f.violated(Invariant::SingleActivation, write.grain, &[], what);
+        let mut violated = |what| f.violated(Invariant::AcceptedWrites, write.grain, &[], what);
+        let Write { epoch, session, slot, .. } = write;
+        let holder = *sessions.entry((write.grain, *epoch)).or_insert(*session);
+        if holder != *session {
+            violated(format!("token {epoch} was used by session {holder} and by session {session}"));
         }
-        let Some(before) = last.insert((write.grain, &write.slot), write) else { continue };
-        if write.epoch < before.epoch {
-            let what = format!(
-                "the store accepted version {} under {} after version {} under {}",
-                write.version, write.epoch, before.version, before.epoch
-            );
-            f.violated(Invariant::SingleActivation, write.grain, &[], what);
+        if let Some(before) = last.insert((write.grain, slot), write).filter(|before| *epoch < before.epoch) {
+            violated(format!("the store accepted {} after {}", shown(write), shown(before)));
         }
+        let Some(version) = write.version else { continue };
         // The same write again is answered as the first time: nothing new was stored.
-        let again = (write.epoch, write.version) == (before.epoch, before.version);
-        if !again && write.version != before.version + 1 {
-            let what =
-                format!("version {} of {} was stored after {}", write.version, write.slot, before.version);
-            f.violated(Invariant::SingleActivation, write.grain, &[], what);
+        if let Some(before) = stored.insert((write.grain, slot), (*epoch, version))
+            && before != (*epoch, version)
+            && version != before.1 + 1
+        {
+            violated(format!("version {version} of {slot} was stored after {}", before.1));
         }
+    }
+}
+
+fn shown(write: &Write) -> String {
+    match write.version {
+        Some(version) => format!("version {version} under {}", write.epoch),
+        None => format!("an open under {}", write.epoch),
     }
 }

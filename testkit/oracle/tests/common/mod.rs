@@ -99,9 +99,15 @@ impl History {
         self.saw(end / 1000, Observed::Fault(fault))
     }
 
-    pub fn stored(&mut self, ms: u64, session: u64, epoch: Epoch, version: u64) -> &mut Self {
+    pub fn stored(
+        &mut self,
+        ms: u64,
+        session: u64,
+        epoch: Epoch,
+        version: impl Into<Option<u64>>,
+    ) -> &mut Self {
         let (grain, slot) = ("C/1".to_owned(), "ledger".to_owned());
-        self.saw(ms, Observed::Write { grain, slot, session, epoch, version })
+        self.saw(ms, Observed::Write { grain, slot, session, epoch, version: version.into() })
     }
 
     pub fn push(&mut self, line: Line) -> &mut Self {

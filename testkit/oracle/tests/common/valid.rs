@@ -167,8 +167,8 @@ fn plan(ops: u64, dice: &mut Dice) -> Vec<Planned> {
 
 fn call(p: &Planned, seen: u64) -> Call {
     match (p.workload, p.roll % 10) {
-        (Workload::Counter | Workload::Singleton | Workload::Idle, 0) => Call::Ledger,
-        (Workload::Counter | Workload::Singleton | Workload::Idle, _) => Call::Append,
+        (Workload::Counter | Workload::Singleton | Workload::Idle | Workload::WriteBehind, 0) => Call::Ledger,
+        (Workload::Counter | Workload::Singleton | Workload::Idle | Workload::WriteBehind, _) => Call::Append,
         (Workload::Account, _) => {
             let to = name(Workload::Account, (p.key + 1) % ACCOUNTS);
             Call::Transfer { to, amount: 1 + p.roll % 20 }

@@ -9,11 +9,9 @@ use super::{Active, Kind, Nemesis};
 use crate::{
     aim::Aim,
     cluster::{Cluster, NodeHost},
+    process::Outcome,
     world::Arm,
 };
-
-/// What a process that was told to leave may take: more than `node.drain_limit_ms`.
-const GRACE: Duration = Duration::from_secs(30);
 
 /// A fault under way, with what is needed to end it.
 pub(super) enum Deed {
@@ -26,7 +24,9 @@ pub(super) enum Deed {
     /// These processes are down.
     Restart(Vec<usize>),
     /// This process leaves.
-    Leaving(usize),
+    Leaving(usize, Outcome),
+    /// An operator is at work.
+    Ordered(Outcome),
     /// A machine stands still; whether it may run turns, or led, when that began.
     Stalled(usize, bool, bool),
     /// A machine will stand still at a place.
@@ -42,7 +42,7 @@ impl Deed {
     pub(super) fn is_done(&self, cluster: &Cluster) -> bool {
         match self {
             Self::Done(_) => true,
-            Self::Leaving(node) => cluster.nodes[*node].has_left(),
+            Self::Leaving(_, outcome) | Self::Ordered(outcome) => outcome.get().is_some(),
             Self::Stalled(node, ..) => !cluster.nodes[*node].machine.is_paused(),
             Self::Armed(node) => {
                 let machine = &cluster.nodes[*node].machine;
@@ -82,12 +82,12 @@ impl Deed {
                 false
             }
             // Whoever takes too long is killed, as a kubelet does.
-            Self::Leaving(node) => {
-                let left = cluster.nodes[node].has_left();
+            Self::Leaving(node, outcome) => {
                 cluster.crash(sim, node, Cut::ProcessOnly);
                 cluster.restart(sim, node);
-                left
+                outcome.get().is_some()
             }
+            Self::Ordered(outcome) => outcome.get() == Some(&true),
             Self::Stalled(node, valid, led) => {
                 let host = &cluster.nodes[node];
                 let hurt = (valid && !host.is_valid()) || (led && someone_else_leads(cluster, node));
@@ -133,7 +133,7 @@ fn sent(cluster: &Cluster, links: &[(usize, usize)]) -> u64 {
 }
 
 /// What a fault begins with: whom it hits, what it takes, how long it lasts.
-struct Begun {
+pub(super) struct Begun {
     target: String,
     session: Option<u64>,
     takes: Vec<(usize, usize)>,
@@ -161,6 +161,9 @@ impl Nemesis {
             Kind::LeaderCrash => self.crash(cluster, sim, NodeHost::leads),
             Kind::AllCrash => self.crash_all(cluster, sim),
             Kind::Leave => self.leave(cluster),
+            Kind::Drain => self.drain(cluster),
+            Kind::Move => self.move_grains(cluster),
+            Kind::Replace => self.replace(cluster, sim),
             Kind::Stall => self.stall(cluster),
             Kind::PointStall => self.point_stall(cluster),
             Kind::SlowDisk => self.slow_disk(cluster),
@@ -187,7 +190,7 @@ impl Nemesis {
     }
 
     /// A node that is up, that no fault has, and that fits.
-    fn victim(&self, cluster: &Cluster, fits: impl Fn(&NodeHost) -> bool) -> Option<usize> {
+    pub(super) fn victim(&self, cluster: &Cluster, fits: impl Fn(&NodeHost) -> bool) -> Option<usize> {
         let free = |n: &usize| {
             let host = &cluster.nodes[*n];
             host.up && !self.taken.contains(&(*n, *n)) && !host.machine.is_paused() && fits(host)
@@ -219,13 +222,17 @@ impl Nemesis {
         Some(self.held(node, links, time, cluster, sim))
     }
 
-    /// A worker is cut off from all nodes and keeps its callers; or a member that does not lead from the
+    /// A worker is cut off from all nodes and keeps its callers; or a member from the other
     /// members, and keeps the workers. Longer than a session lives.
     fn aimed_partition(&mut self, aim: Aim, cluster: &Cluster, sim: &turmoil::Sim<'_>) -> Option<Begun> {
         let members = aim.cuts_members();
         let node = self.victim(cluster, |host| {
             host.is_ready()
-                && if members { host.member && !host.leads() } else { host.worker && host.is_valid() }
+                && if members {
+                    host.member && (aim == Aim::Leaders || !host.leads())
+                } else {
+                    host.worker && host.is_valid()
+                }
         })?;
         let cut = |n: &usize| *n != node && (!members || cluster.nodes[*n].member);
         let links = (0..cluster.nodes.len()).filter(cut).map(|n| (node.min(n), node.max(n)));
@@ -366,12 +373,6 @@ impl Nemesis {
         })
     }
 
-    fn leave(&mut self, cluster: &Cluster) -> Option<Begun> {
-        let node = self.victim(cluster, NodeHost::is_ready)?;
-        cluster.nodes[node].leave();
-        Some(self.on(cluster, node, GRACE, Deed::Leaving(node), false))
-    }
-
     /// Longer than the lease, mostly.
     fn stall_time(&self) -> Duration {
         self.ms(self.params.stall_ms.0, self.params.stall_ms.1)
@@ -436,7 +437,14 @@ impl Nemesis {
         Some(Begun { target: format!("{} by {by} ms", begun.target), ..begun })
     }
 
-    fn on(&self, cluster: &Cluster, node: usize, time: Duration, deed: Deed, took_effect: bool) -> Begun {
+    pub(super) fn on(
+        &self,
+        cluster: &Cluster,
+        node: usize,
+        time: Duration,
+        deed: Deed,
+        took_effect: bool,
+    ) -> Begun {
         let host = &cluster.nodes[node];
         let (target, session) = (host.machine.name.clone(), host.session());
         Begun { target, session, takes: vec![(node, node)], time, deed, took_effect }

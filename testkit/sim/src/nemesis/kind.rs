@@ -21,6 +21,12 @@ pub enum Kind {
     AllCrash,
     /// A node is told to leave, as by SIGTERM, and starts again.
     Leave,
+    /// A node hands over all that it has, and then takes part again.
+    Drain,
+    /// A node's leased grains are moved to another one.
+    Move,
+    /// A member loses its disk, and an empty one takes its place.
+    Replace,
     /// A node stands still for longer than its lease.
     Stall,
     /// As `Stall`, just where a right was checked and its deed is still to come.
@@ -37,7 +43,7 @@ pub enum Kind {
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 18] = [
         Self::Partition,
         Self::OneWay,
         Self::Hold,
@@ -53,6 +59,9 @@ impl Kind {
         Self::ClockRate,
         Self::WallJump,
         Self::Leave,
+        Self::Drain,
+        Self::Move,
+        Self::Replace,
     ];
 
     /// As histories name it. The time to the next answer is measured after those that begin with `crash`.
@@ -67,6 +76,9 @@ impl Kind {
             Self::LeaderCrash => "leader_crash",
             Self::AllCrash => "all_crash",
             Self::Leave => "leave",
+            Self::Drain => "drain",
+            Self::Move => "move",
+            Self::Replace => "replace",
             Self::Stall => "stall",
             Self::PointStall => "point_stall",
             Self::SlowDisk => "slow_disk",

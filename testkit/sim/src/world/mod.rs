@@ -3,6 +3,7 @@
 //! sockets neither give nor take, but its clocks go on.
 
 mod clock;
+mod disk;
 mod net;
 mod stall;
 mod tasks;
@@ -83,7 +84,7 @@ impl Machine {
         World {
             clock: Arc::new(self.clock.clone()),
             entropy: self.entropy.clone(),
-            disk: Arc::new(self.disk.clone()),
+            disk: Arc::new(disk::WithSled(self.disk.clone())),
             threads: tasks.clone(),
             spawner: tasks.clone(),
             io: tasks.clone(),

@@ -7,7 +7,7 @@ use millet::prelude::*;
 use millet_oracle::history::{OpId, Received, Served};
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Host, served};
+use crate::host::{Host, Life};
 
 /// What every account begins with.
 pub const OPENING: u64 = 1_000;
@@ -70,7 +70,7 @@ impl Default for State {
 pub struct Account {
     state: Persistent<State>,
     paying: bool,
-    life: u64,
+    life: Life,
 }
 
 impl Grain for Account {
@@ -93,8 +93,7 @@ impl Account {
     #[idempotent]
     #[outside]
     async fn transfer(&mut self, ctx: &Ctx<Self>, op: OpId, to: u64, amount: u64) -> Transferred {
-        let refused = self.debit(ctx, op, to, amount).await.err();
-        Transferred { refused, by: served(ctx, self.life) }
+        Transferred { by: self.life.served(ctx), refused: self.debit(ctx, op, to, amount).await.err() }
     }
 
     /// Takes the sender's `number`-th transfer, once.
@@ -122,7 +121,7 @@ impl Account {
             sent: self.state.sent.clone(),
             received: self.state.received.clone(),
             pending: self.state.debts.len() as u64,
-            by: served(ctx, self.life),
+            by: self.life.served(ctx),
         }
     }
 }

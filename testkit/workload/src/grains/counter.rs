@@ -1,9 +1,14 @@
 //! A ledger in a leased grain: lives where it is called first, moves when its node goes.
 
+use std::time::Duration;
+
 use millet::prelude::*;
 use millet_oracle::history::{OpId, Served};
 
 use super::ledger::{Appended, Ledger, Pages};
+
+/// Long enough for a fault to begin before the timer fires.
+const LATER: Duration = Duration::from_millis(1_500);
 
 /// The grain.
 pub struct Counter {
@@ -38,10 +43,15 @@ impl Counter {
         self.ledger.read(ctx)
     }
 
-    /// Tells another counter to append: it does so once at most. Whether the tell has left; if not, the
-    /// other will not append.
+    /// Has a counter append, once at most: another one by a tell, itself by a timer. Whether the tell has left or
+    /// the timer is set; if not, nobody will append.
     #[outside]
     async fn pass_on(&mut self, ctx: &Ctx<Self>, op: OpId, to: u64) -> bool {
+        if *ctx.key() == Key::Int(to) {
+            let timer =
+                ctx.timer(LATER, None, move |me, ctx| Box::pin(async move { _ = me.ledger.append(ctx, op) }));
+            return timer.is_set();
+        }
         let other = ctx.get::<CounterService>(to);
         other.tell::<counter::Append>(counter::AppendArgs { op }).is_ok()
     }

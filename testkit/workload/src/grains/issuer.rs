@@ -5,7 +5,7 @@ use millet::prelude::*;
 use millet_oracle::history::Served;
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Host, served};
+use crate::host::{Host, Life};
 
 /// Ids in one answer.
 pub const AT_ONCE: u32 = 256;
@@ -24,7 +24,7 @@ pub struct Issued {
 /// The grain.
 pub struct Issuer {
     host: std::sync::Arc<Host>,
-    life: u64,
+    life: Life,
 }
 
 impl Grain for Issuer {
@@ -41,7 +41,7 @@ impl Issuer {
     /// So many ids, at most 256.
     #[outside]
     async fn issue(&mut self, ctx: &Ctx<Self>, count: u32) -> Issued {
-        let mut issued = Issued { ids: Vec::new(), refused: None, by: served(ctx, self.life) };
+        let mut issued = Issued { ids: Vec::new(), refused: None, by: self.life.served(ctx) };
         for _ in 0..count.min(AT_ONCE) {
             match self.host.new_id() {
                 Ok(id) => issued.ids.push(id),

@@ -1,4 +1,4 @@
-//! What counter, singleton and sleeper share: a ledger of op ids that shows who wrote what. It does not
+//! What counter, diary, singleton and sleeper share: a ledger of op ids that shows who wrote what. It does not
 //! look whether an op is in it already: an op that runs twice must be seen.
 
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use millet::prelude::*;
 use millet_oracle::history::{Entry, OpId, Served};
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Host, served};
+use crate::host::{Host, Life};
 
 /// What an append answers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct Pages {
 pub(super) struct Ledger {
     pub(super) entries: Persistent<Vec<Entry>>,
     host: Arc<Host>,
-    life: u64,
+    life: Life,
 }
 
 impl Ledger {
@@ -42,7 +42,6 @@ impl Ledger {
         Self { entries: c.state("ledger"), life: host.new_life(), host }
     }
 
-    /// Saved at the end of the turn, before the answer leaves.
     pub(super) fn append<G: Grain>(&mut self, ctx: &Ctx<G>, op: OpId) -> Appended {
         let by = self.by(ctx);
         let version = self.entries.version().0 + 1;
@@ -60,6 +59,6 @@ impl Ledger {
     }
 
     pub(super) fn by<G: Grain>(&self, ctx: &Ctx<G>) -> Served {
-        served(ctx, self.life)
+        self.life.served(ctx)
     }
 }

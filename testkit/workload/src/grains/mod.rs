@@ -3,6 +3,7 @@
 
 pub mod account;
 pub mod counter;
+pub mod diary;
 pub mod issuer;
 mod ledger;
 pub mod register;
@@ -24,5 +25,6 @@ pub fn install(node: NodeBuilder, host: &Host) -> NodeBuilder {
         .grain::<register::Register>()
         .grain::<singleton::Singleton>()
         .grain::<sleeper::Sleeper>()
+        .grain::<diary::Diary>()
         .grain::<issuer::Issuer>()
 }

@@ -5,7 +5,7 @@ use millet::prelude::*;
 use millet_oracle::history::Served;
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Host, served};
+use crate::host::{Host, Life};
 
 /// An answer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub struct Held {
 pub struct Register {
     value: Persistent<u64>,
     host: std::sync::Arc<Host>,
-    life: u64,
+    life: Life,
 }
 
 impl Grain for Register {
@@ -39,7 +39,7 @@ impl Register {
     /// What it holds.
     #[outside]
     async fn read(&self, ctx: &Ctx<Self>) -> Held {
-        let held = Held { value: *self.value, by: served(ctx, self.life) };
+        let held = Held { value: *self.value, by: self.life.served(ctx) };
         self.host.linger().await;
         held
     }
@@ -48,7 +48,7 @@ impl Register {
     #[outside]
     async fn write(&mut self, ctx: &Ctx<Self>, value: u64) -> Held {
         let before = std::mem::replace(&mut *self.value, value);
-        Held { value: before, by: served(ctx, self.life) }
+        Held { value: before, by: self.life.served(ctx) }
     }
 
     /// Puts `to` in if it holds `from`.
@@ -58,6 +58,6 @@ impl Register {
         if before == from {
             *self.value = to;
         }
-        Held { value: before, by: served(ctx, self.life) }
+        Held { value: before, by: self.life.served(ctx) }
     }
 }

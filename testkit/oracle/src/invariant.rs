@@ -1,0 +1,94 @@
+//! The invariants that the checkers judge, and their names in reports.
+
+use serde::{Deserialize, Serialize};
+
+/// What is checked. I6 (reminders) and I7 (pushes) are not here: neither feature exists yet.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Invariant {
+    /// I1: accepted writes of a grain have non-decreasing epochs, one epoch has one activation, every
+    /// version is the one before plus one.
+    SingleActivation,
+    /// I1a: the same of what the store's state machine was seen to accept, and no write below an open.
+    AcceptedWrites,
+    /// I1b: leases of one grain do not overlap.
+    GrainLeases,
+    /// I1c: leases of one shard do not overlap.
+    ShardLeases,
+    /// I1d: no answer leaves after its session was last valid.
+    LateAnswers,
+    /// I2: no acknowledged write is lost.
+    NoLostWrite,
+    /// Every operation has its effect at most once.
+    ExactlyOnce,
+    /// I3: epochs never go back, in the order of real time.
+    MonotoneEpochs,
+    /// I4: registers are linearizable.
+    Linearizable,
+    /// I5: every answer carries the epoch that served it.
+    Routing,
+    /// I8: ids are unique, and rise per issuer.
+    Ids,
+    /// I9: what was reported as not run is never visible.
+    HonestFailure,
+    /// I10: everything answers soon after faults stop.
+    Convergence,
+    /// I11: memory is bounded.
+    Memory,
+    /// I12: every kind of fault took effect as often as asked.
+    Coverage,
+    /// Transfers neither make nor lose money.
+    Conservation,
+    /// A singleton's operations carry epochs in the order of real time, none interleaved.
+    AtMostOne,
+    /// A grain that was collected comes back with its state.
+    IdleReturn,
+}
+
+impl Invariant {
+    /// All of them, in the order of the report.
+    pub const ALL: [Self; 18] = [
+        Self::SingleActivation,
+        Self::AcceptedWrites,
+        Self::GrainLeases,
+        Self::ShardLeases,
+        Self::LateAnswers,
+        Self::NoLostWrite,
+        Self::ExactlyOnce,
+        Self::MonotoneEpochs,
+        Self::Linearizable,
+        Self::Routing,
+        Self::Ids,
+        Self::HonestFailure,
+        Self::Convergence,
+        Self::Memory,
+        Self::Coverage,
+        Self::Conservation,
+        Self::AtMostOne,
+        Self::IdleReturn,
+    ];
+
+    /// For people.
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::SingleActivation => "I1  single activation in stores",
+            Self::AcceptedWrites => "I1a accepted writes are fenced",
+            Self::GrainLeases => "I1b grain leases never overlap",
+            Self::ShardLeases => "I1c shard leases never overlap",
+            Self::LateAnswers => "I1d no answer after its session",
+            Self::NoLostWrite => "I2  no acknowledged write lost",
+            Self::ExactlyOnce => "I2b every op at most once",
+            Self::MonotoneEpochs => "I3  epochs never go back",
+            Self::Linearizable => "I4  registers linearizable",
+            Self::Routing => "I5  answers carry their epoch",
+            Self::Ids => "I8  ids unique and rising",
+            Self::HonestFailure => "I9  failed means not run",
+            Self::Convergence => "I10 convergence",
+            Self::Memory => "I11 bounded memory",
+            Self::Coverage => "I12 fault coverage",
+            Self::Conservation => "C1  money is conserved",
+            Self::AtMostOne => "C2  at most one singleton",
+            Self::IdleReturn => "C3  idle grains keep state",
+        }
+    }
+}
