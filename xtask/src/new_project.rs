@@ -11,8 +11,7 @@ use crate::first_hour;
 pub const USAGE: &str = "       cargo xtask new-project";
 
 /// Packages that the project builds with other features than this workspace, and so anew: as fast as can be.
-const ANEW: [&str; 9] =
-    ["core", "proto", "placement", "store", "raft-meta", "directory", "runtime", "gateway", "client"];
+const ANEW: [&str; 5] = ["core", "proto", "placement", "store", "directory"];
 
 /// Makes a project, and runs its test; true if that passed.
 pub fn run(root: &Path) -> Result<bool> {
@@ -36,19 +35,32 @@ pub fn run(root: &Path) -> Result<bool> {
     let workspace = fs::read_to_string(root.join("Cargo.toml")).context("the workspace's manifest")?;
     let from = workspace.find("[profile.dev]").context("the workspace has a profile for tests")?;
     let mut profiles = workspace[from..].to_owned();
-    for name in ANEW {
-        let package = format!("[profile.dev.package.millet-{name}]\n");
-        if !profiles.contains(&package) {
-            profiles.push_str(&format!("{package}opt-level = 0\n"));
-        }
-    }
+    profiles.extend(ANEW.map(|name| format!("millet-{name}.opt-level = 0\n")));
     let profile = dir.join("profile.toml");
     fs::write(&profile, profiles).context("the profile")?;
-    let mut test = Command::new(cargo);
-    test.arg("--config").arg(&profile).args(["test", "--offline"]).env("CARGO_TARGET_DIR", &target);
-    let passed = test.current_dir(&project).status().context("cannot run cargo test")?.success();
+    let test = || {
+        let mut test = Command::new(&cargo);
+        test.arg("--config").arg(&profile).args(["test", "--offline"]);
+        test.env("CARGO_TARGET_DIR", &target).current_dir(&project);
+        test
+    };
+    let passed = test().status().context("cannot run cargo test")?.success();
     if passed {
+        a_forgotten_derive_is_answered_with_its_fix(&project, test())?;
         fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
     }
     Ok(passed)
+}
+
+/// Here and not among the tests, where it would take a build of its own.
+fn a_forgotten_derive_is_answered_with_its_fix(project: &Path, mut build: Command) -> Result<()> {
+    let main = project.join("src/main.rs");
+    let mistake = "struct Bag; fn bag(c: &mut Create<'_, Greeter>) { c.state::<Bag>(\"bag\"); }";
+    fs::write(&main, fs::read_to_string(&main)? + mistake)?;
+    let said =
+        String::from_utf8(build.arg("--color=never").output().context("cannot run cargo test")?.stderr)?;
+    let errors: Vec<_> = said.lines().filter(|line| line.starts_with("error[")).collect();
+    let is_clear = errors == ["error[E0277]: `Bag` cannot be kept as a state"];
+    ensure!(is_clear && said.contains("add #[derive("), "a state without serde's derive is told:\n{said}");
+    Ok(())
 }

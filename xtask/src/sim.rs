@@ -14,18 +14,20 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use campaign::Campaign;
+use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
 pub const USAGE: &str =
     "       cargo xtask sim --seeds A..B [--only FAULT] [--aim AIM] [--resume FILE] [--jobs N]
        cargo xtask sim --controls [--only RULE] [--resume FILE] [--jobs N]
        cargo xtask sim --twice A..B [--jobs N]
+       cargo xtask sim --table FILE
   --seeds    these seeds, the last one not
   --aim      aimed at one rule, as its control is
   --resume   adds to the sums in FILE, which is made where it is missing; no seed is counted twice
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
-  --twice    runs every seed twice; both must be the same run";
+  --twice    runs every seed twice; both must be the same run
+  --table    writes what the sums in FILE have covered into docs/proof.md";
 
 /// A seed that takes longer than this of wall time has hung.
 const SEED_LIMIT: Duration = Duration::from_secs(120);
@@ -43,6 +45,9 @@ struct Options {
 
 /// Runs it; whether all is well.
 pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
+    if let ["--table", sums] = words {
+        return write_table(&root.join("docs/proof.md"), sums.as_ref()).map(|()| true);
+    }
     let options = parse(words)?;
     let binary = build(root)?;
     if options.controls {
@@ -59,6 +64,16 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
         jobs: options.jobs,
     };
     if options.twice { campaign.twice(seeds) } else { campaign.run(seeds, options.resume.as_deref()) }
+}
+
+/// Replaces the page's table of what was covered.
+fn write_table(page: &Path, sums: &Path) -> Result<()> {
+    let table = Sums::of(sums)?.table()?;
+    let text = std::fs::read_to_string(page)?;
+    let head = table.lines().next().context("a table has a head")?;
+    let (before, old) = text.split_once(head).with_context(|| format!("the page has no table {head}"))?;
+    let (_, after) = old.split_once("\n\n").context("text follows the table")?;
+    Ok(std::fs::write(page, format!("{before}{table}\n{after}"))?)
 }
 
 fn parse(words: &[&str]) -> Result<Options> {
@@ -91,12 +106,19 @@ fn range(text: &str) -> Result<std::ops::Range<u64>> {
     Ok(seeds)
 }
 
-/// Builds the simulator with the one shared profile; where it is.
+/// Builds the simulator with its own profile; where it is.
 fn build(root: &Path) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "-q", "--bin", "millet-sim", "--message-format=json-render-diagnostics"]);
-    let built =
-        cargo.args(crate::AS_TESTS).current_dir(root).stderr(std::process::Stdio::inherit()).output()?;
+    cargo.args([
+        "build",
+        "-q",
+        "-p",
+        "millet-sim",
+        "--profile",
+        "sim",
+        "--message-format=json-render-diagnostics",
+    ]);
+    let built = cargo.current_dir(root).stderr(std::process::Stdio::inherit()).output()?;
     if !built.status.success() {
         bail!("the simulator does not build");
     }

@@ -103,6 +103,14 @@ impl Sums {
         verdict
     }
 
+    /// What they have covered, as a Markdown table.
+    pub fn table(&self) -> Result<String> {
+        if self.done.is_empty() {
+            bail!("the sums hold no seed: run some with --resume first");
+        }
+        Ok(format!("{}| seeds that failed | {} |\n", self.verdict.table(), self.failed.len()))
+    }
+
     /// Writes them whole: a run that is stopped leaves the old ones or the new ones.
     pub fn keep(&self, path: &Path) -> Result<()> {
         let new = path.with_extension("new");
@@ -281,7 +289,10 @@ impl Campaign {
     fn show(&self, ran: &Ran, faults: &[String]) {
         let off = self.off.as_ref().map(|rule| format!("MILLET_RULE_OFF={rule} ")).unwrap_or_default();
         let args = self.args(ran.seed).join(" ");
-        println!("FAILED seed {}; repeat with: {off}cargo run -q -p millet-sim -- {args}", ran.seed);
+        println!(
+            "FAILED seed {}; repeat with: {off}cargo run -q --profile sim -p millet-sim -- {args}",
+            ran.seed
+        );
         if let Ok(outcome) = &ran.outcome {
             println!("    {}", outcome.params);
         }
