@@ -62,14 +62,17 @@ imageGCHighThresholdPercent: 100
 enforceNodeAllocatable: []
 YAML
 export PATH=/programs:/usr/sbin:/usr/bin:/sbin:/bin
-chroot "$root" containerd >"$own/containerd.log" 2>&1 &
-for _ in $(seq 300); do chroot "$root" ctr version >/dev/null 2>&1 && break; sleep 0.1; done
-for image in "$ARCHIVES"/*.tar; do chroot "$root" ctr -n k8s.io images import --no-unpack - <"$image" >/dev/null; done
+# `kubectl exec` begins at the root of these mounts, whatever chroot says: it must be the machine's.
+cd "$root"
+mount --move . /
+chroot . containerd >"$own/containerd.log" 2>&1 &
+for _ in $(seq 300); do chroot . ctr version >/dev/null 2>&1 && break; sleep 0.1; done
+for image in "$ARCHIVES"/*.tar; do chroot . ctr -n k8s.io images import --no-unpack - <"$image" >/dev/null; done
 # What is released next, for upgrades.
-chroot "$root" ctr -n k8s.io images tag localhost/my-grains:1 localhost/my-grains:2 >/dev/null
-chroot "$root" kubelet --config /etc/kubelet.yaml --kubeconfig "/cluster/n$N.conf" --cloud-provider="" --hostname-override "n$N" \
+chroot . ctr -n k8s.io images tag localhost/my-grains:1 localhost/my-grains:2 >/dev/null
+chroot . kubelet --config /etc/kubelet.yaml --kubeconfig "/cluster/n$N.conf" --cloud-provider="" --hostname-override "n$N" \
     --node-ip "${LAN%.*}.1$N" --node-labels "topology.kubernetes.io/zone=z$N" --root-dir /var/lib/kubelet >"$own/kubelet.log" 2>&1 &
-chroot "$root" kube-proxy --kubeconfig /cluster/admin.conf --hostname-override "n$N" --cluster-cidr 10.244.0.0/16 \
+chroot . kube-proxy --kubeconfig /cluster/admin.conf --hostname-override "n$N" --cluster-cidr 10.244.0.0/16 \
     --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0 \
     --metrics-bind-address 127.0.0.1:10249 --proxy-mode iptables >"$own/kube-proxy.log" 2>&1 &
 wait
