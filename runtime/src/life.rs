@@ -182,8 +182,9 @@ pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, why: Stillborn
     }
     wait_for_work(act).await;
     give_up(act, false);
-    let (waiting, remains) = act.close(event);
+    // In this order: an operator's write that found a closed activation would neither wait for it nor begin a new one.
     host.catalog.remove(act);
+    let (waiting, remains) = act.close(event);
     for parcel in waiting {
         act.refuse(parcel, kind.clone());
     }

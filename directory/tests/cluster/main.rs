@@ -2,6 +2,7 @@
 //! handing over, leaving. The oracle in `world` checks G1 at every turn.
 
 mod chaos;
+mod claims;
 mod leaving;
 mod world;
 

@@ -78,6 +78,17 @@ async fn a_state_that_cannot_be_loaded_is_seen_and_replaced() {
     mended::<Stub>().await;
 }
 
+/// Each write is answered just before its activation fails to load, so the next one comes while that ends.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_meets_a_failing_activation_is_carried_out() {
+    let bench = Bench::of::<Kept>();
+    for _ in 0..10_000 {
+        spoil::<Kept>(&bench, 1).await;
+    }
+    let stored = bench.runtime.stored_states(&grain::<Kept>(1)).await.expect("seen");
+    assert_eq!(stored[0].version, Version(10_000));
+}
+
 /// R2, R3: the last activation has ended before the write, and whatever of it is still on its way is refused.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r3_nobody_active_before_overwrites_what_an_operator_wrote() {

@@ -250,6 +250,17 @@ async fn r3_a_sharded_grain_opens_after_an_unknown_outcome() {
     assert_eq!((bench.store.count("load"), bench.store.count("open")), (3, 1), "settled");
 }
 
+/// The next owner has raised the shard's floor only, and never touched this grain.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r2_a_sharded_grains_save_is_fenced_by_its_shards_floor() {
+    let bench = Bench::of::<Stub>();
+    bench.owners.sharded.lock().insert(Stub::NAME.into(), Grant { generation: 1, index: 50 });
+    bench.get::<Stub>(1).add(5).await.expect("saved");
+    let next = Grant { generation: 1, index: 51 };
+    bench.store.open_shard(&grain::<Stub>(1).ty, ShardId(0), next, SessionId(2)).await.expect("opened");
+    assert!(matches!(kind(bench.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. }));
+}
+
 /// A store that does nothing for a while is asked again; one that fences ends the activation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r13_a_fenced_save_is_unknown_and_an_unavailable_store_is_asked_again() {

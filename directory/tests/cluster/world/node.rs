@@ -233,7 +233,15 @@ impl Residents for MiniRuntime {
         grant: Grant,
         _: BootTime,
     ) -> BoxFuture<'a, bool> {
-        self.active.lock().retain(|g, c| (&g.ty, c.shard, c.grant) != (ty, Some(shard), grant));
+        let owners = self.owners.upgrade().expect("running");
+        for (grain, _) in
+            self.active.lock().extract_if(|g, c| (&g.ty, c.shard, c.grant) == (ty, Some(shard), grant))
+        {
+            assert!(
+                owners.claim_now(&grain).is_none(),
+                "R8: {grain} may be activated while its shard closes"
+            );
+        }
         Box::pin(async { true })
     }
     fn outranked(&self, grain: &GrainId, grant: Grant) {
