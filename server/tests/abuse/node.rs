@@ -76,6 +76,8 @@ pub fn run(dir: &str, is_tls: bool) -> ExitCode {
 
 async fn serve(dir: &str, is_tls: bool) {
     let mut config = Config::default();
+    // A flood delays keepalives for as long as the node takes to read it, which depends on the machine.
+    config.cluster.session_ttl_ms = 20_000;
     config.node.data_dir = dir.to_owned();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();

@@ -133,10 +133,10 @@ def secure(address, authority, token):
         assert greet(("authorization", "Bearer of-nobody")) == grpc.StatusCode.UNAUTHENTICATED
         inside = code_of(lambda: json_call(channel, "restock", {}, shown))[0]
         assert inside == grpc.StatusCode.PERMISSION_DENIED, inside
-    # By itself it would try until the deadline.
+    # Plaintext is sent away. If grpcio hears that before it has begun the call, it connects anew until the deadline.
     with grpc.insecure_channel(address, [("grpc.enable_retries", 0)]) as channel:
         code, said = code_of(lambda: json_call(channel, "greet", {"name": "you"}))
-        assert code == grpc.StatusCode.UNAVAILABLE, (code, said)
+        assert code in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED), (code, said)
 
 
 def main():
