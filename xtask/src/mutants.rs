@@ -1,21 +1,32 @@
 //! `cargo xtask mutants`: changes the pure files that decide ownership, one place at a time, and runs the tests of the
 //! crate it is in. A change that no test sees is a rule that nobody asks for: it is in `mutants/kept.txt` with a reason, or
 //! the run fails.
+//!
+//! cargo-mutants says what to change. It would also build each change alone, which takes hours; `weave` puts a crate's
+//! changes into one build, and `suite` runs only the tests that reach a change.
 
 mod kept;
+mod suite;
+mod trial;
+mod weave;
 
-use std::{collections::BTreeSet, fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, io::Write as _, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
 use kept::Kept;
+use trial::{Fate, Workspace};
+use weave::Change;
 
 /// How it is called.
-pub const USAGE: &str = "       cargo xtask mutants [--only FILE]... [--since COMMIT] [--part K/N] [--list]
-  --only  changes in this file, or in these: a path from the workspace's folder, with * for any name
-  --since changes in lines that a commit does not have
-  --part  one of N parts of all changes; K begins with 0
-  --list  says what would be changed";
+pub const USAGE: &str =
+    "       cargo xtask mutants [--only FILE]... [--since COMMIT] [--part K/N] [--resume] [--slow MS] [--list]
+  --only   changes in this file, or in these: a path from the workspace's folder, with * for any name
+  --since  changes in lines that a commit does not have
+  --part   one of N parts of all changes; K begins with 0
+  --resume skips what target/mutants/settled.txt lists as caught, or as not compiling
+  --slow   tests that take longer are left out (2000)
+  --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
 const FILES: [(&str, &str); 12] = [
@@ -40,12 +51,14 @@ struct Plan<'a> {
     only: Vec<&'a str>,
     since: Option<&'a str>,
     part: Option<&'a str>,
+    resume: bool,
+    slow: Duration,
     list: bool,
 }
 
 impl<'a> Plan<'a> {
     fn parse(options: &[&'a str]) -> Result<Self> {
-        let mut plan = Self::default();
+        let mut plan = Self { slow: Duration::from_secs(2), ..Self::default() };
         let mut words = options.iter();
         while let Some(&word) = words.next() {
             let mut value = || words.next().copied().with_context(|| format!("{word} needs a value"));
@@ -53,6 +66,10 @@ impl<'a> Plan<'a> {
                 "--only" => plan.only.push(value()?),
                 "--since" => plan.since = Some(value()?),
                 "--part" => plan.part = Some(value()?),
+                "--resume" => plan.resume = true,
+                "--slow" => {
+                    plan.slow = Duration::from_millis(value()?.parse().context("--slow needs a number")?)
+                }
                 "--list" => plan.list = true,
                 _ => bail!("unknown option {word:?}\nusage:{USAGE}"),
             }
@@ -78,34 +95,37 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let out = root.join("target/mutants");
     fs::create_dir_all(&out).with_context(|| out.display().to_string())?;
 
-    let mut command = Command::new("cargo");
-    command.current_dir(root).args(["mutants", "--no-config", "--profile", "mutants", "--output"]).arg(&out);
-    // Named twice, a crate's changes are tried twice.
-    let packages: BTreeSet<_> = FILES.iter().map(|(package, _)| *package).collect();
-    packages.iter().for_each(|package| _ = command.args(["--package", package]));
-    let files = if plan.only.is_empty() { FILES.map(|(_, file)| file).to_vec() } else { plan.only.clone() };
-    files.iter().for_each(|file| _ = command.args(["--file", file]));
-    if let Some(part) = plan.part {
-        command.args(["--shard", part]);
-    }
-    if let Some(since) = plan.since {
-        let diff = Command::new("git").args(["diff", since, "--", "*.rs"]).current_dir(root).output();
-        let diff = diff.context("git is needed")?;
-        ensure!(diff.status.success(), "git diff {since}: {}", String::from_utf8_lossy(&diff.stderr).trim());
-        fs::write(out.join("since.diff"), &diff.stdout).context("since.diff")?;
-        command.arg("--in-diff").arg(out.join("since.diff"));
-    }
+    let mut changes = changes(root, &plan, &out)?;
     if plan.list {
-        return Ok(command.arg("--list").status().context("cargo mutants")?.success());
+        changes.iter().for_each(|change| println!("{}", change.name));
+        return Ok(true);
     }
+    ensure!(
+        !changes.is_empty() || plan.since.is_some(),
+        "nothing to change there; --list says where there is"
+    );
+    let (all, path) = (changes.len(), out.join("settled.txt"));
+    let before = if plan.resume { fs::read_to_string(&path).unwrap_or_default() } else { String::new() };
+    let done: BTreeSet<_> = before.lines().filter_map(|line| line.split('\t').next()).collect();
+    changes.retain(|change| !done.contains(change.name.as_str()));
+    let mut settled = fs::File::create(&path).with_context(|| path.display().to_string())?;
+    settled.write_all(before.as_bytes())?;
 
-    // What it found in an earlier run says nothing of this one.
-    let found = out.join("mutants.out");
-    let _from_before = fs::remove_dir_all(&found);
-    let status = command.status().context("cargo mutants")?;
-    // 2: some survived. 3: some made tests hang, which is seen. Anything else is no answer.
-    ensure!(matches!(status.code(), Some(0 | 2 | 3)), "cargo mutants ended with {status}");
-    let survived = fs::read_to_string(found.join("missed.txt")).unwrap_or_default();
+    let (copy, mut survived) = (Workspace::of(root, out.join("tree"))?, String::new());
+    for changes in changes.chunk_by(|a, b| a.package == b.package) {
+        println!("{}: {} changes", changes[0].package, changes.len());
+        copy.try_all(changes, plan.slow, |Change { name, .. }, fate| {
+            match fate {
+                Fate::DoesNotCompile => writeln!(settled, "{name}\tdoes not compile")?,
+                Fate::Caught(test) => writeln!(settled, "{name}\t{test}")?,
+                Fate::Survived => {
+                    println!("survived: {name}");
+                    survived += &format!("{name}\n");
+                }
+            }
+            Ok(())
+        })?;
+    }
     let judged = kept.judge(&survived);
     for change in &judged.new {
         println!("no test sees it: {change}");
@@ -115,8 +135,40 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
             println!("seen by now, or no longer there; take it out of kept.txt: {change}");
         }
     }
-    println!("{} survived with a reason, {} without", judged.known, judged.new.len());
+    println!("{all} changes: {} survived with a reason, {} without", judged.known, judged.new.len());
     Ok(judged.new.is_empty() && (judged.gone.is_empty() || !plan.is_whole()))
+}
+
+/// The changes that `plan` asks for, crate by crate.
+fn changes(root: &Path, plan: &Plan<'_>, out: &Path) -> Result<Vec<Change>> {
+    let mut command = Command::new("cargo");
+    command.args(["mutants", "--no-config", "--list", "--json"]);
+    // Named twice, a crate's changes are listed twice.
+    let packages: BTreeSet<_> = FILES.iter().map(|(package, _)| *package).collect();
+    command.args(packages.iter().flat_map(|package| ["--package", package]));
+    let files = if plan.only.is_empty() { FILES.map(|(_, file)| file).to_vec() } else { plan.only.clone() };
+    command.args(files.iter().flat_map(|file| ["--file", file]));
+    command.args(plan.part.iter().flat_map(|part| ["--shard", part]));
+    if let Some(since) = plan.since {
+        let diff = output(Command::new("git").args(["diff", since, "--", "*.rs"]), root)?;
+        fs::write(out.join("since.diff"), diff).context("since.diff")?;
+        command.arg("--in-diff").arg(out.join("since.diff"));
+    }
+    let mut changes: Vec<Change> = match output(&mut command, root)?.trim() {
+        "" => Vec::new(),
+        list => {
+            serde_json::from_str(list).context("the list of cargo-mutants; version 27 is known to work")?
+        }
+    };
+    changes.sort_by(|a, b| a.package.cmp(&b.package));
+    Ok(changes)
+}
+
+/// What a command prints in that folder, if it succeeds.
+fn output(command: &mut Command, folder: &Path) -> Result<String> {
+    let out = command.current_dir(folder).output().with_context(|| format!("{command:?}"))?;
+    ensure!(out.status.success(), "{command:?}: {}", String::from_utf8_lossy(&out.stderr).trim());
+    Ok(String::from_utf8(out.stdout)?)
 }
 
 #[cfg(test)]
