@@ -29,14 +29,18 @@ pub enum Aim {
     /// Workers crash one at a time, and every grain is asked all the time by clients that know all nodes:
     /// what is measured is the cluster, not when somebody asked next.
     Failover,
-    /// Leaders are cut off or crash under clients of the state store. Shows a read from a deposed leader, and a
-    /// repeated write whose refusal is believed.
+    /// Leaders are cut off or crash under clients of the state store. Shows a read from a deposed leader.
     Leaders,
+    /// A node stops while its saves are under way. Shows an answer that leaves unchecked after its save.
+    Saves,
+    /// Clients of the state store lose their connections in the middle of writes. Shows a repeated write whose
+    /// refusal is believed.
+    Repeats,
 }
 
 impl Aim {
     /// All of them.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Leaders,
         Self::Store,
         Self::Lease,
@@ -45,6 +49,8 @@ impl Aim {
         Self::Ids,
         Self::Watch,
         Self::Failover,
+        Self::Saves,
+        Self::Repeats,
     ];
 
     /// As the command line names it.
@@ -58,6 +64,8 @@ impl Aim {
             Self::Watch => "watch",
             Self::Failover => "failover",
             Self::Leaders => "leaders",
+            Self::Saves => "saves",
+            Self::Repeats => "repeats",
         }
     }
 
@@ -121,6 +129,18 @@ impl Aim {
                 params.kinds = vec![Kind::Partition, Kind::Crash, Kind::Crash];
                 (params.workers, params.keys, params.pause_ms) = (1, 2, 40);
                 params.clients = vec![(Workload::Store, 6), (Workload::Counter, 1)];
+            }
+            Self::Saves => {
+                params.kinds = vec![Kind::Stall];
+                (params.workers, params.keys, params.pause_ms) = (1, 4, 20);
+                params.split = false;
+                params.clients = vec![(Workload::Counter, 4), (Workload::Register, 2)];
+            }
+            Self::Repeats => {
+                (params.kinds, params.gap_ms) = (vec![Kind::Reset], 100);
+                (params.workers, params.keys, params.pause_ms) = (1, 1, 80);
+                params.split = false;
+                params.clients = vec![(Workload::Store, 4), (Workload::Counter, 1)];
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

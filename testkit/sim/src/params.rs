@@ -58,6 +58,9 @@ pub struct Params {
     pub ttl_ms: u64,
     /// The shortest and longest time a message takes.
     pub latency_ms: (u64, u64),
+    /// How long each machine runs before messages are delivered. Timers keep their millisecond. With long steps
+    /// messages arrive in bursts, and a run costs less.
+    pub step_ms: u64,
     /// Entries between two snapshots.
     pub snapshot_every: u64,
     /// Grains of each kind in use at a time.
@@ -171,6 +174,7 @@ impl Params {
             issuers: 4,
             linger_ms: if dice.below(3) == 0 { dice.below(400) } else { 0 },
             engine: if dice.below(2) == 0 { "sled" } else { "redb" },
+            step_ms: [1, 3, 7, 7, 7, 7][usize::try_from(dice.below(6)).unwrap_or(0)],
             orderly,
             aim: None,
             without: None,

@@ -20,10 +20,8 @@ use crate::{
     world::{self, SimClock},
 };
 
-/// One step of every machine: the finest time a message can take.
-const STEP: Duration = Duration::from_millis(1);
-/// Steps between two looks at the cluster. A prime, so that faults meet every phase of the product's timers.
-const STEPS_A_LOOK: usize = 7;
+/// Between two looks at the cluster, at least. A prime, so that faults meet every phase of the product's timers.
+const LOOK_MS: u64 = 7;
 /// What every stage after the faults may take: the longest is a call's deadline and what follows it.
 const STAGE: Duration = Duration::from_secs(60);
 
@@ -77,7 +75,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
         .rng_seed(asked.seed)
         .epoch(std::time::UNIX_EPOCH + Duration::from_secs(1_793_500_000))
         .simulation_duration(Duration::MAX)
-        .tick_duration(STEP)
+        .tick_duration(Duration::from_millis(params.step_ms))
         .min_message_latency(Duration::from_millis(shortest))
         .max_message_latency(Duration::from_millis(longest))
         .tcp_capacity(4096)
@@ -187,7 +185,7 @@ fn drive(
         if stage != Stage::Faults && now > since + STAGE {
             bail!("{stage:?} did not end within {STAGE:?} of simulated time: {done:?}");
         }
-        for _ in 0..STEPS_A_LOOK {
+        for _ in 0..LOOK_MS.div_ceil(params.step_ms) {
             world::set_now(sim.elapsed());
             sim.step().map_err(|e| anyhow!("at {now:?}: {e}"))?;
         }

@@ -10,7 +10,7 @@ use crate::{
     aim::Aim,
     cluster::{Cluster, NodeHost},
     process::Outcome,
-    world::Arm,
+    world::{Arm, Machine},
 };
 
 /// A fault under way, with what is needed to end it.
@@ -115,6 +115,11 @@ impl Deed {
     }
 }
 
+/// The callers have the number after the last node's.
+fn machine(cluster: &Cluster, node: usize) -> &Machine {
+    cluster.nodes.get(node).map_or(&cluster.callers, |n| &n.machine)
+}
+
 fn ip(cluster: &Cluster, node: usize) -> IpAddr {
     cluster.nodes.get(node).map_or(cluster.callers_ip, |n| n.ip)
 }
@@ -125,10 +130,7 @@ fn someone_else_leads(cluster: &Cluster, node: usize) -> bool {
 
 /// Writes over these links so far.
 fn sent(cluster: &Cluster, links: &[(usize, usize)]) -> u64 {
-    let one = |from: usize, to: usize| {
-        let machine = cluster.nodes.get(from).map_or(&cluster.callers, |n| &n.machine);
-        machine.conns.written_to(ip(cluster, to))
-    };
+    let one = |from: usize, to: usize| machine(cluster, from).conns.written_to(ip(cluster, to));
     links.iter().map(|(a, b)| one(*a, *b) + one(*b, *a)).sum()
 }
 
@@ -289,9 +291,12 @@ impl Nemesis {
     }
 
     fn reset(&mut self, cluster: &Cluster) -> Option<Begun> {
-        let (a, b) = self.pair(cluster, false)?;
-        let broken = cluster.nodes[a].machine.conns.reset(ip(cluster, b));
-        cluster.nodes[b].machine.conns.reset(ip(cluster, a));
+        let (a, b) = match self.params.aim {
+            Some(Aim::Repeats) => (self.victim(cluster, |host| host.member)?, cluster.nodes.len()),
+            aim => self.pair(cluster, aim.is_none())?,
+        };
+        let broken = machine(cluster, a).conns.reset(ip(cluster, b));
+        machine(cluster, b).conns.reset(ip(cluster, a));
         Some(Begun {
             target: format!("{} and {}", name(cluster, a), name(cluster, b)),
             session: None,
@@ -452,5 +457,5 @@ impl Nemesis {
 }
 
 fn name(cluster: &Cluster, node: usize) -> String {
-    cluster.nodes.get(node).map_or(&cluster.callers.name, |n| &n.machine.name).clone()
+    machine(cluster, node).name.clone()
 }

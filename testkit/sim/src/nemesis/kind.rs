@@ -9,7 +9,7 @@ pub enum Kind {
     OneWay,
     /// What two nodes send each other waits for a moment.
     Hold,
-    /// All connections between two nodes break.
+    /// All connections between two nodes break, or between one and the callers.
     Reset,
     /// A node's process ends and starts again; its disk keeps what was synced, or part of the rest.
     Crash,
