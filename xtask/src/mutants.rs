@@ -25,7 +25,7 @@ pub const USAGE: &str =
   --since  changes in lines that a commit does not have
   --part   one of N parts of all changes; K begins with 0
   --resume skips what target/mutants/settled.txt lists as caught, or as not compiling
-  --slow   tests that take longer are left out (2000)
+  --slow   tests that take longer are left out (3000)
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
@@ -58,7 +58,7 @@ struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     fn parse(options: &[&'a str]) -> Result<Self> {
-        let mut plan = Self { slow: Duration::from_secs(2), ..Self::default() };
+        let mut plan = Self { slow: Duration::from_secs(3), ..Self::default() };
         let mut words = options.iter();
         while let Some(&word) = words.next() {
             let mut value = || words.next().copied().with_context(|| format!("{word} needs a value"));

@@ -391,3 +391,40 @@ fn r26_a_stopped_keeper_sends_nothing() {
     assert_eq!(keeper.step(ms(60_000)), []);
     assert_eq!(keeper.answered(ms(60_000), 0, &answer(1, Verdict::Renewed)), []);
 }
+
+#[test]
+fn r7_a_failed_open_is_repeated_after_a_pause_that_doubles() {
+    let mut keeper = Keeper::new(KeeperSettings { ttl: TTL });
+    keeper.step(ms(0));
+    keeper.open_failed(ms(0), 2);
+    assert_eq!(keeper.next_wake(), ms(1_000), "another attempt's failure does not count");
+    for pause in [50, 100, 200, 400, 800, 1_000, 1_000] {
+        keeper.open_failed(ms(0), 1);
+        assert_eq!(keeper.next_wake(), ms(pause));
+    }
+}
+
+#[test]
+fn r6_an_answer_for_another_session_or_a_number_never_sent_changes_nothing() {
+    let mut keeper = opened_at(ms(0));
+    let others = KeepaliveAnswer { session: SessionId(6), ..answer(1, Verdict::Renewed) };
+    assert_eq!(keeper.answered(ms(1), 0, &others), []);
+    assert_eq!(keeper.answered(ms(1), 0, &answer(2, Verdict::Dead)), []);
+    assert_eq!(keeper, opened_at(ms(0)));
+}
+
+#[test]
+fn r5_a_failure_of_a_keepalive_that_was_answered_changes_nothing() {
+    let mut keeper = serving_at(ms(0));
+    keeper.send_failed(ms(1), 1);
+    assert_eq!(keeper, serving_at(ms(0)));
+}
+
+#[test]
+fn r17_the_revision_that_keepalives_report_never_goes_back() {
+    let mut keeper = serving_at(ms(0));
+    for revision in [9, 4].map(Revision) {
+        keeper.report(Report { revision, ..Report::default() });
+    }
+    assert_eq!(sends(&keeper.step(ms(500)))[0].1.revision, Revision(9));
+}

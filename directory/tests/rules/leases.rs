@@ -211,3 +211,28 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn r1_a_grain_is_being_handed_back_until_that_is_answered() {
+    let mut book = book();
+    let handing = |book: &LeaseBook| (book.is_handing_back(&grain()), book.hand_backs());
+    book.acquire_sent(&grain());
+    assert_eq!(handing(&book), (false, 0));
+    book.give_up(&grain(), S1, grant(1));
+    assert_eq!(handing(&book), (true, 1));
+    book.hand_back_answered(&grain(), S1);
+    assert_eq!(handing(&book), (false, 0));
+}
+
+#[test]
+fn r1_a_grant_stays_dead_for_each_of_several_acquires_from_before_its_release() {
+    let mut book = book();
+    let [first, later @ ..] = [(); 3].map(|()| book.acquire_sent(&grain()));
+    let granted = Acquired::Granted(grant(1));
+    assert_eq!(book.acquire_answered(&grain(), first, S1, granted), Acquisition::Use(grant(1)));
+    book.give_up(&grain(), S1, grant(1));
+    book.hand_back_answered(&grain(), S1);
+    for id in later {
+        assert_eq!(book.acquire_answered(&grain(), id, S1, granted), Acquisition::AskAgain);
+    }
+}

@@ -5,4 +5,5 @@ mod keeper_loop;
 mod keeper_model;
 mod leases;
 mod shards;
+mod snowflake;
 mod view;

@@ -251,3 +251,64 @@ proptest! {
         }
     }
 }
+
+/// A book of session A whose shard is at that stage under grant 1.
+fn at(stage: Stage) -> ShardBook {
+    let mut book = holding();
+    match stage {
+        Stage::Opening => {
+            book.session(Some(A));
+            book.row(&key(), assigned(A, 1));
+        }
+        Stage::Open => {}
+        Stage::Closing => drop(book.row(&key(), revoking(1))),
+    }
+    book
+}
+
+fn close() -> ShardEffect {
+    ShardEffect::Close { key: key(), grant: grant(1) }
+}
+
+#[test]
+fn r8_a_shard_that_was_taken_away_is_closed_and_never_opens_again_under_its_grant() {
+    let others = ShardState::Revoking { session: B, grant: grant(2), to: A };
+    for row in [ShardState::Free, assigned(B, 2), others, assigned(A, 2), revoking(2)] {
+        for (stage, effects) in [(Stage::Open, vec![close()]), (Stage::Closing, vec![])] {
+            let mut book = at(stage);
+            assert_eq!(book.row(&key(), row), effects, "{stage:?}, {row:?}");
+            assert_eq!(book.closed(&key(), grant(1), false, row), [close()], "{stage:?}, {row:?}");
+        }
+    }
+    let mut book = at(Stage::Opening);
+    assert_eq!(book.row(&key(), others), [], "the revoke is not for this session to answer");
+    assert_eq!(book.stage(&key()), None);
+}
+
+#[test]
+fn r2_a_shard_that_is_assigned_anew_while_it_opens_waits_for_the_new_floor() {
+    let mut book = at(Stage::Opening);
+    assert_eq!(
+        book.row(&key(), assigned(A, 2)),
+        [ShardEffect::Open { key: key(), grant: grant(2), session: A }]
+    );
+    book.opened(&key(), grant(1), true);
+    assert_eq!(book.stage(&key()), Some((Stage::Opening, grant(2))));
+}
+
+#[test]
+fn r8_news_of_an_older_grant_changes_nothing() {
+    for stage in [Stage::Opening, Stage::Open, Stage::Closing] {
+        let mut book = at(stage);
+        assert_eq!(book.row(&key(), revoking(0)), []);
+        assert_eq!(book.closed(&key(), grant(0), true, revoking(0)), []);
+        assert_eq!(book, at(stage));
+    }
+}
+
+#[test]
+fn r8_a_leaver_closes_what_is_open_and_gives_up_what_has_not_opened() {
+    assert_eq!(acks(&at(Stage::Opening).close_now(&key())), [(grant(1), true)]);
+    assert_eq!(at(Stage::Open).close_now(&key()), [close()]);
+    assert_eq!(at(Stage::Closing).close_now(&key()), []);
+}

@@ -3,11 +3,11 @@
 use millet_core::{
     GrainType, Grant, KeyKind, NodeId, Revision, SessionId, ShardId,
     model::{
-        Change, NodeInfo, Ownership, SessionInfo, SessionState, ShardState, TypeRow, ViewSnapshot,
+        Change, NodeInfo, Ownership, SessionInfo, SessionState, ShardState, TypeDecl, TypeRow, ViewSnapshot,
         WatchEvent, Watched,
     },
 };
-use millet_directory::view::{Standing, View};
+use millet_directory::view::{Delta, Standing, View};
 use proptest::prelude::*;
 
 fn session(id: u64) -> SessionInfo {
@@ -140,4 +140,45 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn r11_a_session_is_eligible_if_it_is_alive_and_declares_the_type_as_the_cluster_does() {
+    let (ownership, keys) = (Ownership::Leased, KeyKind::Int);
+    let mut view = View::default();
+    view.apply(&event(1, vec![Change::Type(TypeRow { ty: ty(), ownership, keys, generation: 1 })]));
+    let eligible = |state, ownership, keys| {
+        let mut info = SessionInfo { state, ..session(1) };
+        info.node.types.push(TypeDecl { ty: ty(), ownership, keys });
+        view.is_eligible(&info, &ty())
+    };
+    assert!(eligible(SessionState::Alive, ownership, keys));
+    assert!(!eligible(SessionState::Draining, ownership, keys));
+    assert!(!eligible(SessionState::Alive, Ownership::Sharded { shards: 2 }, keys));
+    assert!(!eligible(SessionState::Alive, ownership, KeyKind::Text));
+}
+
+#[test]
+fn a_resync_at_the_views_own_revision_counts_and_names_each_shard_once() {
+    let mut view = View::default();
+    assert!(view.apply(&event(5, vec![Change::Session(session(1)), shard(5)])).changed);
+    assert_eq!(view.apply(&Watched::Progress(Revision(5))), Delta::default());
+    let shards = vec![(ty(), ShardId(0), view.shard(&ty(), ShardId(0)))];
+    let sessions = view.sessions().cloned().collect();
+    let same = ViewSnapshot { revision: Revision(5), sessions, shards, types: Vec::new() };
+    let delta = Delta { changed: true, shards: vec![(ty(), ShardId(0))], ..Delta::default() };
+    assert_eq!(view.apply(&Watched::Resync(same)), delta);
+}
+
+#[test]
+fn r17_an_end_ahead_of_the_watch_is_remembered_just_until_the_watch_gets_there() {
+    let (mut view, mut plain) = (View::default(), View::default());
+    view.apply_ended(&[SessionId(2)], Revision(5));
+    view.apply_ended(&[SessionId(7)], Revision(9));
+    view.apply(&Watched::Progress(Revision(5)));
+    assert_eq!(view.session_state(SessionId(7)), Standing::Ended);
+    view.apply(&Watched::Progress(Revision(9)));
+    view.apply_ended(&[SessionId(8)], Revision(9));
+    plain.apply(&Watched::Progress(Revision(9)));
+    assert_eq!(view, plain);
 }

@@ -1,7 +1,8 @@
 //! A session that could not be renewed in time is frozen: nothing starts, nothing leaves, nothing is lost (R4).
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{future::poll_fn, sync::atomic::Ordering, task::Poll, time::Duration};
 
+use futures::FutureExt as _;
 use millet_core::{Clock, ErrorKind, Grant, Ran, store::StoreError};
 use millet_directory::Residents;
 use millet_runtime::Create;
@@ -9,6 +10,7 @@ use millet_testkit::until_async;
 
 use crate::common::{
     Bench, Kind, LONG, Probe, States, TTL, begin_blocking, boxed, envelope, hold, kind, until_it_ends,
+    waiting,
 };
 
 struct A;
@@ -223,4 +225,49 @@ async fn r4_calls_that_wait_for_their_turn_are_refused_when_the_session_freezes(
     assert_eq!(turn.await.expect("no panic"), Ok(0), "the turn goes on");
     let held = bench.get::<A>(1).get().await;
     assert_eq!(held, Ok(5), "what was refused did not run, and what was accepted did");
+}
+
+/// R4: also those that the run had taken out of the mailbox together with the turn that waits.
+#[tokio::test]
+async fn r4_calls_in_the_batch_of_a_waiting_turn_are_refused_when_the_session_freezes() {
+    let bench = Bench::of::<A>();
+    let (release, first) = hold::<A>(&bench).await;
+    let ((entered, _never, second), grain) = (waiting::<A>(&bench), bench.get::<A>(1));
+    let (mut second, mut behind) = (Box::pin(second), Box::pin(grain.add(1)));
+    assert!(futures::poll!(&mut second).is_pending() && futures::poll!(&mut behind).is_pending());
+    release.notify_one();
+    entered.notified().await;
+    assert_eq!(first.await.expect("no panic"), Ok(0));
+    bench.owners.freeze();
+    bench.runtime.session_frozen(bench.owners.session().id());
+    assert!(matches!(kind(behind.now_or_never().expect("answered at once")), ErrorKind::Unavailable { .. }));
+}
+
+#[tokio::test]
+async fn r4_a_turn_that_waits_in_a_freeze_is_not_polled_over_and_over() {
+    let bench = Bench::of::<A>();
+    let (owners, (polled, polls)) = (bench.owners.clone(), std::sync::mpsc::channel());
+    tokio::spawn(bench.get::<A>(1).run(move |_, _| {
+        owners.freeze();
+        boxed(poll_fn(move |_| polled.send(()).map_or(Poll::Ready(Ok(0)), |()| Poll::Pending)))
+    }));
+    until_async("it waits", async || polls.try_recv().is_ok(), LONG).await;
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    assert!(polls.try_iter().count() < 10);
+}
+
+#[tokio::test]
+async fn r12_a_turn_whose_session_has_ended_begins_no_work() {
+    let bench = Bench::of::<A>();
+    let (owners, runtime) = (bench.owners.clone(), bench.runtime.clone());
+    let (tell, began) = tokio::sync::oneshot::channel();
+    let turn = bench.get::<A>(1).run(move |_, ctx| {
+        runtime.session_ended(owners.die());
+        tell.send(ctx.spawn_blocking(|| (), |_, _, _| ())).expect("the test listens");
+        boxed(async { Ok(0) })
+    });
+    assert!(turn.await.is_err());
+    assert_eq!(began.await, Ok(false));
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use millet_core::{
-    ErrorKind, Grant, Ran, SessionId, ShardId,
+    ErrorKind, Grant, Ran, SessionId, ShardId, limits,
     store::{StateStore, StoreError},
 };
 use millet_directory::Residents;
@@ -14,7 +14,7 @@ use millet_runtime::{Create, EndReason, GrainOptions};
 use millet_testkit::until_async;
 use tokio::sync::Semaphore;
 
-use crate::common::{Bench, FlakyStore, Kind, LONG, Probe, States, boxed, grain, kind};
+use crate::common::{Bench, FlakyStore, Kind, LONG, Probe, Service, States, boxed, grain, kind};
 
 struct Through;
 impl Kind for Through {
@@ -67,6 +67,13 @@ impl Kind for Forgetful {
     const NAME: &'static str = "t.Forgetful";
     fn states(c: &mut Create<'_, Probe<Self>>) -> States {
         States { forgotten: Some(c.state("inventory")), ..States::default() }
+    }
+}
+struct Wordy;
+impl Kind for Wordy {
+    const NAME: &'static str = "t.Wordy";
+    fn states(c: &mut Create<'_, Probe<Self>>) -> States {
+        States { one: Some(c.state("one")), text: Some(c.state("text")), ..States::default() }
     }
 }
 struct Stub;
@@ -295,6 +302,7 @@ async fn r28_dirty_state_of_a_dead_session_is_dropped_and_counted() {
     for key in 0..3 {
         bench.get::<Slow>(key).add(1).await.expect("runs");
     }
+    bench.get::<Slow>(3).get().await.expect("unchanged, and so not counted");
     let old = bench.owners.die();
     bench.runtime.session_ended(old);
     until_async("all have ended", async || bench.runtime.activations() == 0, LONG).await;
@@ -377,4 +385,43 @@ async fn a_drain_flushes() {
     assert_eq!(bench.runtime.drain(until).await, 0);
     assert_eq!(bench.hooks.ends.lock()[..], [(grain::<Slow>(1), EndReason::Drain)]);
     assert_eq!(stored::<Slow>(&bench, 1, "one").await.as_deref(), Some("4"));
+}
+
+#[tokio::test]
+async fn a_turn_with_one_state_over_the_limit_saves_none_of_its_states() {
+    for (bytes, saves) in [(limits::STATE_BYTES, 2), (limits::STATE_BYTES + 1, 0)] {
+        let bench = Bench::of::<Wordy>();
+        let turn = bench.get::<Wordy>(1).run(move |g, _| {
+            **g.one() = 1;
+            // JSON adds two quotes.
+            **g.states.text.as_mut().expect("it has one") = "a".repeat(bytes - 2);
+            boxed(async { Ok(0) })
+        });
+        assert_eq!((turn.await.is_ok(), bench.store.count("save")), (saves > 0, saves));
+    }
+}
+
+#[tokio::test]
+async fn the_pause_doubles_while_a_store_is_unavailable() {
+    let (bench, away) = (Bench::of::<Through>(), StoreError::Unavailable("electing".into()));
+    bench.store.fail_opens.lock().extend(vec![away.clone(); 3]);
+    bench.store.fail_saves.lock().extend(vec![(away, false); 3]);
+    let start = tokio::time::Instant::now();
+    assert_eq!(bench.get::<Through>(1).add(5).await, Ok(5));
+    assert!(start.elapsed() >= 2 * Duration::from_millis(20 + 40 + 80));
+}
+
+/// Its session is still valid, and the grain may be active elsewhere.
+#[tokio::test]
+async fn r1_nothing_leaves_by_a_reference_that_has_outlived_its_activation() {
+    let bench = Bench::of::<Through>();
+    let (keep, kept) = tokio::sync::oneshot::channel();
+    let turn = bench.get::<Through>(1).run(move |_, ctx| {
+        assert!(keep.send(ctx.get::<Service<Through>>(2)).is_ok());
+        boxed(async { Ok(0) })
+    });
+    turn.await.expect("runs");
+    end::<Through>(&bench, 1).await;
+    assert!(kept.await.expect("sent").add(1).await.is_err());
+    assert_eq!(bench.get::<Through>(2).get().await, Ok(0));
 }

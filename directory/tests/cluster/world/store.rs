@@ -140,6 +140,10 @@ pub struct TestLink {
     pub first_word_ms: AtomicU64,
     /// So long a release waits before it is sent.
     pub release_ms: AtomicU64,
+    /// Releases are refused, and not carried out.
+    pub refuses_releases: AtomicBool,
+    /// Moves that were sent.
+    pub moves: AtomicU64,
     /// When a close is sent, this lease must have been fenced (R18).
     pub fenced_at_close: Mutex<Option<Arc<SessionLease>>>,
 }
@@ -152,6 +156,8 @@ impl TestLink {
             deaf: AtomicBool::new(false),
             first_word_ms: AtomicU64::new(0),
             release_ms: AtomicU64::new(0),
+            refuses_releases: AtomicBool::new(false),
+            moves: AtomicU64::new(0),
             fenced_at_close: Mutex::default(),
         })
     }
@@ -219,6 +225,9 @@ impl Meta for TestLink {
     ) -> BoxFuture<'a, Result<(), MetaError>> {
         Box::pin(async move {
             pass(Duration::from_millis(self.release_ms.load(Ordering::Acquire))).await;
+            if self.refuses_releases.load(Ordering::Relaxed) {
+                return Err(MetaError::Refused("not now".into()));
+            }
             self.done(Op::Release { key: key(grain), ty: grain.ty.id(), session, grant }).await
         })
     }
@@ -231,6 +240,7 @@ impl Meta for TestLink {
     ) -> BoxFuture<'a, Result<Option<Holder>, MetaError>> {
         Box::pin(async move {
             pass(Duration::from_millis(self.release_ms.load(Ordering::Acquire))).await;
+            self.moves.fetch_add(1, Ordering::Relaxed);
             let op = Op::Move { key: key(grain), ty: grain.ty.id(), session, grant, to };
             match self.ask(|store| store.op(op)).await? {
                 OpResult::Granted { .. } => self.lookup(grain).await,

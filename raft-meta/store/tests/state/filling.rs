@@ -95,29 +95,13 @@ fn r2_a_read_that_waits_for_a_filling_that_fails_is_an_error_and_so_is_everythin
     assert_eq!(read, Ok(Done::Stored(Stored { version: Version(1), value })));
 }
 
-/// A member with little memory gives a snapshot up, and tries again, before it is killed.
-#[test]
-fn old_values_that_a_snapshot_needs_take_a_part_of_the_memory_and_no_more() {
-    let copied = |memory| {
-        let engine = redb_engine(&SimDisk::new());
-        let mut group = StateGroup::open_within(engine, memory).expect("an empty engine");
-        apply_history(&mut group, 60);
-        let mut copy = group.snapshot().expect("begun");
-        apply_history(&mut group, 75);
-        copy.write_to(&mut Vec::new()).map_err(|e| e.to_string())
-    };
-    assert_eq!(copied(None), Ok(()));
-    let why = copied(Some(4)).expect_err("too little");
-    assert!(why.contains("too much changed"), "{why}");
-}
-
 /// A snapshot is checked where it ends. A flipped length makes its rows end before, unchecked.
 #[test]
 fn r19_a_snapshot_whose_rows_end_before_it_does_is_an_error_and_leaves_no_mark() {
-    let (applied, snapshot) = expected(30);
+    let (applied, snapshot) = expected(2);
     let disk = SimDisk::new();
     let mut group = redb_on(&disk);
-    apply_history(&mut group, 5);
+    apply_history(&mut group, 1);
     let early = [&u32::MAX.to_be_bytes()[..], &snapshot].concat();
     let error = group.restore(applied, Box::new(io::Cursor::new(early))).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);

@@ -3,8 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod bounds;
 mod conformance;
+mod copies;
 mod filling;
+mod map;
 mod memtable;
 #[path = "../real/mod.rs"]
 mod real;
@@ -304,20 +307,6 @@ fn a_snapshot_that_ends_early_is_an_error_and_leaves_no_mark() {
     assert_eq!(redb_on(&disk).applied(), Applied::default(), "it starts over");
 }
 
-/// One entry may open hundreds of grains, and every member applies it: what its reply holds is bounded.
-#[test]
-fn g6_a_reply_has_as_many_values_as_fit_and_whoever_waits_asks_for_the_rest() {
-    let mut group = fresh();
-    let value = || Some(Bytes::from(vec![7; 1 << 20]));
-    results(&mut group, 1, (0..8).map(|n| save(n, token(5), 0, value())).collect());
-    let opened = results(&mut group, 2, (0..8).map(|n| open(n, token(6))).collect());
-    assert_eq!(opened.len(), 2);
-    let late = results(&mut group, 3, vec![save(7, token(5), 1, None)]);
-    assert!(matches!(late[0], Err(StoreError::Fenced { .. })), "all were opened: {late:?}");
-    let silent = ApplyEntry { wanted: false, ..entry(4, &StateCommand::Batch(vec![open(1, token(7))])) };
-    assert_eq!(group.apply(vec![silent]).unwrap(), [Bytes::new()]);
-}
-
 /// A copy is of one instant, however much changes while it is written.
 #[test]
 fn a_snapshot_is_consistent_while_entries_are_applied() {
@@ -385,16 +374,6 @@ fn r19_a_value_that_the_engine_has_lost_is_an_error_and_not_an_empty_state() {
     assert_eq!(load.unwrap_err().kind(), io::ErrorKind::InvalidData);
     let command = StateCommand::Batch(vec![open(1, token(6))]);
     assert_eq!(group.apply(vec![entry(2, &command)]).unwrap_err().kind(), io::ErrorKind::InvalidData);
-}
-
-#[test]
-fn a_snapshot_under_way_fails_when_the_state_is_replaced() {
-    let mut group = fresh();
-    apply_history(&mut group, 20);
-    let mut old = group.snapshot().unwrap();
-    let (applied, snapshot) = expected(30);
-    group.restore(applied, Box::new(io::Cursor::new(snapshot))).unwrap();
-    assert!(old.write_to(&mut Vec::new()).unwrap_err().to_string().contains("replaced"));
 }
 
 // --- Engines ------------------------------------------------------------------------------------------

@@ -35,7 +35,12 @@ fn key(n: u8) -> Bytes {
 }
 
 /// What a scan of one map gives.
-fn scanned(rows: &BTreeMap<Bytes, Bytes>, from: &[u8], items: usize, bytes: usize) -> Vec<(Bytes, Bytes)> {
+pub fn scanned(
+    rows: &BTreeMap<Bytes, Bytes>,
+    from: &[u8],
+    items: usize,
+    bytes: usize,
+) -> Vec<(Bytes, Bytes)> {
     let mut size = 0;
     let mut go_on = |(key, value): &(&Bytes, &Bytes)| {
         let more = size < bytes;

@@ -34,6 +34,7 @@ pub trait Kind: Sized + Send + Sync + 'static {
 pub struct States {
     pub one: Option<Persistent<i64>>,
     pub two: Option<Persistent<i64>>,
+    pub text: Option<Persistent<String>>,
     /// Declared but never visited.
     pub forgotten: Option<Persistent<i64>>,
 }
@@ -79,6 +80,9 @@ impl<K: Kind> Grain for Probe<K> {
     }
     fn persist(&mut self, p: &mut Persist<'_>) {
         if let Some(s) = &mut self.states.one {
+            p.visit(s);
+        }
+        if let Some(s) = &mut self.states.text {
             p.visit(s);
         }
         if let Some(s) = &mut self.states.two {

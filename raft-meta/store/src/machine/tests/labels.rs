@@ -100,3 +100,19 @@ fn keys_and_values_are_those_of_kubernetes() {
     let twice = vec![("a".to_owned(), None), ("a".to_owned(), Some("1".to_owned()))];
     assert!(Labelling::new("n1".into(), twice).is_err_and(|why| why.contains("twice")));
 }
+
+#[test]
+fn a_node_may_have_all_its_labels_replaced_and_the_clusters_last_one_added() {
+    let mut rig = rig();
+    let keys = |word: &'static str, n| (0..n).map(move |n| (format!("my-game.io/{word}{n}"), String::new()));
+    let set = |word, n| keys(word, n).map(|(key, value)| (key, Some(value)));
+    let of_n1 = |changes| Labelling::new("n1".into(), changes).expect("valid");
+    let others = NodeLabels { values: keys("a", LABELS - LABELS_PER_NODE).collect(), since: Revision(1) };
+    rig.machine.state.pins.labels.nodes.insert("others".into(), others);
+    for n in [LABELS_PER_NODE - 1, LABELS_PER_NODE] {
+        assert_eq!(rig.run(Command::Label(of_n1(set("a", n).collect()))), Reply::Done);
+    }
+    assert!(rig.machine.may_label(&of_n1(set("b", 1).collect())).is_err());
+    let off = keys("a", LABELS_PER_NODE).map(|(key, _)| (key, None));
+    assert_eq!(rig.machine.may_label(&of_n1(off.chain(set("b", LABELS_PER_NODE)).collect())), Ok(()));
+}

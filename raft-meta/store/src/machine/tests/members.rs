@@ -131,3 +131,30 @@ fn g6_ended_changes_are_bounded() {
     assert_eq!(rig.machine.ended_changes().count(), 256);
     assert!(rig.machine.has_left(300) && !rig.machine.has_left(1));
 }
+
+#[test]
+fn r34_while_a_change_is_under_way_only_its_own_repeat_and_its_own_steps_are_taken() {
+    let mut rig = rig(OUTCOMES_LEVEL);
+    let begins =
+        |add: Option<&str>, remove| MemberStep::Begin { above: 3, add: add.map(str::to_owned), remove };
+    let weighed = changed(rig.machine.weigh_member_step(begins(Some("m4:1"), Some(3))));
+    for _ in 0..2 {
+        assert_eq!(begin(&mut rig, Some("m4:1"), Some(3)), weighed);
+    }
+    assert_eq!(rig.machine.last_member_change(), weighed.id);
+    let id = weighed.id + 1;
+    for other in
+        [begins(Some("m5:1"), Some(3)), begins(Some("m4:1"), None), MemberStep::Cancel { id }, no_return(id)]
+    {
+        assert!(matches!(step(&mut rig, other.clone()), Reply::Refused(_)), "{other:?}");
+    }
+}
+
+#[test]
+fn r34_below_the_level_of_outcomes_a_change_is_known_as_completed_while_the_next_runs() {
+    let mut rig = rig(MEMBERS_LEVEL);
+    let id = begin(&mut rig, Some("m4:1"), None).id;
+    step(&mut rig, MemberStep::End { id });
+    let next = begin(&mut rig, Some("m5:1"), None).id;
+    assert_eq!([id, next].map(|id| rig.machine.member_change_ended(id)), [Some(false), None]);
+}

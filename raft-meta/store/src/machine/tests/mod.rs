@@ -1,11 +1,13 @@
 //! Tests of the machine, by rule; and the rig they share with the leader's tests.
 
+mod bounds;
 mod golden;
 mod labels;
 mod leases;
 mod members;
 mod pins;
 mod properties;
+mod recovered;
 mod sessions;
 mod shards;
 mod snapshots;

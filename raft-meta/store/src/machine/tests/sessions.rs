@@ -24,6 +24,9 @@ fn init_comes_first_and_once() {
     let other = Init { cluster: "c2".into(), secret: Secret([0; 16]), generation: 9 };
     assert!(matches!(rig.run(Command::Init(other)), Reply::Refused(_)));
     assert_eq!(rig.machine.cluster().unwrap().cluster, "c1");
+    let same = rig.machine.cluster().unwrap().clone();
+    assert_eq!(format!("{:?}", same.secret), "Secret(..)");
+    assert_eq!(rig.run(Command::Init(same)), Reply::Done, "a repeat");
 }
 
 /// A renewal in the very Tick that passes the deadline saves the session: renewed first, then expired.
@@ -287,4 +290,15 @@ fn the_last_member_id_and_the_last_generation_are_refused() {
     let ty = machine.types().next().expect("declared").1.row().ty.clone();
     let (reply, _) = machine.apply(3, Command::TypeSet { ty, ownership: Ownership::Sharded { shards: 77 } });
     assert!(matches!(reply, Reply::Refused(why) if why.contains("generation")));
+}
+
+#[test]
+fn r7_a_drain_gives_no_authority_to_a_session_that_was_never_renewed() {
+    let mut rig = Rig::new();
+    rig.run(Command::FeatureLevel(UNDRAIN_LEVEL));
+    assert_eq!(rig.machine.feature_level(), UNDRAIN_LEVEL);
+    let session = rig.open(1, realm());
+    for op in [Op::Drain { session }, Op::Undrain { session }, acquire(1, session)] {
+        assert_eq!(rig.op(op), OpResult::NotAlive { session });
+    }
 }

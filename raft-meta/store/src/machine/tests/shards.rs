@@ -173,3 +173,43 @@ fn draining_keeps_and_receives_nothing() {
     assert!(!rig.rank(1, ShardSet::Assign { to: a }));
     assert!(rig.rank(0, ShardSet::Revoke { to: b }));
 }
+
+#[test]
+fn r8_a_revoke_needs_another_session_that_may_receive_and_moves_nothing_by_itself() {
+    let mut rig = Rig::new();
+    let (a, b, unrenewed) = (rig.join(1), rig.join(2), rig.open(3, realm()));
+    assert!(rig.rank(0, ShardSet::Assign { to: a }));
+    assert_eq!(rig.machine.moved().len(), 1);
+    assert_eq!([a, unrenewed, b].map(|to| rig.rank(0, ShardSet::Revoke { to })), [false, false, true]);
+    assert_eq!(rig.machine.moved(), []);
+}
+
+#[test]
+fn r11_shards_of_an_old_generation_block_the_new_one_until_their_own_session_ends() {
+    let mut rig = Rig::new();
+    let (a, b) = (rig.join(1), rig.join(2));
+    assert!(rig.rank(0, ShardSet::Assign { to: a }));
+    let set = |shards| Command::TypeSet {
+        ty: GrainType::new("Rank").unwrap(),
+        ownership: Ownership::Sharded { shards },
+    };
+    assert!(matches!(rig.run(set(0)), Reply::Refused(_)));
+    assert_eq!(rig.run(set(4)), Reply::Done);
+    assert_eq!(rig.machine.unpinned(), Revision(0), "it had no pin to lose");
+    for (session, blocked) in [(b, true), (a, false)] {
+        rig.op(Op::Close { session });
+        assert_eq!(rig.machine.type_entry(ty("Rank")).unwrap().is_blocked(), blocked);
+    }
+}
+
+#[test]
+fn r11_leases_of_an_old_generation_still_count_for_their_session() {
+    let mut rig = Rig::new();
+    let a = rig.join(1);
+    (0..2).for_each(|n| _ = rig.granted(n, a));
+    rig.run(Command::TypeSet {
+        ty: GrainType::new("Player").unwrap(),
+        ownership: Ownership::Sharded { shards: 2 },
+    });
+    assert_eq!(rig.machine.type_entry(ty("Player")).unwrap().leases().collect::<Vec<_>>(), [(a, 2)]);
+}

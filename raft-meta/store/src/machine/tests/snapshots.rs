@@ -1,6 +1,9 @@
 //! Snapshots: complete, deterministic, checked; and the group that the Raft adapter drives.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    sync::{Arc, Mutex},
+};
 
 use bytes::Bytes;
 
@@ -59,9 +62,15 @@ fn a_damaged_snapshot_is_refused() {
 #[test]
 fn the_state_hash_tells_states_apart() {
     let mut rig = filled();
-    let before = rig.machine.state_hash();
+    let before = rig.machine.clone();
     rig.machine.advance(rig.index + 1);
-    assert_ne!(rig.machine.state_hash(), before);
+    assert_ne!(rig.machine, before);
+    assert_ne!(format!("{:?}", rig.machine), format!("{before:?}"));
+    assert_ne!(rig.machine.state_hash(), before.state_hash());
+    assert_eq!(before.picture().state_hash(), before.state_hash());
+    // The models know a state by this hash alone.
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    assert_ne!(hasher.hash_one(&rig.machine), hasher.hash_one(&before));
 }
 
 fn entry(index: u64, command: Option<Command>) -> ApplyEntry {
