@@ -24,7 +24,7 @@ pub const USAGE: &str =
   --only   changes in this file, or in these: a path from the workspace's folder, with * for any name
   --since  changes in lines that a commit does not have
   --part   one of N parts of all changes; K begins with 0
-  --resume skips what target/mutants/settled.txt lists as caught, or as not compiling
+  --resume while tests are only added: skips what target/mutants/settled.txt has as caught or not compiling
   --slow   tests that take longer are left out (3000)
   --list   says what would be changed";
 

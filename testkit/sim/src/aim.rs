@@ -36,11 +36,17 @@ pub enum Aim {
     /// Clients of the state store lose their connections in the middle of writes. Shows a repeated write whose
     /// refusal is believed.
     Repeats,
+    /// As `Store`, for sharded grains, so many that the next owner seldom writes the same one. Shows a shard's floor
+    /// that is not raised, or not looked at.
+    Shards,
+    /// Grains step down under load while workers keep losing the leader. Shows a grant that is used again while its
+    /// release is under way.
+    Releases,
 }
 
 impl Aim {
     /// All of them.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,
         Self::Lease,
@@ -51,6 +57,8 @@ impl Aim {
         Self::Failover,
         Self::Saves,
         Self::Repeats,
+        Self::Shards,
+        Self::Releases,
     ];
 
     /// As the command line names it.
@@ -66,6 +74,8 @@ impl Aim {
             Self::Leaders => "leaders",
             Self::Saves => "saves",
             Self::Repeats => "repeats",
+            Self::Shards => "shards",
+            Self::Releases => "releases",
         }
     }
 
@@ -84,7 +94,7 @@ impl Aim {
         params.faults = Duration::from_secs(30);
         params.gap_ms = 600;
         params.deadline_ms = 8_000;
-        params.split = true;
+        (params.split, params.in_step) = (true, false);
         params.stall_ms = (params.ttl_ms + 700, params.ttl_ms + 2_000);
         params.aim = Some(self);
         match self {
@@ -141,6 +151,19 @@ impl Aim {
                 (params.workers, params.keys, params.pause_ms) = (1, 1, 80);
                 params.split = false;
                 params.clients = vec![(Workload::Store, 4), (Workload::Counter, 1)];
+            }
+            Self::Shards => {
+                (params.kinds, params.points) = (vec![Kind::PointStall], vec![Point::BeforeSave]);
+                (params.keys, params.pause_ms, params.deadline_ms) = (48, 150, 400);
+                params.split = false;
+                params.clients =
+                    vec![(Workload::Account, 8), (Workload::Counter, 1), (Workload::Register, 1)];
+            }
+            Self::Releases => {
+                (params.kinds, params.gap_ms) = (vec![Kind::Reset], 100);
+                (params.workers, params.keys, params.pause_ms) = (2, 3, 80);
+                params.split = false;
+                params.clients = vec![(Workload::Counter, 4), (Workload::Register, 1)];
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

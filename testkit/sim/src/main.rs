@@ -60,6 +60,9 @@ fn asked() -> Result<(run::Asked, Option<String>)> {
             other => bail!("unknown argument {other}; {USAGE}"),
         }
     }
+    if asked.only.is_some() && asked.aim.is_some() {
+        bail!("an aim decides the faults: give --aim or --only, not both");
+    }
     Ok((asked, log))
 }
 

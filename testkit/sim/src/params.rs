@@ -87,6 +87,8 @@ pub struct Params {
     pub clients: Vec<(Workload, u32)>,
     /// Whether callers stay attached to nodes.
     pub split: bool,
+    /// Whether callers call at the same instants.
+    pub in_step: bool,
     /// Issuers of ids.
     pub issuers: u64,
     /// How long a register's reading and a counter's append take.
@@ -168,13 +170,14 @@ impl Params {
                 (Workload::Idle, 1),
                 (Workload::Snowflake, 1),
                 (Workload::WriteBehind, 1),
-                (Workload::Store, 2),
+                (Workload::Store, if seed % 4 == 1 { 2 } else { 0 }),
             ],
             split: dice.below(4) == 0,
             issuers: 4,
             linger_ms: if dice.below(3) == 0 { dice.below(400) } else { 0 },
             engine: if dice.below(2) == 0 { "sled" } else { "redb" },
             step_ms: [1, 3, 7, 7, 7, 7][usize::try_from(dice.below(6)).unwrap_or(0)],
+            in_step: dice.below(3) > 0,
             orderly,
             aim: None,
             without: None,
@@ -264,6 +267,8 @@ impl Params {
             ids_at_once: 8,
             issuers: self.issuers,
             split: self.split,
+            in_step: self.in_step,
+            step_downs: self.aim == Some(Aim::Releases),
             orderly: self.orderly,
         }
     }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use mad_turmoil::{rand::set_rng, time::SimClocksGuard};
 use millet_core::control::{self, Accepted};
 use millet_oracle::{Header, Invariant, Limits, Verdict, check_history, history::Observed};
-use millet_workload::{Buffer, Recorder, recorded};
+use millet_workload::{Buffer, Leases, Recorder, recorded};
 use parking_lot::Mutex;
 use serde::Serialize;
 
@@ -39,7 +39,7 @@ pub struct Outcome {
     pub trace: String,
     /// See `trace`.
     pub events: u64,
-    /// The kinds of faults that it may have.
+    /// The kinds of faults that many seeds with the same arguments must have seen.
     pub kinds: Vec<&'static str>,
     /// What the seed decided.
     pub params: String,
@@ -69,7 +69,6 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
     let history = Buffer::default();
     let axis = Arc::new(SimClock::of(usize::MAX));
     let recorder = Recorder::new(axis, history.clone(), &header(&params))?;
-    record_writes(recorder.clone());
     let (shortest, longest) = params.latency_ms;
     let mut sim = turmoil::Builder::new()
         .rng_seed(asked.seed)
@@ -82,6 +81,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
         .enable_random_order()
         .build();
     let mut cluster = Cluster::start(&params, &recorder, &mut sim);
+    record_writes(recorder.clone(), cluster.shared.leases.clone());
     let mut nemesis = Nemesis::new(params.clone(), recorder.clone());
     let mut broken = Vec::new();
     let gone = drive(&params, &mut sim, &mut cluster, &mut nemesis, &mut broken);
@@ -100,18 +100,25 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
     let verdict = check_history(&bytes[..]).context("the history")?;
     // Hosts that are torn down in some order would only cost time.
     std::mem::forget((sim, cluster));
-    let kinds = params.kinds.iter().map(|kind| kind.name()).collect();
+    if !params.kinds.is_empty() && verdict.faults.is_empty() {
+        broken.push(format!("{}: none began", Invariant::Coverage.title()));
+    }
+    let kinds = if asked.only.is_none() && asked.aim.is_none() { &Kind::ALL[..] } else { &params.kinds };
+    let kinds = kinds.iter().map(|kind| kind.name()).collect();
     let (trace, params) = (format!("{hash:016x}"), format!("{params:?}"));
     Ok(Outcome { verdict, broken, trace, events, kinds, params })
 }
 
 /// Writes down what the state store accepts, when the first member applies it.
-fn record_writes(recorder: Arc<Recorder>) {
+fn record_writes(recorder: Arc<Recorder>, leases: Arc<Leases>) {
     let newest = Mutex::new((0, 0));
     control::on_accepted(Box::new(move |Accepted { at, grain, slot, token, version }| {
         if at > *newest.lock() {
             *newest.lock() = at;
             let (session, epoch, version) = (token.session.0, recorded(token.epoch), version.map(|v| v.0));
+            if version.is_some() {
+                leases.written(grain, session, epoch);
+            }
             recorder.observe(Observed::Write {
                 grain: grain.to_string(),
                 slot: slot.into(),

@@ -65,8 +65,7 @@ impl<W: Way> Client<W> {
             Workload::Idle => self.settings.pause.max(sleeper::IDLE * 2),
             _ => self.settings.pause,
         };
-        let span = u64::try_from(mean.as_micros()).unwrap_or(u64::MAX / 2).saturating_mul(2);
-        Duration::from_micros(self.dice.below(span.max(1)))
+        self.settings.draw_pause(mean, &mut self.dice, self.recorder.now())
     }
 
     /// The first of the keys that are in use now.
@@ -92,6 +91,7 @@ impl<W: Way> Client<W> {
     async fn step(&mut self) {
         let key = self.base() + self.dice.below(self.settings.keys);
         match self.role.workload {
+            Workload::Counter if self.settings.step_downs => self.step_down().await,
             Workload::Counter | Workload::Singleton => self.ledger(key).await,
             // Its own, or others would keep it awake.
             Workload::Idle => self.ledger(u64::from(self.role.client) << 32 | self.base()).await,
@@ -120,6 +120,16 @@ impl<W: Way> Client<W> {
         };
         let way = self.way();
         let _ = self.perform(way, key, call).await;
+    }
+
+    /// The second call races the release. The last comes through a node that knows no route to this fresh key, and so
+    /// asks for the lease itself.
+    async fn step_down(&mut self) {
+        let (key, way) = (u64::from(self.role.client) << 32 | self.steps, self.way());
+        let other = (way + 1) % self.ways.len();
+        for (way, call) in [(way, Call::StepDown), (way, Call::Append), (other, Call::Append)] {
+            let _ = self.perform(way, key, call).await;
+        }
     }
 
     /// An answer promises that the entry stays only where nothing crashes.

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use millet_oracle::history::Workload;
 
+use crate::dice::Dice;
+
 /// One client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Role {
@@ -38,6 +40,10 @@ pub struct Settings {
     /// read, the others stay each at one of the further ways and only read. A caller that stays attached
     /// to a node sees what that node still says after it has lost its right.
     pub split: bool,
+    /// Clients call at the same instants, one `pause` apart: calls race for one grain, and saves share a batch.
+    pub in_step: bool,
+    /// Every counter steps down at its first call, and is then called through the same node and through another.
+    pub step_downs: bool,
     /// Whether every activation ends in good order, so that write-behind loses nothing.
     pub orderly: bool,
 }
@@ -61,12 +67,23 @@ impl Default for Settings {
             ids_at_once: 32,
             issuers: 6,
             split: false,
+            in_step: false,
+            step_downs: false,
             orderly: false,
         }
     }
 }
 
 impl Settings {
+    /// How long a client waits that has ended an operation at `now_us`.
+    pub(crate) fn draw_pause(&self, mean: Duration, dice: &mut Dice, now_us: u64) -> Duration {
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX / 4).max(1);
+        let (drawn, beat) = (dice.below(micros(mean).saturating_mul(2)), micros(self.pause));
+        let to_nearest_beat =
+            || (now_us + drawn.saturating_sub(beat / 2) + 1).next_multiple_of(beat) - now_us;
+        Duration::from_micros(if self.in_step { to_nearest_beat() } else { drawn })
+    }
+
     /// One role per client, numbered from 0. [`Workload::Store`] is run with
     /// [`store_client`](crate::store_client), the others with [`client`](crate::client).
     pub fn roles(&self) -> Vec<Role> {

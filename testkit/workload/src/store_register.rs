@@ -2,12 +2,9 @@
 //! token and version. Every operation opens the row under a token of its own, the highest so far, which
 //! fences all operations under way; then it writes what it opened. A read only loads, as a sharded grain does.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
@@ -153,8 +150,7 @@ pub async fn store_client(
             last_seen = (key, seen);
         }
         steps += 1;
-        let span = u64::try_from(settings.pause.as_micros()).unwrap_or(u64::MAX / 2).saturating_mul(2);
-        let pause = Duration::from_micros(dice.below(span.max(1)));
+        let pause = settings.draw_pause(settings.pause, &mut dice, recorder.now());
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             stopped = stop.changed() => if stopped.is_err() { return },

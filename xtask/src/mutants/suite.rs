@@ -70,14 +70,17 @@ impl Suite {
         Ok(suite)
     }
 
-    /// The first test that hangs, or fails twice, with that switch on. Without a switch: as the programs are built now.
+    /// The first test that fails or hangs twice with that switch on. Without a switch: as the programs are built now.
     pub fn sees(&self, switch: Option<usize>) -> Result<Option<String>> {
         for test in self.tests.iter().filter(|test| switch.is_none_or(|n| test.reaches.contains(&n))) {
             let run = || self.run(test, switch, 10 * test.took + SPARE);
+            if matches!(run()?, Ran::Passed(_)) {
+                continue;
+            }
             match run()? {
                 Ran::TooLong => return Ok(Some(format!("{} (hangs)", test.name))),
-                Ran::Failed(_) if !matches!(run()?, Ran::Passed(_)) => return Ok(Some(test.name.clone())),
-                Ran::Failed(_) | Ran::Passed(_) => {}
+                Ran::Failed(_) => return Ok(Some(test.name.clone())),
+                Ran::Passed(_) => {}
             }
         }
         Ok(None)

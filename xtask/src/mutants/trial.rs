@@ -40,6 +40,14 @@ impl<'a> Workspace<'a> {
         let files =
             super::output(Command::new("git").args(["ls-files", "-coz", "--exclude-standard"]), root)?;
         files.split('\0').filter(|file| root.join(file).is_file()).try_for_each(|file| copy.restore(file))?;
+        // Cargo would find a test that has been deleted since.
+        let list = copy.tree.join("copied");
+        for file in fs::read_to_string(&list).unwrap_or_default().split('\0') {
+            if !root.join(file).exists() && copy.tree.join(file).is_file() {
+                fs::remove_file(copy.tree.join(file))?;
+            }
+        }
+        fs::write(list, files)?;
         Ok(copy)
     }
 

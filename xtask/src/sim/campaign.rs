@@ -94,11 +94,17 @@ impl Sums {
         fresh
     }
 
-    /// The judgement on all of them together: enough seeds have had every kind of fault.
-    fn judged(&self) -> Verdict {
+    /// The judgement on all of them together: enough seeds have had every kind of fault, and, unless they
+    /// are `narrowed` to an aim or one kind, something for every check. Memory is judged here, not by the oracle.
+    fn judged(&self, narrowed: bool) -> Verdict {
         let mut verdict = self.verdict.clone();
         if self.done.len() >= ENOUGH {
             verdict.cover(&self.kinds.iter().map(|kind| (kind.clone(), 1)).collect());
+            for (invariant, tally) in &mut verdict.invariants {
+                if !narrowed && *invariant != Invariant::Memory && tally.standing() == Standing::Idle {
+                    tally.invalid.push("no seed had anything to check".into());
+                }
+            }
         }
         verdict
     }
@@ -128,8 +134,6 @@ impl Ran {
                 let empty = outcome.verdict.invariants.iter().flat_map(|(invariant, tally)| {
                     tally.invalid.iter().map(|why| format!("INVALID {}: {why}", invariant.title()))
                 });
-                let calm = !outcome.kinds.is_empty() && outcome.verdict.faults.is_empty();
-                let calm = calm.then(|| format!("{}: none began", Invariant::Coverage.title()));
                 let told = outcome.verdict.violations.iter().map(|v| {
                     let lines = v.timeline.iter().map(|line| format!("\n      {line}"));
                     format!("{} {}: {}{}", v.invariant.title(), v.grain, v.what, lines.collect::<String>())
@@ -141,7 +145,7 @@ impl Ran {
                         MEMORY_KB >> 10
                     )
                 });
-                outcome.broken.iter().cloned().chain(told).chain(much).chain(empty).chain(calm).collect()
+                outcome.broken.iter().cloned().chain(told).chain(much).chain(empty).collect()
             }
         }
     }
@@ -179,7 +183,7 @@ impl Campaign {
             }
             Ok(true)
         })?;
-        let judged = sums.judged();
+        let judged = sums.judged(self.aim.is_some() || self.only.is_some());
         println!("{}", judged.screen());
         println!(
             "  wall {:.0} s, next seed {}, most memory of a run {} MB, seeds that failed {:?}",
@@ -333,17 +337,25 @@ mod tests {
         assert_eq!(read.fresh(6..8), [7]);
     }
 
+    #[test]
+    fn many_seeds_must_have_given_every_check_something() {
+        let mut sums = Sums::default();
+        sums.done.extend(1..=20);
+        sums.verdict.invariants.entry(Invariant::LateAnswers).or_default();
+        assert_eq!(sums.judged(false).invariants[&Invariant::LateAnswers].standing(), Standing::Invalid);
+    }
+
     /// A kind of fault that never took effect is known to nobody, however well the rest went.
     #[test]
     fn many_seeds_must_have_seen_every_kind_of_fault() {
         let mut sums = Sums::default();
         sums.kinds.insert("partition".into());
         sums.done.extend(1..20);
-        assert_eq!(sums.judged().standing(), Standing::Idle, "too few to say");
+        assert_eq!(sums.judged(true).standing(), Standing::Idle, "too few to say");
         sums.done.insert(20);
-        assert_eq!(sums.judged().standing(), Standing::Invalid);
+        assert_eq!(sums.judged(true).standing(), Standing::Invalid);
         let effects = millet_oracle::Effects { scheduled: 2, effective: 1 };
         sums.verdict.faults.insert("partition".into(), effects);
-        assert_eq!(sums.judged().standing(), Standing::Idle);
+        assert_eq!(sums.judged(true).standing(), Standing::Idle);
     }
 }

@@ -72,6 +72,12 @@ impl Control {
 
 const CONTROLS: &[Control] = &[
     Control::rule("Fence", Show::Aim("store"), "I1a ", "no fence: stores take lower tokens"),
+    Control::rule(
+        "Fence",
+        Show::Aim("shards"),
+        "I1a accepted writes are fenced proof.Account#",
+        "the same: below a shard's floor",
+    ),
     Control::rule("Lease", Show::Aim("lease"), "I2 ", "no lease: a node trusts its session for ever"),
     Control::rule("Lease", Show::Aim("lease"), "I1b ", "the same: two nodes hold one grain"),
     Control::rule("Lease", Show::Only("partition"), "I1c ", "the same: two nodes hold one shard"),

@@ -52,6 +52,11 @@ impl Deed {
         }
     }
 
+    /// Whether it still waits for its moment, and so holds nothing up.
+    pub(super) fn lies_in_wait(&self, cluster: &Cluster) -> bool {
+        matches!(self, Self::Armed(node) if !cluster.nodes[*node].machine.has_stalled())
+    }
+
     /// Whether a process ends itself because of it.
     pub(super) fn explains_end_of(&self, node: usize) -> bool {
         matches!(self, Self::Failing(n) if *n == node)
@@ -293,6 +298,9 @@ impl Nemesis {
     fn reset(&mut self, cluster: &Cluster) -> Option<Begun> {
         let (a, b) = match self.params.aim {
             Some(Aim::Repeats) => (self.victim(cluster, |host| host.member)?, cluster.nodes.len()),
+            Some(Aim::Releases) => {
+                (self.victim(cluster, NodeHost::leads)?, self.victim(cluster, |host| host.worker)?)
+            }
             aim => self.pair(cluster, aim.is_none())?,
         };
         let broken = machine(cluster, a).conns.reset(ip(cluster, b));
@@ -401,7 +409,8 @@ impl Nemesis {
         let node = self.victim(cluster, |host| {
             host.is_ready() && (!leader || host.leads()) && (!aimed || host.worker && host.is_valid())
         })?;
-        let (time, after) = (self.stall_time(), self.dice.below(30));
+        let is_rare = matches!(at, Point::BeforeOpen | Point::BeforeAck);
+        let (time, after) = (self.stall_time(), self.dice.below(if is_rare { 1 } else { 30 }));
         cluster.nodes[node].machine.arm(Arm { at, after, time });
         let begun = self.on(cluster, node, time + Duration::from_secs(5), Deed::Armed(node), false);
         Some(Begun { target: format!("{} at {at:?}", begun.target), ..begun })
