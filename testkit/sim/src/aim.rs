@@ -167,7 +167,6 @@ impl Aim {
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];
-                params.faults = Duration::from_secs(60);
                 (params.keys, params.pause_ms) = (2, 60);
                 params.clients = vec![(Workload::Counter, 6), (Workload::Register, 4)];
                 params.split = false;

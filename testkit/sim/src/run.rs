@@ -179,6 +179,8 @@ fn drive(
             Stage::Settle => cluster.settled(nemesis.recorder()),
             // What is cut short would not end in good order.
             Stage::Faults if params.orderly && nemesis.is_busy() && now < params.faults + STAGE => false,
+            // Nor is a stall cut short: see `SimClock::set_stalled`.
+            Stage::Faults if cluster.nodes.iter().any(|host| host.machine.is_paused()) => false,
             stage => is_over(stage, now, params, done, clients),
         };
         if over {

@@ -57,6 +57,11 @@ impl Deed {
         matches!(self, Self::Armed(node) if !cluster.nodes[*node].machine.has_stalled())
     }
 
+    /// Whether it may end when its time is up. A stall that began late lasts as long as its machine was told.
+    pub(super) fn may_end(&self, cluster: &Cluster) -> bool {
+        !matches!(self, Self::Armed(node) if cluster.nodes[*node].machine.is_paused())
+    }
+
     /// Whether a process ends itself because of it.
     pub(super) fn explains_end_of(&self, node: usize) -> bool {
         matches!(self, Self::Failing(n) if *n == node)
@@ -398,7 +403,7 @@ impl Nemesis {
             self.victim(cluster, |host| host.is_ready() && (!aimed || host.worker && host.is_valid()))?;
         let (host, time) = (&cluster.nodes[node], self.stall_time());
         let deed = Deed::Stalled(node, host.is_valid(), host.leads());
-        host.machine.pause(time + Duration::from_secs(1));
+        host.machine.pause(time);
         Some(self.on(cluster, node, time, deed, false))
     }
 

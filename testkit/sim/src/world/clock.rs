@@ -80,9 +80,11 @@ impl SimClock {
         Self(Arc::new(Mutex::new(State::default())), machine)
     }
 
-    /// Its machine is stopped until then, or runs again (0).
+    /// Its machine is stopped until then, or runs again (0). The clocks show that end at once: if the machine ran before
+    /// it, they would stand still, which is outside the rates of G1(b).
     pub fn set_stalled(&self, until_ns: u64) {
-        self.0.lock().stalled_ns = until_ns;
+        let before = std::mem::replace(&mut self.0.lock().stalled_ns, until_ns);
+        assert!(before <= sim_ns(), "the simulator has cut a stall short");
     }
 
     /// The boot clock stands at `uptime` now, and the wall clock is `wrong_ms` ahead; call it once, before
