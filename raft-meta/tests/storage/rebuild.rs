@@ -79,6 +79,10 @@ fn g3_a_member_that_was_killed_is_back_with_thousands_of_entries_to_apply() {
             let one = One::start(&setup(), &started).await.unwrap();
             let sizes: Vec<usize> = (0..3_000).map(|n| 100 + n % 400).collect();
             one.work(1, &Book::default(), &sizes, &mut |event| book.lock().note(event)).await;
+            // On a busy machine the session has not lasted through all these saves: new leases, under a new one.
+            book.lock().granted.clear();
+            let saved = book.lock().clone();
+            one.work(2, &saved, &[], &mut |event| book.lock().note(event)).await;
             drop(one);
             started.abandon().await;
         });

@@ -102,7 +102,8 @@ async fn resets(target: &Target) -> Result<String, String> {
         let open = frame(HEADERS, END_HEADERS | END_STREAM, stream, &request(path, headers));
         [open, frame(RST, 0, stream, &8u32.to_be_bytes())].concat()
     };
-    flood(target, 20_000, |_| Vec::new(), both).await
+    // More than the sockets hold: the sender then waits for the node, however slowly that reads.
+    flood(target, 200_000, |_| Vec::new(), both).await
 }
 
 /// CONTINUATION without end (VU#421644).
