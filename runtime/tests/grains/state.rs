@@ -421,7 +421,13 @@ async fn r1_nothing_leaves_by_a_reference_that_has_outlived_its_activation() {
         boxed(async { Ok(0) })
     });
     turn.await.expect("runs");
+    let kept = kept.await.expect("sent").detached().with_deadline(Duration::from_secs(60));
+    // A call that waits for the thaw keeps the activation in memory beyond its end.
+    bench.owners.freeze();
+    let mut call = Box::pin(kept.add(1));
+    assert!(futures::poll!(&mut call).is_pending());
+    bench.owners.thaw();
     end::<Through>(&bench, 1).await;
-    assert!(kept.await.expect("sent").add(1).await.is_err());
+    assert!(call.await.is_err());
     assert_eq!(bench.get::<Through>(2).get().await, Ok(0));
 }
