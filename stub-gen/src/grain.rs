@@ -11,7 +11,7 @@ use syn::{
     parse::ParseStream, spanned::Spanned as _,
 };
 
-use crate::ir::{self, Args, Encoding, Host, Interface, KeyKind, Method};
+use crate::ir::{self, Args, ClientMark, Encoding, Host, Interface, KeyKind, Method};
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -49,7 +49,7 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
 }
 
 /// What may stand on a method.
-const MARKS: [&str; 2] = ["idempotent", "outside"];
+const MARKS: [&str; 3] = ["client", "idempotent", "outside"];
 
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
@@ -61,7 +61,7 @@ fn strip(block: &mut ItemImpl) {
 }
 
 /// What stands in the parentheses of `#[grain(…)]`.
-struct Options {
+pub(crate) struct Options {
     name: LitStr,
     keys: KeyKind,
     vis: syn::Visibility,
@@ -105,7 +105,7 @@ fn key_kind(input: ParseStream<'_>) -> syn::Result<KeyKind> {
     }
 }
 
-fn read(options: Options, block: &ItemImpl) -> syn::Result<Interface> {
+pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<Interface> {
     if let Some((_, path, _)) = &block.trait_ {
         return Err(Error::new(path.span(), "#[grain] goes on `impl Type`, not on the impl of a trait"));
     }
@@ -183,8 +183,43 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Method> {
         shared,
         idempotent: is_marked("idempotent"),
         outside: is_marked("outside"),
+        client: client_mark(f)?,
         docs: docs(&f.attrs),
     })
+}
+
+/// Reads `#[client]` or `#[client(…)]`.
+fn client_mark(f: &syn::ImplItemFn) -> syn::Result<Option<ClientMark>> {
+    let mut marks = f.attrs.iter().filter(|a| a.path().is_ident("client"));
+    let Some(attribute) = marks.next() else { return Ok(None) };
+    if let Some(second) = marks.next() {
+        return Err(Error::new_spanned(
+            second,
+            "a method has one client mark; remove this one, or add a second method",
+        ));
+    }
+    if matches!(attribute.meta, syn::Meta::Path(_)) {
+        return Ok(Some(ClientMark::Own));
+    }
+    let word = attribute.parse_args::<Ident>().map(|word| word.to_string()).unwrap_or_default();
+    let mark = match word.as_str() {
+        "any" => ClientMark::Any,
+        "open" => ClientMark::Open,
+        "joined" => ClientMark::Joined,
+        "left" => ClientMark::Left,
+        _ => {
+            let why = "unknown client mark; write #[client] for the user's own grain, or one of #[client(any)], \
+                       #[client(open)], #[client(joined)] and #[client(left)]";
+            return Err(Error::new_spanned(attribute, why));
+        }
+    };
+    if let Some(argument) = f.sig.inputs.iter().nth(2).filter(|_| !mark.is_route()) {
+        let why = format!(
+            "Millet calls a #[client({word})] method without arguments; remove them, and ask `ctx.client()` for the user"
+        );
+        return Err(Error::new_spanned(argument, why));
+    }
+    Ok(Some(mark))
 }
 
 /// Whether the method is a shared one.
@@ -282,7 +317,7 @@ fn output(output: &ReturnType) -> syn::Result<(Type, Option<Type>)> {
     Ok((ok.clone(), Some(error.clone())))
 }
 
-fn docs(attrs: &[syn::Attribute]) -> Vec<String> {
+pub(crate) fn docs(attrs: &[syn::Attribute]) -> Vec<String> {
     attrs
         .iter()
         .filter(|a| a.path().is_ident("doc"))

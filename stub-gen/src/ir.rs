@@ -85,8 +85,32 @@ pub struct Method {
     pub idempotent: bool,
     /// Whether callers outside a secured cluster may call it.
     pub outside: bool,
+    /// What it is to the clients of a gateway.
+    pub client: Option<ClientMark>,
     /// Documentation, line by line.
     pub docs: Vec<String>,
+}
+
+/// What a method is to the clients of a gateway: the same as `millet_core::ClientMark`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClientMark {
+    /// A user calls it on the grain whose key is the user's id.
+    Own,
+    /// A user calls it with any key.
+    Any,
+    /// Anybody calls it, also before a login.
+    Open,
+    /// Millet calls it when the user comes.
+    Joined,
+    /// Millet calls it when the user has gone.
+    Left,
+}
+
+impl ClientMark {
+    /// Whether clients call the method. Otherwise Millet does.
+    pub fn is_route(self) -> bool {
+        matches!(self, Self::Own | Self::Any | Self::Open)
+    }
 }
 
 /// The arguments of a method.
@@ -158,6 +182,17 @@ pub fn method_id(name: &str) -> u32 {
 pub(crate) fn is_type_name(name: &str) -> bool {
     (1..=128).contains(&name.len())
         && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'))
+}
+
+/// The rules for the name of an event.
+pub(crate) fn check_event_name(name: &str) -> Result<(), &'static str> {
+    if !(1..=255).contains(&name.len()) {
+        return Err("an event's name has 1 to 255 bytes");
+    }
+    if name.starts_with("millet.") {
+        return Err("event names that begin with `millet.` are reserved; choose another");
+    }
+    Ok(())
 }
 
 /// `AddGold`, `addGold` → `add_gold`.
@@ -254,6 +289,7 @@ mod tests {
             shared: false,
             idempotent: false,
             outside: false,
+            client: None,
             docs: Vec::new(),
         };
         let interface = Interface {

@@ -6,6 +6,7 @@
 //! runs.
 
 pub mod emit;
+pub mod event;
 pub mod grain;
 pub mod ir;
 #[cfg(feature = "proto")]

@@ -1,4 +1,4 @@
-//! The `#[grain]` attribute: a thin door to `millet_stub_gen::grain`.
+//! The attributes `#[grain]` and `#[event]`: thin doors to `millet_stub_gen`.
 
 use proc_macro::TokenStream;
 
@@ -36,7 +36,31 @@ use proc_macro::TokenStream;
 /// callers outside the cluster call it once the cluster is secured; without it only grains may. Arguments travel
 /// as named fields: fields may be added in a rolling upgrade, where a missing one takes its type's
 /// default.
+///
+/// For the clients of a gateway only methods with one of these marks exist:
+///
+/// - `#[client]`: a logged-in user may call it on the grain whose key is the user's id;
+/// - `#[client(any)]`: a logged-in user may call it with any key;
+/// - `#[client(open)]`: anybody may call it, also before a login.
+///
+/// Millet calls `#[client(joined)]` and `#[client(left)]` methods, which have no arguments, on the user's own grain
+/// when a session begins and ends. Both calls may be repeated.
 #[proc_macro_attribute]
 pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
     millet_stub_gen::grain::expand(attribute.into(), item.into()).into()
+}
+
+/// Makes a struct or an enum an event: grains can push it to users and publish it in rooms.
+///
+/// ```text
+/// #[millet::event(name = "said")]
+/// #[derive(Serialize)]
+/// struct Said { who: String, text: String }
+/// ```
+///
+/// Options: `name` (required: what clients listen for; 1 to 255 bytes, not beginning with `millet.`),
+/// `crate = some::path` (where `millet` is re-exported). Clients get the value as JSON.
+#[proc_macro_attribute]
+pub fn event(attribute: TokenStream, item: TokenStream) -> TokenStream {
+    millet_stub_gen::event::expand(attribute.into(), item.into()).into()
 }

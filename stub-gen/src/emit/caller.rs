@@ -5,7 +5,7 @@ use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
 use super::{allow, deprecated, docs, method_type};
-use crate::ir::{Args, Encoding, Interface, KeyKind, Method, method_id};
+use crate::ir::{Args, ClientMark, Encoding, Interface, KeyKind, Method, method_id};
 
 pub(super) fn emit(i: &Interface) -> TokenStream {
     let (allow, service, module) = (allow(), service(i), module(i));
@@ -31,6 +31,7 @@ fn service(i: &Interface) -> TokenStream {
     let lines =
         if i.docs.is_empty() { vec![format!("The grain interface `{name}`.")] } else { i.docs.clone() };
     let (docs, arguments, outside, deprecated) = (docs(&lines), arguments(i), outside(i), deprecated(i));
+    let client = client(i);
     quote! {
         #docs
         #allow
@@ -45,6 +46,7 @@ fn service(i: &Interface) -> TokenStream {
             #descriptors
             #arguments
             #outside
+            #client
         }
     }
 }
@@ -53,6 +55,25 @@ fn service(i: &Interface) -> TokenStream {
 fn outside(i: &Interface) -> Option<TokenStream> {
     let names: Vec<&str> = i.methods.iter().filter(|m| m.outside).map(|m| m.name.as_str()).collect();
     (!names.is_empty()).then(|| quote!(const OUTSIDE: &'static [&'static str] = &[#(#names),*];))
+}
+
+/// The methods that concern the clients of a gateway, with their marks.
+fn client(i: &Interface) -> Option<TokenStream> {
+    let root = &i.root;
+    let marks = i.methods.iter().filter_map(|m| {
+        let name = &m.name;
+        let mark = match m.client? {
+            ClientMark::Own => quote!(Own),
+            ClientMark::Any => quote!(Any),
+            ClientMark::Open => quote!(Open),
+            ClientMark::Joined => quote!(Joined),
+            ClientMark::Left => quote!(Left),
+        };
+        Some(quote!((#name, #root::rt::ClientMark::#mark)))
+    });
+    let marks: Vec<TokenStream> = marks.collect();
+    (!marks.is_empty())
+        .then(|| quote!(const CLIENT: &'static [(&'static str, #root::rt::ClientMark)] = &[#(#marks),*];))
 }
 
 /// The argument names of every method: what a caller by name may send.

@@ -23,6 +23,27 @@ pub fn emit(interface: &Interface) -> syn::Result<TokenStream> {
     Ok(out)
 }
 
+/// Makes `ty` an event. `to_json` is the body of that function.
+pub(crate) fn event(
+    root: &syn::Path,
+    ty: &syn::Path,
+    generics: &syn::Generics,
+    name: &str,
+    to_json: &TokenStream,
+) -> TokenStream {
+    let (parameters, arguments, bounds) = generics.split_for_impl();
+    let allow = allow();
+    quote! {
+        #allow
+        impl #parameters #root::rt::Event for #ty #arguments #bounds {
+            const NAME: &'static ::core::primitive::str = #name;
+            fn to_json(&self) -> ::core::result::Result<::std::string::String, ::std::string::String> {
+                #to_json
+            }
+        }
+    }
+}
+
 /// What every generated item is allowed: nobody reads it, nobody can change it.
 fn allow() -> TokenStream {
     quote!(#[allow(dead_code, deprecated, missing_docs, private_bounds, private_interfaces, unreachable_pub, clippy::all, clippy::pedantic, rustdoc::all)])

@@ -7,7 +7,10 @@ use std::{
 };
 
 use prost_build::Module;
-use prost_reflect::prost_types::{FileDescriptorProto, method_options::IdempotencyLevel};
+use prost_reflect::{
+    MessageDescriptor,
+    prost_types::{FileDescriptorProto, method_options::IdempotencyLevel},
+};
 
 use super::{
     Builder, Error,
@@ -26,6 +29,7 @@ pub(super) fn generate(
     settings: &Builder,
     mut files: Vec<FileDescriptorProto>,
     services: Vec<Service>,
+    events: &[MessageDescriptor],
 ) -> Result<BTreeMap<Vec<String>, String>, Error> {
     // prost-build knows the types of google.protobuf from elsewhere, and looks at them here to learn what can be
     // copied.
@@ -51,10 +55,24 @@ pub(super) fn generate(
     }
     let code = code.into_iter().map(|(module, code)| {
         let module: Vec<String> = module.parts().map(str::to_owned).collect();
-        let code = names.stand_ins.resolve(&code) + &names.made_room(&module);
+        let mut code = names.stand_ins.resolve(&code) + &names.made_room(&module);
+        for message in events.iter().filter(|m| settings.hosting && module_path(m.package_name()) == module) {
+            code += &event(&settings.root, &names, message).map_err(Error::new)?;
+        }
         Ok((module.clone(), formatted(&code, &module)?))
     });
     code.collect()
+}
+
+/// The code that makes a message an event.
+fn event(root: &syn::Path, names: &Names, message: &MessageDescriptor) -> syn::Result<String> {
+    let (name, bytes) = (message.full_name(), descriptors_file(message.package_name()));
+    let to_json = quote::quote! {
+        static JSON: #root::rt::JsonMessage = #root::rt::JsonMessage::new(::core::include_bytes!(#bytes), #name);
+        JSON.write(self)
+    };
+    let ty = syn::parse_str(&names.path(message))?;
+    Ok(crate::emit::event(root, &ty, &syn::Generics::default(), name, &to_json).to_string())
 }
 
 fn config(settings: &Builder, names: &Names) -> prost_build::Config {
@@ -125,6 +143,7 @@ impl Generator {
             shared: false,
             idempotent: false,
             outside: m.outside,
+            client: m.client,
             docs: m.docs,
         });
         Ok(Interface {

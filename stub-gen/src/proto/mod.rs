@@ -139,7 +139,8 @@ impl Builder {
             println!("cargo:rerun-if-changed={}", path.display());
         }
         let services = services::choose(&contract, self.wishes, &packages::asked_before(&out))?;
-        let code = code::generate(&self, std::mem::take(&mut contract.set.file), services)?;
+        let events = services::events(&contract)?;
+        let code = code::generate(&self, std::mem::take(&mut contract.set.file), services, &events)?;
         packages::write(&out, &contract, &code)
     }
 }

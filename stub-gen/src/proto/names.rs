@@ -6,9 +6,12 @@ use std::collections::{HashMap, HashSet};
 
 use heck::{ToSnakeCase as _, ToUpperCamelCase as _};
 use proc_macro2::{Ident, Span};
-use prost_reflect::prost_types::{
-    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
-    field_descriptor_proto::{Label, Type},
+use prost_reflect::{
+    MessageDescriptor,
+    prost_types::{
+        DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
+        field_descriptor_proto::{Label, Type},
+    },
 };
 
 use super::{comments, services::Service, stand_ins::StandIns};
@@ -22,6 +25,8 @@ pub(super) struct Names {
     scopes: HashMap<Vec<String>, Scope>,
     /// Types and values whose name for prost-build is not their own, by full name with a dot before it.
     changed: HashMap<String, String>,
+    /// The Rust type and module of each message, by full name with a dot before it.
+    messages: HashMap<String, (String, String)>,
 }
 
 /// The names in one Rust module, struct or enum.
@@ -140,6 +145,7 @@ impl Names {
             if (&name, &module) != (&upper, &lower) {
                 m.name = Some(self.stand_ins.name(&name, &module));
             }
+            self.messages.insert(declared.clone(), (name, module));
         }
         let given = format!("{}.{}", place.1, m.name());
         let mut inner = Scope::default();
@@ -262,6 +268,15 @@ impl Names {
     /// The full name under which prost-build knows a type.
     pub(super) fn given(&self, declared: &str) -> String {
         self.changed.get(declared).cloned().unwrap_or_else(|| declared.to_owned())
+    }
+
+    /// The Rust type of a message, seen from the module of its package: `outer::Inner`.
+    pub(super) fn path(&self, message: &MessageDescriptor) -> String {
+        let names = |m: &MessageDescriptor| {
+            self.messages.get(&format!(".{}", m.full_name())).cloned().unwrap_or_default()
+        };
+        let parents = std::iter::successors(message.parent_message(), MessageDescriptor::parent_message);
+        parents.fold(names(message).0, |path, parent| format!("{}::{path}", names(&parent).1))
     }
 
     /// Names the code of a service.

@@ -140,6 +140,12 @@ fn option(why: &str, text: &str) -> String {
     let is_import = text.lines().any(|line| begins(line, "import") && line.contains(OPTIONS.0));
     match (is_import, why.contains("millet.outside")) {
         (false, _) => format!("add import \"{}\";", OPTIONS.0),
+        (true, false) if why.contains("millet.client") || why.contains("millet.ClientMark") => {
+            "an rpc says once { option (millet.client) = OWN; }, or ANY, OPEN, JOINED or LEFT".to_owned()
+        }
+        (true, false) if why.contains("millet.event") => {
+            "a message says option (millet.event) = true;".to_owned()
+        }
         (true, false) => "a service says option (millet.key) = INT; or = TEXT;".to_owned(),
         (true, true) => "an rpc says { option (millet.outside) = true; }".to_owned(),
     }

@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use prost_reflect::{DescriptorPool, FileDescriptor, MethodDescriptor, ServiceDescriptor, Value};
+use prost_reflect::{
+    DescriptorPool, FileDescriptor, MessageDescriptor, MethodDescriptor, ServiceDescriptor, Value,
+};
 
 use super::{Error, sources::Contract};
-use crate::ir::{self, KeyKind};
+use crate::ir::{self, ClientMark, KeyKind};
 
 /// What the builder was told.
 #[derive(Clone, Copy, Default)]
@@ -36,6 +38,7 @@ pub(super) struct Method {
     pub(super) name: String,
     /// Whether callers outside a secured cluster may call it.
     pub(super) outside: bool,
+    pub(super) client: Option<ClientMark>,
     pub(super) docs: Vec<String>,
 }
 
@@ -71,6 +74,23 @@ pub(super) fn choose(
     refused.finish().map(|()| chosen)
 }
 
+/// The messages with `option (millet.event) = true;`, also those of imported files.
+///
+/// # Errors
+/// Their names cannot be those of events.
+pub(super) fn events(contract: &Contract) -> Result<Vec<MessageDescriptor>, Error> {
+    let Some(option) = contract.pool.get_extension_by_name("millet.event") else { return Ok(Vec::new()) };
+    let is_event = |m: &MessageDescriptor| m.options().get_extension(&option).as_bool() == Some(true);
+    let events: Vec<_> = contract.pool.all_messages().filter(is_event).collect();
+    let mut refused = Refused { contract, lines: Vec::new(), streams: false };
+    for m in &events {
+        if let Err(why) = ir::check_event_name(m.full_name()) {
+            refused.say(&m.parent_file(), m.path(), format_args!("message {}: {why}", m.full_name()));
+        }
+    }
+    refused.finish().map(|()| events)
+}
+
 /// Whether nothing is wrong with a service that nobody asked for.
 fn is_harmless(contract: &Contract, service: &ServiceDescriptor) -> bool {
     let mut refused = Refused { contract, lines: Vec::new(), streams: false };
@@ -95,6 +115,7 @@ impl Service {
         let method = |m: MethodDescriptor| Method {
             name: m.name().to_owned(),
             outside: outside.as_ref().is_some_and(|o| m.options().get_extension(o).as_bool() == Some(true)),
+            client: client_mark(&m),
             docs: comment(&file, m.path()),
         };
         (!methods.is_empty()).then(|| Self {
@@ -105,6 +126,19 @@ impl Service {
             methods: methods.into_iter().map(method).collect(),
             deprecated,
         })
+    }
+}
+
+/// The numbers are those of `millet/options.proto`.
+fn client_mark(m: &MethodDescriptor) -> Option<ClientMark> {
+    let option = m.parent_pool().get_extension_by_name("millet.client")?;
+    match m.options().get_extension(&option).as_enum_number()? {
+        1 => Some(ClientMark::Own),
+        2 => Some(ClientMark::Any),
+        3 => Some(ClientMark::Open),
+        4 => Some(ClientMark::Joined),
+        5 => Some(ClientMark::Left),
+        _ => None,
     }
 }
 
