@@ -31,7 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "common",
     "meta",
     "raft",
@@ -42,6 +42,7 @@ const FILES: [&str; 14] = [
     "inspect",
     "millet/admin/v1/permission",
     "millet/admin/v1/common",
+    "millet/admin/v1/client",
     "millet/admin/v1/cluster",
     "millet/admin/v1/node",
     "millet/admin/v1/grain",

@@ -191,6 +191,14 @@ pub fn decode_named_value<T: Wire>(outcome: Outcome, place: &str) -> Result<T, C
     }
 }
 
+/// An event as the JSON that clients get.
+///
+/// # Errors
+/// Why it has no such form.
+pub fn event_json<T: Serialize>(event: &T) -> Result<String, String> {
+    millet_json::write(event, millet_json::Form::Sent).map_err(|e| e.to_string())
+}
+
 /// The error for a method id that an interface does not have.
 pub fn no_such_method(interface: &str, method: MethodId, known: &[MethodInfo]) -> ErrorKind {
     let known: Vec<&str> = known.iter().map(|m| m.name).collect();

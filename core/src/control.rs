@@ -56,11 +56,57 @@ pub enum Rule {
     EpochKept,
     /// Snowflake ids stop with the session.
     SnowflakeSession,
+    /// The older connection is ended before the newer login is answered.
+    E1First,
+    /// A gateway's silence does not prove that a connection has ended.
+    E1Proof,
+    /// An ended connection is never opened.
+    E2Final,
+    /// An end is confirmed after the connection's last call.
+    E2Calls,
+    /// The current connection is stored before its login is answered.
+    E3,
+    /// A resume needs the secret of the current connection.
+    E4Current,
+    /// Ends that are not confirmed stay in the record.
+    E4Unconfirmed,
+    /// The newcomer's gateway is asked whether the newcomer still waits.
+    E5,
+    /// Nothing leaves a gateway without a valid node session.
+    E6,
+    /// An append that is not confirmed is sent again.
+    E8,
+    /// A gateway refuses appends of an older activation.
+    E9,
+    /// An activation without the tail begins a new stream.
+    E10,
+    /// A stored tail is removed before it is continued.
+    E11,
+    /// A gateway attaches to a stream's new owner.
+    E12,
+    /// Catching up and becoming a member are one step.
+    E13Step,
+    /// A member gets nothing at or below its position.
+    E13Place,
+    /// A member that knows a newer stream waits for the gateway's copy.
+    E14,
+    /// An owner that cannot continue a copy sends all that it has.
+    E15,
+    /// "Here" is stored before JOINED is called.
+    E20Here,
+    /// "Leaving" is stored before LEFT is called.
+    E20Leaving,
+    /// LEFT waits until no earlier call can start.
+    E21Certain,
+    /// JOINED is repeated unless it is known to have been answered.
+    E21Again,
+    /// A reminder stands behind every session.
+    E22,
 }
 
 impl Rule {
     /// All of them.
-    pub const ALL: [Rule; 21] = [
+    pub const ALL: [Rule; 44] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -82,6 +128,29 @@ impl Rule {
         Rule::LogSync,
         Rule::EpochKept,
         Rule::SnowflakeSession,
+        Rule::E1First,
+        Rule::E1Proof,
+        Rule::E2Final,
+        Rule::E2Calls,
+        Rule::E3,
+        Rule::E4Current,
+        Rule::E4Unconfirmed,
+        Rule::E5,
+        Rule::E6,
+        Rule::E8,
+        Rule::E9,
+        Rule::E10,
+        Rule::E11,
+        Rule::E12,
+        Rule::E13Step,
+        Rule::E13Place,
+        Rule::E14,
+        Rule::E15,
+        Rule::E20Here,
+        Rule::E20Leaving,
+        Rule::E21Certain,
+        Rule::E21Again,
+        Rule::E22,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.
@@ -100,7 +169,7 @@ pub const fn off(_rule: Rule) -> bool {
 /// Whether this process runs without `rule`.
 #[cfg(all(feature = "controls", debug_assertions))]
 pub fn off(rule: Rule) -> bool {
-    static OFF: std::sync::OnceLock<u32> = std::sync::OnceLock::new();
+    static OFF: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
     let set = *OFF.get_or_init(|| {
         let names = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
         names.split(',').filter(|n| !n.is_empty()).fold(0, |set, name| {

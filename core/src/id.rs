@@ -6,7 +6,7 @@ use std::{
     cmp::Ordering,
     collections::BTreeMap,
     fmt,
-    sync::{Arc, PoisonError, RwLock},
+    sync::{Arc, LazyLock, PoisonError, RwLock},
 };
 
 use crate::{error::ErrorKind, limits};
@@ -245,7 +245,23 @@ impl GrainId {
     pub fn new(ty: GrainType, key: impl Into<Key>) -> Self {
         Self { ty, key: key.into() }
     }
+
+    /// The address of the gateway that runs under a node session. No grain stands behind it (E26).
+    pub fn of_gateway(session: SessionId) -> Self {
+        Self::new(GATEWAY.clone(), session.0)
+    }
+
+    /// The node session, if this is the address of a gateway.
+    pub fn gateway(&self) -> Option<SessionId> {
+        match self.key {
+            Key::Int(session) if self.ty == *GATEWAY => Some(SessionId(session)),
+            Key::Int(_) | Key::Text(_) => None,
+        }
+    }
 }
+
+static GATEWAY: LazyLock<GrainType> =
+    LazyLock::new(|| GrainType::of_service("millet.Gateway").expect("the name is a valid one"));
 
 impl fmt::Display for GrainId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

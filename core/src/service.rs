@@ -21,6 +21,39 @@ pub trait Service: Sized + Send + Sync + 'static {
     const ARGUMENTS: &'static [&'static [&'static str]] = &[];
     /// The methods that callers outside a secured cluster may call, by name; all others are for grains.
     const OUTSIDE: &'static [&'static str] = &[];
+    /// The methods that concern clients of a gateway, by name. All others do not exist for them (E28).
+    const CLIENT: &'static [(&'static str, ClientMark)] = &[];
+}
+
+/// What a method is to the clients of a gateway.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClientMark {
+    /// A logged-in user may call it on the grain whose key is the user's id.
+    Own,
+    /// A logged-in user may call it with any key; the grain decides.
+    Any,
+    /// Anybody may call it, also before a login.
+    Open,
+    /// Millet calls it when the user comes.
+    Joined,
+    /// Millet calls it when the user has gone.
+    Left,
+}
+
+/// A message that grains push to users or publish in rooms. `#[millet::event(name = "…")]` implements it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an event",
+    note = "put #[millet::event(name = \"…\")] on the type, or `option (millet.event) = true;` into its message"
+)]
+pub trait Event {
+    /// The name that clients listen for.
+    const NAME: &'static str;
+
+    /// The JSON that clients get.
+    ///
+    /// # Errors
+    /// Why the value has no JSON form.
+    fn to_json(&self) -> Result<String, String>;
 }
 
 /// What is known of an interface without its types: for the gateway's registry.

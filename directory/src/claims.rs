@@ -62,6 +62,10 @@ impl Owners for Directory {
         Box::pin(async move { answer.await.unwrap_or_else(|_| HandedTo::Unknown(not_told())) })
     }
 
+    fn until_ended(&self, session: SessionId) -> BoxFuture<'static, ()> {
+        Box::pin(self.end_of(session))
+    }
+
     fn until_valid(&self, session: &Arc<SessionLease>, until: BootTime) -> BoxFuture<'static, bool> {
         let (session, clock, mut changes) = (session.clone(), self.deps.clock.clone(), self.changes());
         Box::pin(async move {

@@ -5,7 +5,7 @@
 //! under the shard book's lock (`feed_shards`) and exchanged under the lock of its makers (`change_view`).
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Deref,
     sync::{
         Arc, Weak,
@@ -108,6 +108,8 @@ pub struct Directory {
     counters: SessionCounters,
     pub(crate) resync: Notify,
     leaving: Leaving,
+    /// Sessions whose end somebody waits for. Dropping a sender tells them.
+    awaited: Mutex<BTreeMap<SessionId, watch::Sender<()>>>,
     stopped: watch::Sender<bool>,
 }
 
@@ -135,6 +137,7 @@ impl Directory {
             counters: SessionCounters::default(),
             resync: Notify::new(),
             leaving: Leaving::default(),
+            awaited: Mutex::default(),
             stopped: watch::Sender::new(false),
         })
     }
@@ -329,8 +332,27 @@ impl Directory {
         }
         self.feed_shards(&delta.shards);
         if delta.changed {
+            self.tell_ends();
             self.bump();
         }
+    }
+
+    /// Resolves when the view has the end of `session`.
+    pub(crate) fn end_of(&self, session: SessionId) -> impl Future<Output = ()> + use<> {
+        let mut ended =
+            self.awaited.lock().entry(session).or_insert_with(|| watch::Sender::new(())).subscribe();
+        self.tell_ends();
+        let me = self.me.upgrade();
+        async move {
+            // A directory that is dropped would drop the sender too.
+            let _kept = me;
+            let _dropped = ended.changed().await;
+        }
+    }
+
+    fn tell_ends(&self) {
+        let view = self.view();
+        self.awaited.lock().retain(|session, _| view.session_state(*session) != Standing::Ended);
     }
 
     /// Shows the shard book the rows as they are now. The view is read under the book's lock, so that the
@@ -376,8 +398,8 @@ impl Directory {
         self.changed.send_replace(());
     }
 
-    /// Subscribe before looking, then wait.
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+    /// Tells of changes to the view's tables and to this node's session. Subscribe before looking, then wait.
+    pub fn changes(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }
 

@@ -210,6 +210,10 @@ impl<'d> Trip<'d> {
             kind => return Next::Done(fail(kind)),
         };
         let grain = self.envelope.target.clone();
+        if grain.gateway().is_some() {
+            // An address has no lease to ask for.
+            return Next::Park(format!("{grain} takes no calls at the moment"));
+        }
         if self.is_sharded() {
             // The shard table is the only truth: a change of it wakes the call, and each try backs off.
             return Next::Park(format!("the owner of the shard of {grain} is changing"));

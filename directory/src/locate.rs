@@ -67,7 +67,7 @@ impl Directory {
         grain: &GrainId,
         avoid: Option<SessionId>,
     ) -> Target<&'v SessionInfo> {
-        let row = match self.known_type(view, grain) {
+        let row = match self.known_type(view, mine, grain) {
             Ok(row) => row,
             Err(target) => return target,
         };
@@ -80,12 +80,17 @@ impl Directory {
         }
     }
 
+    /// The row of the grain's type, or where a call goes that has none.
     fn known_type<'v>(
         &self,
         view: &'v View,
+        mine: SessionId,
         grain: &GrainId,
     ) -> Result<&'v TypeRow, Target<&'v SessionInfo>> {
         let Some(row) = view.type_row(&grain.ty) else {
+            if let Some(gateway) = grain.gateway() {
+                return Err(locate_gateway(view, mine, gateway));
+            }
             if self.types.contains_key(&grain.ty) || view.revision().0 == 0 {
                 return Err(Target::Wait(format!("the cluster does not know the type {} yet", grain.ty)));
             }
@@ -187,6 +192,18 @@ impl Directory {
             .type_row(&ty.decl.ty)
             .is_some_and(|row| row.ownership == ty.decl.ownership && row.keys == ty.decl.keys);
         fresh && same && !self.is_leaving()
+    }
+}
+
+/// A gateway's address names its node session, and ends with it (E26).
+fn locate_gateway(view: &View, mine: SessionId, gateway: SessionId) -> Target<&SessionInfo> {
+    match view.session_state(gateway) {
+        _ if gateway == mine => Target::Here { grant: None },
+        Standing::Alive(peer) => Target::Peer { peer, grant: None },
+        Standing::Newer => Target::Wait(format!("waiting for news of {gateway}")),
+        Standing::Ended => {
+            Target::Refuse(ErrorKind::Unavailable { what: format!("the gateway of {gateway} has ended") })
+        }
     }
 }
 

@@ -88,6 +88,11 @@ pub trait Owners: Send + Sync + 'static {
     /// at `until` (R4).
     fn until_valid(&self, session: &Arc<SessionLease>, until: BootTime) -> BoxFuture<'static, bool>;
 
+    /// Resolves when a node session has ended in the log. Owners that know no other sessions never say so.
+    fn until_ended(&self, _session: SessionId) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Carries a call to wherever the grain is, this node included, and follows `Moved` and `Fenced`
     /// (R13, R30). The one road: the gateway and grain-to-grain calls both take it. Ends by itself, at the
     /// latest shortly after the envelope's deadline (G5): callers set no timer of their own. It may leave before

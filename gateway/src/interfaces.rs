@@ -36,7 +36,7 @@ pub struct Interface {
 }
 
 /// One method and, for contract-first interfaces, its messages.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Method {
     pub(crate) info: MethodInfo,
     pub(crate) types: Types,
@@ -45,7 +45,7 @@ pub(crate) struct Method {
 }
 
 /// What is known of arguments and results.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Types {
     /// Protobuf messages.
     Protobuf { input: MessageDescriptor, output: MessageDescriptor },

@@ -75,7 +75,7 @@ fn locate(ty: &MessageDescriptor, json: &str, plain: &serde_json::Error) -> Stri
 }
 
 /// Fields with default values are written too: `{}` would tell a reader nothing.
-fn message_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<String, String> {
+pub(crate) fn message_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<String, String> {
     struct Whole(DynamicMessage);
     impl Serialize for Whole {
         fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {

@@ -15,11 +15,11 @@ use std::{
 use futures::future::{AbortHandle, Abortable};
 use millet_core::{
     BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, Method, PlatformError, RequestId,
-    SessionId,
+    Sender, SessionId,
 };
 
 use crate::{
-    Grain, GrainRef, Hosted, Reply,
+    Detached, Grain, GrainRef, Hosted, Reply,
     activation::{Activation, Born},
     cold::{System, Work},
     create::find_resource,
@@ -175,6 +175,13 @@ impl<G: Grain> Ctx<G> {
     /// As [`get`](Self::get), for calls that end earlier than this turn's deadline.
     pub fn get_with_deadline<S: Hosted>(&self, key: impl Into<Key>, deadline: Duration) -> S::Ref {
         self.reference::<S>(key.into()).with_deadline(deadline).into()
+    }
+
+    /// What work off the turn needs of this activation: calls by name, the clock, ends of node sessions.
+    pub fn detached(&self) -> Detached {
+        let fence: Arc<dyn Fence> = self.act.clone();
+        let sender = Sender { session: self.session(), epoch: Some(self.epoch()) };
+        Detached { deps: self.act.host.deps.clone(), from: Some((sender, Arc::downgrade(&fence))) }
     }
 
     fn reference<S: Hosted>(&self, key: Key) -> GrainRef<S> {

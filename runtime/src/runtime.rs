@@ -10,7 +10,7 @@ use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
 
 use crate::{
-    GrainRef, Hosted, RuntimeStats, TypeFigures,
+    Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
     cold::EndGuard,
     deps::{Deps, Hosts},
     dispatch::failed,
@@ -32,6 +32,11 @@ impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
         GrainRef::new(self.roads[stripe()].of::<S>(&self.deps), key.into(), None).into()
+    }
+
+    /// As [`Ctx::detached`](crate::Ctx::detached), from outside of any grain.
+    pub fn detached(&self) -> Detached {
+        Detached { deps: self.deps.clone(), from: None }
     }
 
     /// What this runtime has done so far.

@@ -1,0 +1,71 @@
+//! The JSON form of one method or one protobuf message, for others that carry JSON: the client edge.
+
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use millet_core::{AppError, ErrorKind};
+use prost_reflect::{DescriptorPool, MessageDescriptor};
+
+use crate::{Interfaces, interfaces::Method, json};
+
+/// Converts between JSON and what one method takes and gives.
+#[derive(Debug)]
+pub struct JsonMethod(Method);
+
+impl JsonMethod {
+    /// The form of `service`'s `method`.
+    ///
+    /// # Errors
+    /// There is no such method.
+    pub fn new(interfaces: &Interfaces, service: &str, method: &str) -> Result<Self, ErrorKind> {
+        Ok(Self(interfaces.by_name(service, method)?.1.clone()))
+    }
+
+    /// Encodes arguments from a JSON object.
+    ///
+    /// # Errors
+    /// `BadArgument` that names the field.
+    pub fn arguments(&self, json: &str) -> Result<Bytes, ErrorKind> {
+        self.0.args_from_json(json)
+    }
+
+    /// An encoded result as JSON.
+    ///
+    /// # Errors
+    /// `Unknown`: the result is not what the interface says.
+    pub fn result(&self, result: &[u8]) -> Result<String, ErrorKind> {
+        self.0.result_to_json(result)
+    }
+
+    /// The method's own error as JSON.
+    pub fn error(&self, error: &AppError) -> serde_json::Value {
+        json::error_to_json(error)
+    }
+}
+
+/// Writes protobuf messages of one type as JSON. Generated code keeps one for each event.
+#[derive(Debug)]
+pub struct JsonMessage {
+    descriptors: &'static [u8],
+    name: &'static str,
+    found: OnceLock<Option<MessageDescriptor>>,
+}
+
+impl JsonMessage {
+    /// For the message with this full name in a `FileDescriptorSet`.
+    pub const fn new(descriptors: &'static [u8], name: &'static str) -> Self {
+        Self { descriptors, name, found: OnceLock::new() }
+    }
+
+    /// The message in the proto3 mapping.
+    ///
+    /// # Errors
+    /// The descriptors do not describe it.
+    pub fn write(&self, message: &impl prost::Message) -> Result<String, String> {
+        let find = || DescriptorPool::decode(self.descriptors).ok()?.get_message_by_name(self.name);
+        match self.found.get_or_init(find) {
+            Some(ty) => json::message_to_json(ty, &message.encode_to_vec()),
+            None => Err(format!("the descriptor set has no message {}; build it anew", self.name)),
+        }
+    }
+}
