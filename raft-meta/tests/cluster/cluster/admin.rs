@@ -41,7 +41,7 @@ impl Cluster {
             limit_ms: 60_000,
             ..Default::default()
         };
-        self.admin(through).add(ask).await.map(tonic::Response::into_inner)
+        self.change(async || self.admin(through).add(ask.clone()).await).await
     }
 
     pub async fn replace(
@@ -53,7 +53,7 @@ impl Cluster {
         let (cluster, addr) = (self.id.clone(), self.addrs[by].clone());
         let ask =
             wire::ReplaceMemberRequest { cluster, member, addr, limit_ms: 60_000, ..Default::default() };
-        self.admin(through).replace(ask).await.map(tonic::Response::into_inner)
+        self.change(async || self.admin(through).replace(ask.clone()).await).await
     }
 
     pub async fn remove(
@@ -65,7 +65,24 @@ impl Cluster {
         let (cluster, confirm) = (self.id.clone(), confirm.to_owned());
         let ask =
             wire::RemoveMemberRequest { cluster, member, confirm, limit_ms: 60_000, ..Default::default() };
-        self.admin(through).remove(ask).await.map(tonic::Response::into_inner)
+        self.change(async || self.admin(through).remove(ask.clone()).await).await
+    }
+
+    /// Asks for a change, and again while a member that runs is taken for silent, as it may be on a busy machine.
+    async fn change(
+        &self,
+        ask: impl AsyncFn() -> Result<tonic::Response<wire::MemberChanged>, Status>,
+    ) -> Result<wire::MemberChanged, Status> {
+        let runs = |id: &str| {
+            let mut running = (0..self.nodes.len()).filter(|n| self.nodes[*n].is_some());
+            running.any(|n| self.member(n).membership().is_some_and(|m| m.member.to_string() == id.trim()))
+        };
+        let is_slow = |refusal: &Status| {
+            let silent = refusal.message().split_once("(silent: ").and_then(|(_, rest)| rest.split_once(')'));
+            silent.is_some_and(|(ids, _)| ids.split(',').any(runs))
+        };
+        let decided = async || Some(ask().await).filter(|answer| !answer.as_ref().is_err_and(is_slow));
+        until_some("the members that run are heard", decided, LIMIT).await.map(tonic::Response::into_inner)
     }
 
     /// How the groups stand, once both have leaders that answer.
