@@ -48,6 +48,48 @@ workers:
     # Percent of the requested CPU that is aimed at.
     targetCpu: 70
 
+gateway:
+  # Pods that hold clients' connections, in either mode. They run `program` with the role `gateway` and host no grains.
+  enabled: false
+  # How many. Clients of one that leaves move to another. Where the autoscaler is on, it decides.
+  replicas: 2
+  # How many of them may be away at a time for maintenance: a number or a percentage.
+  maxUnavailable: 1
+  # CPU and memory. Buffers alone may take `client_buffer_bytes`, 256 MiB by default.
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+    limits: { memory: 1Gi }
+  # A secret with the key that signs clients' tokens; its key is `jwt`. Empty: clients log in by open methods only.
+  jwtSecret: ""
+  # The claim `aud` of these tokens. Required with `jwtSecret`.
+  jwtAudience: ""
+  # A secret with tls.crt and tls.key for the name that clients dial. Empty: the nodes' certificate, if `tls.enabled`.
+  tlsSecret: ""
+  # No TLS on the clients' port: behind a load balancer or an ingress that ends it.
+  plaintext: false
+  # Pages that may connect, for example `https://play.example.com`; `*` is all.
+  origins: []
+  # Settings `node.client_…` (docs/config.md) for gateways alone, for example `client_heartbeat_ms: 20000`.
+  config: {}
+  service:
+    # Of the service for clients: `ClusterIP`, `NodePort` or `LoadBalancer`.
+    type: ClusterIP
+    # Its port.
+    port: 7403
+    # Its annotations.
+    annotations: {}
+    # `Local` keeps clients' addresses, by which gateways limit what comes before a login; `Cluster` hides them. Not for `ClusterIP`.
+    externalTrafficPolicy: Local
+  autoscaling:
+    # A HorizontalPodAutoscaler for the gateways, by CPU. Turned on, it begins with the gateways that are there.
+    enabled: false
+    # Fewest gateways.
+    minReplicas: 2
+    # Most gateways.
+    maxReplicas: 10
+    # Percent of the requested CPU that is aimed at. Low, since a new gateway gets new connections only.
+    targetCpu: 50
+
 # CPU and memory of the members. A member that gets no CPU for a second costs an election: request what it needs.
 resources:
   requests: { cpu: 500m, memory: 512Mi }
@@ -117,6 +159,8 @@ networkPolicy:
   adminFrom: []
   # Who may reach the port for callers; empty: everybody.
   apiFrom: []
+  # Who may reach the gateways' port for clients; empty: everybody.
+  clientFrom: []
 
 monitoring:
   # A ServiceMonitor for the Prometheus operator.

@@ -1,5 +1,5 @@
 # The dashboard's panels, two in a row: title, unit as Grafana names it, and what is drawn, by legend. SEL is replaced by
-# what selects this cluster.
+# what selects this cluster. Panels with `gateway` are left out where there is none.
 - title: Nodes ready
   unit: short
   draw: { ready: 'sum(millet_node_ready{SEL})', "all": 'count(millet_node_info{SEL})' }
@@ -41,3 +41,14 @@
 - title: CPU, cores
   unit: short
   draw: { "{{pod}}": 'rate(process_cpu_seconds_total{SEL}[1m])' }
+- title: Clients logged in
+  unit: short
+  gateway: true
+  draw: { "{{pod}}": 'millet_client_sessions{SEL}' }
+- title: Clients' logins, gaps and refusals a second
+  unit: ops
+  gateway: true
+  draw:
+    "{{kind}}": 'sum by (kind) (rate(millet_client_logins_total{SEL}[1m]))'
+    gaps: 'sum(rate(millet_client_gaps_total{SEL}[1m]))'
+    "{{reason}}": 'sum by (reason) (rate(millet_client_refusals_total{SEL}[1m])) > 0'

@@ -38,9 +38,30 @@
 {{- fail "callers need tokens, and monitoring.tokenSecret is empty: Prometheus would get no metrics; name a secret whose key `token` is one with the role view" }}
 {{- end }}
 {{- end }}
-{{- with $v.workers.autoscaling }}
+{{- $gateway := include "millet.gateway" . | fromJson }}
+{{- range $name, $pool := dict "workers" $v.workers "gateway" $gateway }}
+{{- with $pool.autoscaling }}
 {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) }}
-{{- fail (printf "workers.autoscaling: minReplicas %d is more than maxReplicas %d" (int .minReplicas) (int .maxReplicas)) }}
+{{- fail (printf "%s.autoscaling: minReplicas %d is more than maxReplicas %d" $name (int .minReplicas) (int .maxReplicas)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $gateway }}
+{{- if and .jwtSecret (not .jwtAudience) }}
+{{- fail "gateway.jwtAudience is empty: tokens for another cluster would count; name the claim `aud` of clients' tokens" }}
+{{- end }}
+{{- if and .jwtAudience (not .jwtSecret) }}
+{{- fail "gateway.jwtSecret is empty, but gateway.jwtAudience is set: no token would count; name the secret with the clients' key" }}
+{{- end }}
+{{- if and .jwtSecret (eq (toString .jwtSecret) (toString $v.auth.jwtSecret)) }}
+{{- fail "gateway.jwtSecret is auth.jwtSecret: the issuer of clients' tokens could sign an operator's; give clients a key of their own" }}
+{{- end }}
+{{- if and .plaintext .tlsSecret }}
+{{- fail "gateway.plaintext is true, so gateway.tlsSecret would not be used; set one of them" }}
+{{- end }}
+{{- $move := int .config.client_move_ms }}
+{{- if gt (mul 2 $move) (int64 $v.shutdown.drainLimitMs) }}
+{{- fail (printf "gateway.config.client_move_ms is %d, but clients get half of the drain limit at most; set shutdown.drainLimitMs to %d or more" $move (mul 2 $move)) }}
 {{- end }}
 {{- end }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millet.fullname" .) }}

@@ -19,13 +19,13 @@ spec:
 {{- $values := deepCopy .Values }}
 {{- if $installed }}{{ $_ := set $values.tls "enabled" (not (contains "MILLET_SECURITY_ALLOW_PLAINTEXT" (toJson $installed.spec.template))) }}{{ end }}
 {{- $root := dict "Values" $values "Chart" .Chart "Release" .Release }}
-{{- $admin := printf "%s-admin.%s.svc.%s:7402" $name .Release.Namespace .Values.clusterDomain }}
+{{- $admin := printf "%s-admin.%s.svc.%s:%s" $name .Release.Namespace .Values.clusterDomain (include "millet.port" "admin") }}
 {{- $command := concat (include "millet.ctl" $root | fromJsonArray) (list "--admin" $admin "check" "meta") }}
 {{- /* By environment: an image with an older milletctl passes over what it does not know. */}}
 {{- $env := list (dict "name" "MILLET_CHECK_WAIT_SECONDS" "value" "30") }}
 {{- $leaving := list }}
 {{- range $i := untilStep (int .Values.replicas) (int (dig "spec" "replicas" 0 $installed)) 1 }}
-{{- $leaving = append $leaving (printf "%s-%d.%s:7400" $name $i (include "millet.domain" $)) }}
+{{- $leaving = append $leaving (printf "%s-%d.%s:%s" $name $i (include "millet.domain" $) (include "millet.port" "peer")) }}
 {{- end }}
 {{- if $leaving }}{{ $env = append $env (dict "name" "MILLET_CHECK_LEAVING" "value" (join "," $leaving)) }}{{ end }}
 ---

@@ -15,7 +15,8 @@ spec:
       {{- include "millet.selector" . | nindent 6 }}
       app.kubernetes.io/component: member
   template:
-    {{- include "millet.node" (dict "root" . "component" "member" "grains" (eq .Values.mode "single") "resources" .Values.resources) | nindent 4 }}
+    {{- $roles := ternary (list "meta" "worker") (list "meta") (eq .Values.mode "single") }}
+    {{- include "millet.node" (dict "root" . "component" "member" "roles" $roles "resources" .Values.resources) | nindent 4 }}
   {{- if .Values.persistence.enabled }}
   volumeClaimTemplates:
     - metadata:

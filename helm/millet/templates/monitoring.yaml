@@ -1,5 +1,6 @@
 {{- $name := include "millet.fullname" . }}
 {{- $select := printf "namespace=%q,service=%q" .Release.Namespace (printf "%s-admin" $name) }}
+{{- $gateway := include "millet.gateway" . | fromJson }}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
@@ -32,6 +33,7 @@ spec:
 {{- if eq $.Values.mode "split" }}
 {{- $nodes = add $nodes (ternary $.Values.workers.autoscaling.minReplicas $.Values.workers.replicas $.Values.workers.autoscaling.enabled) }}
 {{- end }}
+{{- with $gateway }}{{ $nodes = add $nodes (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled) }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -56,13 +58,16 @@ spec:
 {{- end }}
 {{- if .dashboard }}
 {{- $panels := list }}
-{{- range $i, $p := $.Files.Get "files/panels.yaml" | replace "SEL" $select | fromYamlArray }}
+{{- range $p := $.Files.Get "files/panels.yaml" | replace "SEL" $select | fromYamlArray }}
+{{- if or $gateway (not $p.gateway) }}
+{{- $i := len $panels }}
 {{- $targets := list }}
 {{- range $legend, $expr := $p.draw }}
 {{- $targets = append $targets (dict "refId" (printf "%c" (add 65 (len $targets))) "expr" $expr "legendFormat" $legend) }}
 {{- end }}
 {{- $place := dict "x" (mul 12 (mod $i 2)) "y" (mul 8 (div $i 2)) "w" 12 "h" 8 }}
 {{- $panels = append $panels (dict "id" (add1 $i) "type" "timeseries" "title" $p.title "gridPos" $place "targets" $targets "datasource" (dict "type" "prometheus" "uid" "${datasource}") "fieldConfig" (dict "defaults" (dict "unit" $p.unit "min" 0) "overrides" list)) }}
+{{- end }}
 {{- end }}
 {{- $source := dict "name" "datasource" "type" "datasource" "query" "prometheus" }}
 ---

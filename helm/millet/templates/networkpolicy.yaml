@@ -12,15 +12,28 @@ spec:
       millet/node: "true"
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: peer }]
-      from: [{ podSelector: { matchLabels: { {{- include "millet.selector" $ | replace "\n" ", " }} } } }]
-    - ports: [{ port: admin }]
-      from:
-        - podSelector: { matchLabels: { {{- include "millet.selector" $ | replace "\n" ", " }} } }
-        {{- with .adminFrom }}{{ toYaml . | nindent 8 }}{{ end }}
-    - ports: [{ port: api }]
-      {{- with .apiFrom }}
+    {{- $policy := . }}
+    {{- $own := printf "podSelector: { matchLabels: {%s } }" (include "millet.selector" $ | replace "\n" ", ") }}
+    {{- $roles := list "meta" "worker" }}
+    {{- if include "millet.gateway" $ | fromJson }}{{ $roles = append $roles "gateway" }}{{ end }}
+    {{- range $trust := list "release" "public" }}
+    {{- range include "millet.ports" $ | fromYamlArray }}
+    {{- if and (eq .trust $trust) (or (not .role) (has .role $roles)) }}
+    {{- $key := printf "%sFrom" .name }}
+    - ports: [{ port: {{ .name }} }]
+      {{- if eq .trust "public" }}
+      {{- with get $policy $key }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- else if hasKey $policy $key }}
+      from:
+        - {{ $own }}
+        {{- with get $policy $key }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- else }}
+      from: [{ {{ $own }} }]
+      {{- end }}
+    {{- end }}
+    {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}

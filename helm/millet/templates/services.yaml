@@ -11,7 +11,7 @@ spec:
   selector:
     {{- include "millet.selector" . | nindent 4 }}
     millet/node: "true"
-  ports: [{ name: peer, port: 7400, targetPort: peer }]
+  ports: [{{ include "millet.servicePort" (dict "root" . "name" "peer") }}]
 ---
 # For callers of grains.
 apiVersion: v1
@@ -27,7 +27,7 @@ spec:
   selector:
     {{- include "millet.selector" . | nindent 4 }}
     app.kubernetes.io/component: {{ ternary "member" "worker" (eq .Values.mode "single") }}
-  ports: [{ name: api, port: 7401, targetPort: api{{ if not .Values.tls.enabled }}, appProtocol: kubernetes.io/h2c{{ end }} }]
+  ports: [{{ include "millet.servicePort" (dict "root" . "name" "api") }}]
 ---
 # For operators and Prometheus: every node, most of all those that are not ready.
 apiVersion: v1
@@ -43,4 +43,4 @@ spec:
   selector:
     {{- include "millet.selector" . | nindent 4 }}
     millet/node: "true"
-  ports: [{ name: admin, port: 7402, targetPort: admin }]
+  ports: [{{ include "millet.servicePort" (dict "root" . "name" "admin") }}]

@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::server::Release;
+use super::{server::Release, sets::templates};
 use crate::{kubernetes::cluster::Cluster, skew};
 
 /// What the autoscaler or a controller does is done by then.
@@ -16,9 +16,9 @@ const CERTIFICATE: &str = "game-millet-tls";
 
 type Life = (&'static str, fn(&Release<'_>, &str) -> Result<()>);
 
-/// The one that needs the published chart.
+/// Names of those that need the published chart begin so.
 const PUBLISHED: &str = "published";
-const LIVES: [Life; 7] = [
+const LIVES: [Life; 8] = [
     ("scaler", an_autoscaler_that_is_turned_on_ends_no_worker),
     ("born-scaled", a_rollback_leaves_the_number_to_the_autoscaler),
     ("certificate", a_rollback_leaves_the_certificate),
@@ -26,6 +26,7 @@ const LIVES: [Life; 7] = [
     ("by-hand", a_change_by_hand_can_be_overruled),
     ("to-tls", the_check_speaks_plaintext_to_nodes_without_tls),
     (PUBLISHED, a_release_of_the_published_chart_goes_on),
+    ("published-values", values_of_the_published_chart_are_reused),
 ];
 
 /// Lives through them.
@@ -38,7 +39,9 @@ pub fn all(root: &Path, cluster: &Cluster, helms: &[String]) -> Result<String> {
     let mut wrong = Vec::new();
     for (n, helm) in helms.iter().enumerate() {
         for (name, life) in LIVES {
-            let Some(old) = old.as_deref().ok().or((name != PUBLISHED).then_some("")) else { continue };
+            let Some(old) = old.as_deref().ok().or((!name.starts_with(PUBLISHED)).then_some("")) else {
+                continue;
+            };
             let release = Release::new(cluster, helm, &format!("{name}-{n}"))?;
             if let Err(e) = life(&release, old) {
                 wrong.push(format!("{name}, {helm}: {e:#}"));
@@ -155,6 +158,26 @@ fn the_check_speaks_plaintext_to_nodes_without_tls(release: &Release<'_>, _: &st
             hooks.split("\n---").find(|hook| hook.contains("name: game-millet-check")).context("no check")?;
         ensure!(check.contains(CERTIFICATE) == nodes_have_tls, "nodes have TLS: {nodes_have_tls}; {check}");
     }
+    Ok(())
+}
+
+/// With `--reuse-values` helm reads no default of the new chart.
+fn values_of_the_published_chart_are_reused(release: &Release<'_>, old: &str) -> Result<()> {
+    let reuse = |values| {
+        release.helm(&["upgrade", "game", "helm/millet", "--no-hooks", "--reuse-values", "--set", values])
+    };
+    release.helm(&["install", "game", old])?;
+    reuse("")?;
+    let members = templates(release)?;
+    reuse("gateway.enabled=true")?;
+    ensure!(replicas(release, "game-millet-gateway")? == 2, "there are not two gateways");
+    ensure!(templates(release)?.starts_with(&members), "turning gateways on restarts the members");
+    let values = "gateway.enabled=true,gateway.autoscaling.enabled=true,gateway.service.type=NodePort";
+    reuse(values)?;
+    let reused = release.helm(&["get", "manifest", "game"])?;
+    upgrade(release, values)?;
+    let is_same = release.helm(&["get", "manifest", "game"])? == reused;
+    ensure!(is_same, "values.yaml has a default that reused values lack; see templates/_gateway.tpl");
     Ok(())
 }
 

@@ -7,17 +7,17 @@ use anyhow::{Context, Result, ensure};
 
 use crate::kubernetes::apart;
 
-/// The render that has every object.
-const EVERYTHING: &str = "helm/golden/split.yaml";
+/// The renders that together have every object.
+const EVERYTHING: [&str; 2] = ["helm/golden/split.yaml", "helm/golden/gateway.yaml"];
 
 /// Checks the landed renders; returns what was seen.
 pub fn check(root: &Path) -> Result<String> {
     let read = |path: &str| fs::read_to_string(root.join(path)).with_context(|| path.to_owned());
-    let render = read(EVERYTHING)?;
+    let render = EVERYTHING.into_iter().map(read).collect::<Result<String>>()?;
     let found = unknown(&render, &read("docs/config.md")?, &read("docs/operate/metrics.md")?, |page| {
         root.join(page).is_file()
     });
-    ensure!(found.is_empty(), "{EVERYTHING}: {}", found.join("; "));
+    ensure!(found.is_empty(), "helm/golden: {}", found.join("; "));
     let file = root.join("target/chart/alerts.yaml");
     fs::write(&file, alerts(&render).context("no PrometheusRule")?)?;
     if Command::new("promtool").arg("--version").output().is_err() {

@@ -30,6 +30,23 @@ pub const MATRIX: &[(&str, &[&str])] = &[
         ],
     ),
     ("dev", &["dev=true", "replicas=1", "persistence.enabled=false", "tls.enabled=false"]),
+    (
+        "gateway",
+        &[
+            "tls.source=cert-manager",
+            "tls.issuer.name=ca",
+            "gateway.enabled=true",
+            "gateway.jwtSecret=players",
+            "gateway.jwtAudience=game",
+            "gateway.tlsSecret=public",
+            "gateway.origins={https://play.example.com,https://test.example.com}",
+            "gateway.config.client_move_ms=12000",
+            "gateway.service.type=LoadBalancer",
+            "gateway.service.port=443",
+            "gateway.autoscaling.enabled=true",
+            "monitoring.dashboard=true",
+        ],
+    ),
 ];
 
 /// Values that would end badly, and words of the reason that must be given.
@@ -58,6 +75,26 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["replica=3"], "replica"),
     (&["config.cluster.sesion_ttl_ms=4000"], "sesion_ttl_ms"),
     (&["resources.limits.memory=lots"], "memory"),
+    (&["gateway.enabled=true", "gateway.jwtSecret=players"], "gateway.jwtAudience is empty"),
+    (&["gateway.enabled=true", "gateway.jwtAudience=game"], "gateway.jwtSecret is empty"),
+    (
+        &[
+            "gateway.enabled=true",
+            "gateway.jwtSecret=jwt",
+            "gateway.jwtAudience=game",
+            "auth.jwtSecret=jwt",
+            "auth.toolsSecret=tools",
+        ],
+        "a key of their own",
+    ),
+    (&["gateway.enabled=true", "gateway.plaintext=true", "gateway.tlsSecret=public"], "set one of them"),
+    (&["gateway.enabled=true", "gateway.config.client_move_ms=20000"], "drainLimitMs to 40000"),
+    (
+        &["gateway.enabled=true", "gateway.autoscaling.enabled=true", "gateway.autoscaling.maxReplicas=1"],
+        "gateway.autoscaling: minReplicas 2",
+    ),
+    (&["gateway.origins={https://play.example.com/}"], "origins"),
+    (&["gateway.maxUnavailable=100%"], "maxUnavailable"),
 ];
 
 /// The program.

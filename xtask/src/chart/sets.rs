@@ -69,6 +69,16 @@ const SETS: &[(&str, &str)] = &[
     ("7 members", "replicas=7"),
     ("one worker", "mode=split,workers.replicas=1"),
     ("workers maxUnavailable 1", "mode=split,workers.maxUnavailable=1"),
+    (
+        "gateway, public",
+        "gateway.enabled=true,gateway.jwtSecret=players,gateway.jwtAudience=game,gateway.tlsSecret=public,\
+         gateway.origins={*},gateway.service.type=LoadBalancer,gateway.service.port=443,gateway.autoscaling.enabled=true",
+    ),
+    (
+        "gateway behind an ingress",
+        "mode=split,gateway.enabled=true,gateway.plaintext=true,config.node.client_buffer_bytes=67108864,\
+         gateway.config.client_buffer_bytes=536870912,networkPolicy.clientFrom[0].podSelector.matchLabels.a=b",
+    ),
     ("priority class", "pod.priorityClassName=system-cluster-critical"),
 ];
 
@@ -121,7 +131,7 @@ pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// What pods are made after.
-fn templates(release: &Release<'_>) -> Result<Vec<Value>> {
+pub fn templates(release: &Release<'_>) -> Result<Vec<Value>> {
     Ok(items(&release.get(&["statefulsets"])?).map(|set| set["spec"]["template"].clone()).collect())
 }
 

@@ -1,6 +1,6 @@
 {{- $name := include "millet.fullname" . }}
-{{- $where := printf "%s.%s.svc.%s:7401" $name .Release.Namespace .Values.clusterDomain }}
-{{- $admin := printf "%s-admin.%s.svc.%s:7402" $name .Release.Namespace .Values.clusterDomain }}
+{{- $where := printf "%s.%s.svc.%s:%s" $name .Release.Namespace .Values.clusterDomain (include "millet.port" "api") }}
+{{- $admin := printf "%s-admin.%s.svc.%s:%s" $name .Release.Namespace .Values.clusterDomain (include "millet.port" "admin") }}
 {{- $ctl := include "millet.ctl" . | fromJsonArray }}
 {{- $call := concat $ctl (list "--endpoint" $where "grain" "call" .Values.test.grain .Values.test.method .Values.test.args) }}
 {{- $before := list $call }}
