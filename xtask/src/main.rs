@@ -2,7 +2,8 @@
 //! reads the tree, `chart` what a platform team installs, `image` what that runs, `kubernetes` both on a real cluster,
 //! `first-hour` what an operator does on real processes, `new-project` what a beginner does, `torture` runs real processes
 //! under faults, `skew` upgrades a cluster from an earlier build, `bench` measures, `sbom` lists what ships, `fuzz` looks
-//! for bytes that a decoder does not bear, `mutants` for rules that no test asks for. Nothing here is linked into what ships.
+//! for bytes that a decoder does not bear, `mutants` for rules that no test asks for, `logins` lets logins race.
+//! Nothing here is linked into what ships.
 
 mod abuse;
 mod bench;
@@ -12,6 +13,7 @@ mod first_hour;
 mod fuzz;
 mod image;
 mod kubernetes;
+mod logins;
 mod mutants;
 mod new_project;
 mod sbom;
@@ -56,15 +58,17 @@ fn main() -> ExitCode {
         ["new-project"] => new_project::run(&root()),
         ["skew", options @ ..] => skew::run(&root(), options),
         ["abuse", options @ ..] => abuse::run(&root(), options),
+        ["logins", options @ ..] => logins::run(&root(), options),
         ["sbom"] => sbom::run(&root()),
         _ => Err(anyhow::anyhow!(
-            "{USAGE}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}",
+            "{USAGE}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}",
             chart::USAGE,
             image::USAGE,
             kubernetes::USAGE,
             new_project::USAGE,
             skew::USAGE,
             first_hour::USAGE,
+            logins::USAGE,
             fuzz::USAGE,
             sim::USAGE,
             mutants::USAGE,

@@ -2,11 +2,13 @@
 //! processes that survives the loss of any of them.
 
 mod demo;
+mod game;
 mod gm;
 mod node;
 mod org;
 mod pb;
 mod player;
+mod players;
 mod rank;
 
 use std::ffi::OsString;
@@ -30,6 +32,12 @@ enum Command {
     Demo(demo::Options),
     /// Drives the demo's bots against a cluster that runs already, and checks the accounts.
     Bots(demo::visit::Options),
+    /// Connects players to three nodes, kills each node, replaces all in a deploy, and checks every message.
+    Players(players::play::Options),
+    /// Measures a gateway's memory for idle sessions, then kills it and checks who resumes and who has left.
+    Idle(players::idle::Options),
+    /// Lets logins of one user race on two gateways, and checks that exactly one session stays.
+    Logins(players::logins::Options),
     /// Runs one node; the demo starts these.
     Node(node::Options),
     /// Runs a command as `millet run -- command` does: closes the session of a node that crashes.
@@ -56,6 +64,9 @@ fn main() -> anyhow::Result<()> {
     match cli.command.unwrap_or(Command::Demo(cli.demo)) {
         Command::Demo(options) => std::process::exit(runtime()?.block_on(demo::run(options))?),
         Command::Bots(options) => std::process::exit(runtime()?.block_on(demo::visit::run(options))?),
+        Command::Players(options) => std::process::exit(runtime()?.block_on(players::play::run(options))?),
+        Command::Idle(options) => std::process::exit(runtime()?.block_on(players::idle::run(options))?),
+        Command::Logins(options) => std::process::exit(runtime()?.block_on(players::logins::run(options))?),
         Command::Node(options) => runtime()?.block_on(node::run(options)),
         Command::Run { command } => std::process::exit(launch(&command)),
     }

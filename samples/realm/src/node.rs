@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use millet::{Directory, Node, Stats, config::Config};
 use serde::{Deserialize, Serialize};
 
-use crate::{gm::GameMaster, org::Guild, player::Hero, rank::Rank};
+use crate::{game, gm::GameMaster, org::Guild, player::Hero, rank::Rank};
 
 /// A node's settings: those of Millet, from a file and the environment as `millet run` reads them. With
 /// `--name`, as the demo starts nodes, from these flags alone.
@@ -30,7 +30,7 @@ pub struct Options {
     /// Where other nodes connect, `host:port`.
     #[arg(long, requires = "name")]
     peer: Option<String>,
-    /// Where players connect, `host:port`.
+    /// Where callers outside the cluster connect, `host:port`.
     #[arg(long, requires = "name")]
     api: Option<String>,
     /// Where operators look, `host:port`; empty: nowhere.
@@ -51,6 +51,18 @@ pub struct Options {
     /// How long the session outlives the node's last sign of life.
     #[arg(long, requires = "name")]
     ttl_ms: Option<u64>,
+    /// The setting `node.roles`.
+    #[arg(long, value_delimiter = ',', requires = "name", conflicts_with = "worker")]
+    roles: Vec<String>,
+    /// Where players connect to a node with the role `gateway`, `host:port`.
+    #[arg(long, requires = "name")]
+    client: Option<String>,
+    /// The setting `node.client_grace_ms`.
+    #[arg(long, requires = "name")]
+    grace_ms: Option<u64>,
+    /// Hosts the grains of connected players too. REALM_PLAYERS=true and the role `gateway` say the same.
+    #[arg(long)]
+    players: bool,
 }
 
 impl Options {
@@ -76,13 +88,25 @@ impl Options {
         config.node.admin_listen.clone_from(&self.admin);
         config.security.dev_ca_dir =
             self.dev_ca.as_ref().map_or_else(String::new, |dir| dir.display().to_string());
-        if self.members.len() > 1 || self.worker {
-            config.node.members.clone_from(&self.members);
-        }
         if self.worker {
             config.node.roles = vec!["worker".into()];
         }
+        if !self.roles.is_empty() {
+            config.node.roles.clone_from(&self.roles);
+        }
+        if self.members.len() > 1 || !config.node.roles.iter().any(|role| role == "meta") {
+            config.node.members.clone_from(&self.members);
+        }
+        config.node.client_listen = self.client.clone().unwrap_or(config.node.client_listen);
+        config.node.client_grace_ms = self.grace_ms.unwrap_or(config.node.client_grace_ms);
         Ok(config)
+    }
+
+    fn has_players(&self, config: &Config) -> Result<bool> {
+        let variable =
+            std::env::var_os("REALM_PLAYERS").map_or(Ok(false), |text| text.to_string_lossy().parse());
+        let is_gateway = config.node.roles.iter().any(|role| role == "gateway");
+        Ok(variable.context("REALM_PLAYERS is true or false")? || self.players || is_gateway)
     }
 }
 
@@ -118,7 +142,11 @@ pub async fn run(o: Options) -> Result<()> {
     let config = o.settings()?;
     let _logging = o.reads_settings().then(|| millet::logs::start(&config));
     let api = config.node.api_listen.clone();
-    let node = Node::builder()
+    let mut builder = Node::builder();
+    if o.has_players(&config)? {
+        builder = builder.grain::<game::Door>().grain::<game::Avatar>().grain::<game::Table>();
+    }
+    let node = builder
         .config(config)
         .grain::<Hero>()
         .grain::<Guild>()

@@ -37,6 +37,7 @@ pub struct Heard {
     pub activations: Vec<u64>,
     /// The node processes, which are not our children where they have launchers.
     processes: Vec<Option<OwnedFd>>,
+    pids: Vec<u32>,
     pub fenced: Vec<u64>,
     pub leases: u64,
     /// The position of the metadata leader, as the nodes last said.
@@ -58,6 +59,12 @@ pub struct Cluster {
     peers: Vec<String>,
     apis: Vec<String>,
     admins: Vec<String>,
+    /// Where players connect, to the nodes that are gateways.
+    gateways: Vec<String>,
+    /// So many nodes, from the first on, are metadata members.
+    members: usize,
+    /// More flags for each node.
+    flags: Vec<Vec<String>>,
     /// Which program each node runs.
     programs: Vec<PathBuf>,
     /// The nodes, or their launchers.
@@ -74,34 +81,53 @@ pub struct Cluster {
 impl Cluster {
     /// Picks free ports and starts the nodes, which form a new cluster.
     pub fn start(dir: &Path, o: &Options) -> Result<Self> {
-        let (count, program) = (o.nodes as usize, o.upgrade_from.clone());
-        let program = program.map_or_else(this_program, Ok)?;
-        let ports = free_ports(3 * count)?;
+        let program = o.upgrade_from.clone().map_or_else(this_program, Ok)?;
+        let mut cluster = Self::plan(dir, o.nodes as usize, program, o.launcher)?;
+        cluster.authority = o.tls.then(|| dir.join("authority"));
+        (0..o.nodes as usize).try_for_each(|i| cluster.spawn(i))?;
+        Ok(cluster)
+    }
+
+    /// Starts nodes for connected players, one for each list of roles, metadata members first. All get `flags`.
+    pub fn for_players(dir: &Path, roles: &[&str], flags: &[String], launcher: bool) -> Result<Self> {
+        let mut cluster = Self::plan(dir, roles.len(), this_program()?, launcher)?;
+        cluster.members = roles.iter().filter(|roles| roles.contains("meta")).count();
+        for (i, roles) in roles.iter().enumerate() {
+            let own = ["--players", "--roles", roles, "--client", &cluster.gateways[i]].map(String::from);
+            cluster.flags[i] = [&own, flags].concat();
+            cluster.spawn(i)?;
+        }
+        Ok(cluster)
+    }
+
+    fn plan(dir: &Path, count: usize, program: PathBuf, launcher: bool) -> Result<Self> {
+        let ports = free_ports(4 * count)?;
         let at = |p: &u16| format!("127.0.0.1:{p}");
         let mut cluster = Self {
             dir: dir.to_owned(),
             peers: ports[..count].iter().map(at).collect(),
             apis: ports[count..2 * count].iter().map(at).collect(),
-            admins: ports[2 * count..].iter().map(at).collect(),
+            admins: ports[2 * count..3 * count].iter().map(at).collect(),
+            gateways: ports[3 * count..].iter().map(at).collect(),
+            members: count,
+            flags: vec![Vec::new(); count],
             programs: vec![program; count],
             children: Vec::new(),
-            launcher: o.launcher,
-            authority: o.tls.then(|| dir.join("authority")),
+            launcher,
+            authority: None,
             bereft: Vec::new(),
             heard: Arc::new(Mutex::new(Heard {
                 sessions: vec![HashSet::new(); count],
                 ready: vec![false; count],
                 activations: vec![0; count],
                 processes: (0..count).map(|_| None).collect(),
+                pids: vec![0; count],
                 fenced: vec![0; count],
                 ..Heard::default()
             })),
             started: Instant::now(),
         };
         cluster.children.resize_with(count, || None);
-        for i in 0..count {
-            cluster.spawn(i)?;
-        }
         Ok(cluster)
     }
 
@@ -122,7 +148,8 @@ impl Cluster {
             .args(["--name", &format!("n{}", i + 1)])
             .args(["--dir".as_ref(), self.dir.join(format!("n{}", i + 1)).as_os_str()])
             .args(["--peer", &self.peers[i], "--api", &self.apis[i], "--admin", &self.admins[i]])
-            .args(["--members", &self.peers.join(",")])
+            .args(["--members", &self.peers[..self.members].join(",")])
+            .args(&self.flags[i])
             .args((i == 0).then_some("--init"))
             .args(self.authority.iter().flat_map(|dir| ["--dev-ca".as_ref(), dir.as_os_str()]))
             .stdin(Stdio::null())
@@ -164,6 +191,20 @@ impl Cluster {
         &self.admins
     }
 
+    /// Addresses for players.
+    pub fn gateways(&self) -> &[String] {
+        &self.gateways
+    }
+
+    /// The resident memory of a node's process.
+    pub fn resident_bytes(&self, i: usize) -> Result<u64> {
+        let pid = self.heard.lock().pids[i];
+        let sizes =
+            std::fs::read_to_string(format!("/proc/{pid}/statm")).context("reading a node's memory")?;
+        let pages: u64 = sizes.split(' ').nth(1).context("statm has a resident size")?.parse()?;
+        Ok(pages * rustix::param::page_size() as u64)
+    }
+
     /// Waits until the node at this position says it is ready.
     pub async fn until_ready(&mut self, i: usize) -> Result<()> {
         let until = Instant::now() + READY;
@@ -188,7 +229,7 @@ impl Cluster {
     pub async fn kill(&mut self, i: usize) -> Result<()> {
         let mut child = self.children[i].take().context("the node is running")?;
         if self.launcher {
-            self.end_process(i)?;
+            self.signal(i, Signal::KILL)?;
             self.bereft.push(child);
         } else {
             child.start_kill()?;
@@ -198,11 +239,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// `kill -9` of the node itself: its launcher sees the end.
-    fn end_process(&self, i: usize) -> Result<()> {
+    /// A signal to the node itself, not to its launcher.
+    pub fn signal(&self, i: usize, signal: Signal) -> Result<()> {
         let heard = self.heard.lock();
         let process = heard.processes[i].as_ref().context("the node has said its process")?;
-        Ok(pidfd_send_signal(process, Signal::KILL)?)
+        Ok(pidfd_send_signal(process, signal)?)
     }
 
     /// SIGTERM, to this very process; a launcher passes it on.
@@ -278,6 +319,7 @@ async fn listen(i: usize, out: tokio::process::ChildStdout, heard: Arc<Mutex<Hea
         let mut h = heard.lock();
         match line {
             Line::Started { pid } => {
+                h.pids[i] = pid;
                 let pid = i32::try_from(pid).ok().and_then(Pid::from_raw);
                 h.processes[i] = pid.and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
             }

@@ -4,7 +4,7 @@
 mod accounts;
 mod bots;
 mod calls;
-mod cluster;
+pub mod cluster;
 mod readback;
 mod report;
 mod upgrade;

@@ -1,0 +1,121 @@
+//! Runs in which players connect to node processes: [`play`] through kills and a deploy, [`idle`] for memory and the
+//! death of a gateway, [`logins`] for logins that race. [`check`] judges. This file has what the three share.
+
+mod check;
+mod client;
+pub mod idle;
+pub mod logins;
+mod network;
+pub mod play;
+mod tables;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde::Serialize;
+use tokio::task::JoinSet;
+
+use crate::demo::cluster::Cluster;
+
+/// How long a run waits for something that must come.
+const LIMIT: Duration = Duration::from_secs(60);
+/// Between two looks or tries.
+const LOOK: Duration = Duration::from_millis(20);
+/// The bar for the 99th percentile from a broken connection to the resumed session.
+const RESUME_MS: u64 = 2000;
+/// Clients that log in, or are asked about, at the same time.
+const AT_ONCE: usize = 100;
+/// One node with the grains, and two that are only gateways.
+const SEPARATE_GATEWAYS: [&str; 3] = ["meta,worker", "gateway", "gateway"];
+
+/// The settings of every run.
+#[derive(Debug, clap::Args)]
+struct Run {
+    /// Start the nodes without a launcher: a crash is seen when the node's session expires.
+    #[arg(long)]
+    no_launcher: bool,
+    /// Keep the nodes' folders and logs.
+    #[arg(long)]
+    keep: bool,
+    /// Print a JSON object as the last line.
+    #[arg(long)]
+    json: bool,
+}
+
+/// A run's figures, and why it has failed, if it has.
+#[derive(Serialize)]
+struct Outcome<R> {
+    #[serde(flatten)]
+    report: R,
+    failures: Vec<&'static str>,
+}
+
+impl Run {
+    /// Starts nodes with these roles and flags, runs `acts`, and ends the nodes. Returns the exit code.
+    async fn on<R: Serialize>(
+        &self,
+        roles: &[&str],
+        flags: Vec<String>,
+        acts: impl AsyncFnOnce(&mut Cluster) -> Result<Outcome<R>>,
+    ) -> Result<i32> {
+        let files = getrlimit(Resource::Nofile);
+        setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })
+            .context("raising the file limit")?;
+        let mut dir =
+            tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
+        if self.keep {
+            dir.disable_cleanup(true);
+            println!("kept: {}", dir.path().display());
+        }
+        let mut cluster = Cluster::for_players(dir.path(), roles, &flags, !self.no_launcher)?;
+        for i in 0..roles.len() {
+            cluster.until_ready(i).await?;
+        }
+        println!("look around: milletctl --admin {} client list", cluster.admins().join(","));
+        let outcome = acts(&mut cluster).await;
+        cluster.stop().await;
+        let outcome = outcome?;
+        match outcome.failures.as_slice() {
+            [] => println!("passed"),
+            failures => println!("FAILED: {}", failures.join("; ")),
+        }
+        if self.json {
+            println!("{}", serde_json::to_string(&outcome)?);
+        }
+        Ok(i32::from(!outcome.failures.is_empty()))
+    }
+}
+
+/// The texts of the conditions that are true.
+fn failures(conditions: &[(bool, &'static str)]) -> Vec<&'static str> {
+    conditions.iter().filter(|(has_failed, _)| *has_failed).map(|(_, text)| *text).collect()
+}
+
+/// Waits for a condition. False if it has not come within [`LIMIT`].
+async fn until(mut condition: impl FnMut() -> bool) -> bool {
+    let end = Instant::now() + LIMIT;
+    while !condition() {
+        if Instant::now() > end {
+            return false;
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    true
+}
+
+/// Runs the jobs, [`AT_ONCE`] at a time. Returns their results in order, or the first error.
+async fn all<T: Send + 'static>(
+    jobs: impl IntoIterator<Item = impl Future<Output = Result<T>> + Send + 'static>,
+) -> Result<Vec<T>> {
+    let (mut jobs, mut running, mut done) = (jobs.into_iter().enumerate(), JoinSet::new(), Vec::new());
+    loop {
+        for (i, job) in jobs.by_ref().take(AT_ONCE - running.len()) {
+            running.spawn(async move { job.await.map(|result| (i, result)) });
+        }
+        let Some(result) = running.join_next().await else { break };
+        done.push(result??);
+    }
+    done.sort_by_key(|(i, _)| *i);
+    Ok(done.into_iter().map(|(_, result)| result).collect())
+}
