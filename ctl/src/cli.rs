@@ -5,11 +5,11 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::{
-    audit, bench, call, check, context, doctor, events,
+    audit, bench, call, check, client, context, doctor, events,
     exit::{EXITS, Trouble},
     grain, lease, meta, node,
     output::{Answer, Output},
-    ring,
+    ring, room, sdk,
     session::Session,
     shell, status, stub, template,
     text::parse_span,
@@ -122,6 +122,12 @@ pub enum Command {
     /// Grains: what is active, where, what it does; and calls.
     #[command(subcommand)]
     Grain(grain::Command),
+    /// Users at the gateways: who is logged in, kicking one, and sending events.
+    #[command(subcommand)]
+    Client(client::Command),
+    /// Rooms of users: which there are, and how many are in them.
+    #[command(subcommand)]
+    Room(room::Command),
     /// Shards of sharded types: who holds them, and moving one.
     #[command(subcommand)]
     Stub(stub::Command),
@@ -157,6 +163,9 @@ pub enum Command {
     Man(shell::Man),
     /// A new project from a template.
     New(template::New),
+    /// Typed routes and events for a client, from the grains' interfaces.
+    #[command(subcommand)]
+    Sdk(sdk::Command),
     /// The version of this tool, and of the node that answers.
     Version,
 }
@@ -178,14 +187,17 @@ impl Command {
     /// Whether `--watch` may repeat it.
     pub fn is_repeatable(&self) -> bool {
         match self {
-            Self::Status | Self::Audit | Self::Version | Self::Ring(_) | Self::Lease(_) => true,
+            Self::Status | Self::Audit | Self::Version | Self::Ring(_) | Self::Lease(_) | Self::Room(_) => {
+                true
+            }
+            Self::Client(client) => client.is_read(),
             Self::Node(node) => node.is_read(),
             Self::Grain(grain) => grain.is_read(),
             Self::Stub(stub) => stub.is_read(),
             Self::Meta(meta) => meta.is_read(),
             Self::Check(_) | Self::Doctor(_) => true,
             Self::Events(_) | Self::Top(_) | Self::Bench(_) | Self::Context(_) => false,
-            Self::Completion(_) | Self::Man(_) | Self::New(_) => false,
+            Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Sdk(_) => false,
         }
     }
 
@@ -194,6 +206,7 @@ impl Command {
         match self {
             Self::Node(node) => !node.is_read(),
             Self::Grain(grain) => !grain.is_read(),
+            Self::Client(client) => !client.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
             _ => false,
@@ -202,7 +215,7 @@ impl Command {
 
     /// Whether it asks no node.
     pub fn is_local(&self) -> bool {
-        matches!(self, Self::Context(_) | Self::Completion(_) | Self::Man(_) | Self::New(_))
+        matches!(self, Self::Context(_) | Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Sdk(_))
     }
 
     pub async fn run(&self, session: &Session, global: &Global) -> Result<Done, Trouble> {
@@ -211,6 +224,8 @@ impl Command {
             Self::Node(node) => node::run(node, session).await?.into(),
             Self::Grain(grain::Command::Call(call)) => call::run(call, session).await?.into(),
             Self::Grain(grain) => grain::run(grain, session).await?.into(),
+            Self::Client(client) => client::run(client, session).await?.into(),
+            Self::Room(room) => room::run(room, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),
             Self::Lease(lease) => lease::run(lease, session).await?.into(),
             Self::Ring(ring) => ring::run(ring, session).await?.into(),
@@ -225,6 +240,7 @@ impl Command {
             Self::Completion(shell) => shell::completion(shell)?,
             Self::Man(man) => shell::man(man)?,
             Self::New(new) => template::run(new)?.into(),
+            Self::Sdk(sdk) => sdk::run(sdk)?,
             Self::Version => version::run(session).await?.into(),
         })
     }

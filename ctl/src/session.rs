@@ -5,8 +5,9 @@ use std::{future::Future, time::Duration};
 use millet_client::{BadAddress, Client, Options, Tls, is_loopback};
 use millet_proto::{
     admin::{
-        cluster_service_client::ClusterServiceClient, grain_service_client::GrainServiceClient,
-        node_service_client::NodeServiceClient, placement_service_client::PlacementServiceClient,
+        client_service_client::ClientServiceClient, cluster_service_client::ClusterServiceClient,
+        grain_service_client::GrainServiceClient, node_service_client::NodeServiceClient,
+        placement_service_client::PlacementServiceClient,
     },
     wire::members_client::MembersClient,
 };
@@ -144,6 +145,10 @@ impl Session {
 
     pub async fn grains(&self) -> Result<GrainServiceClient<Link>, Trouble> {
         Ok(GrainServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub async fn clients(&self) -> Result<ClientServiceClient<Link>, Trouble> {
+        Ok(ClientServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub async fn placement(&self) -> Result<PlacementServiceClient<Link>, Trouble> {

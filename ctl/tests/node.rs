@@ -1,5 +1,7 @@
 //! `milletctl` against the admin listener of a real node: what the canned answers of the other tests stand for.
 
+#[path = "../../server/tests/cluster/player.rs"]
+mod player;
 mod support;
 
 use millet::{
@@ -13,14 +15,19 @@ async fn node(dir: &std::path::Path) -> (Node, String, String) {
     secured(dir, SecuritySettings::default()).await
 }
 
-async fn secured(dir: &std::path::Path, security: SecuritySettings) -> (Node, String, String) {
-    let mut config = Config { security, ..Config::default() };
+fn settings(dir: &std::path::Path) -> Config {
+    let mut config = Config::default();
     config.cluster.id = "realm".into();
     config.node.name = "n1".into();
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();
     config.node.admin_listen = "127.0.0.1:0".into();
+    config
+}
+
+async fn secured(dir: &std::path::Path, security: SecuritySettings) -> (Node, String, String) {
+    let config = Config { security, ..settings(dir) };
     let node = Node::builder().config(config).grain::<Purse>().start().await.expect("starts");
     let at = node.addresses();
     let (api, admin) = (at.api.expect("listens").to_string(), at.admin.expect("listens").to_string());
@@ -76,6 +83,48 @@ async fn a_node_tells_how_it_is_and_is_not_drained_where_it_is_the_last() {
     let (code, [what, ..]) = refused(&run(&["node", "drain", "n1"]).await);
     assert!(code == Some(1) && what.contains("the last node that hosts test.Purse"), "{code:?} {what}");
     drop(node);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_is_listed_hears_an_operators_events_and_is_kicked() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut config = settings(dir.path());
+    config.node.roles.push("gateway".into());
+    config.node.client_listen = "127.0.0.1:0".into();
+    let node = Node::builder().config(config).grain::<player::Gate>().start().await.expect("starts");
+    let admin = node.addresses().admin.expect("listens").to_string();
+    let run = async |typed: &str| {
+        support::ctl(&typed.split(' ').chain(["--admin", &admin]).collect::<Vec<_>>()).await
+    };
+    let said = async |typed: &str| {
+        let output = run(typed).await;
+        assert!(output.status.success(), "{typed}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let mut ann = player::Player::named(&node, "ann").await;
+    assert!(node.room("lobby").join("ann").await.expect("joins"));
+
+    assert_eq!(said("client list -c user,node").await, "USER NODE ann n1");
+    let shown = said("client show ann").await;
+    assert!(
+        shown.contains("state connected") && shown.contains("node n1") && shown.contains("lobby"),
+        "{shown}"
+    );
+    said(r#"client push ann mail {"unread":2}"#).await;
+    assert_eq!(ann.hears().await, r#"/mail {"unread":2}"#);
+    said("client push --room lobby restart").await;
+    assert_eq!(ann.hears().await, "lobby/restart {}");
+    assert_eq!(said("room list --no-headers").await, "everybody 1 n1 lobby 1 n1");
+    let shown = said("room show lobby").await;
+    assert!(shown.contains("members 1") && shown.contains("published 1"), "{shown}");
+
+    said("client kick ann --reason spam").await;
+    assert_eq!(ann.hears().await, "kicked");
+    assert!(said("client show ann").await.contains("last kick \"spam\""));
+    for (typed, exit) in [("client show bob", 3), ("client push bob mail", 3), ("client push ann mail {", 2)]
+    {
+        assert_eq!(refused(&run(typed).await).0, Some(exit), "{typed}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 //! - [`prelude`]: what a file with grains imports.
 //! - [`rt`]: what generated code names; not for people.
 //! - `node`, `config`, `world`, `adapters`: how a node is put together (feature `server`).
+//! - `clients`, `reminders`: users, rooms and stored timers, as grains see them. `edge`: the gateway's parts.
 //! - `security`: certificates, tokens, and who may do what with them.
 //! - `metrics`: every metric of a node, and their text.
 //! - `logs`: a log on standard error (feature `logs`).
@@ -28,6 +29,8 @@ pub mod logs;
 pub mod metrics;
 #[cfg(feature = "server")]
 pub mod node;
+#[cfg(feature = "server")]
+mod ports;
 pub mod prelude;
 pub mod rt;
 #[cfg(feature = "server")]
@@ -41,6 +44,29 @@ pub use adapters::json::JsonCaller;
 pub use millet_directory::Directory;
 #[cfg(feature = "server")]
 pub use node::{Figures, Memory, Node, NodeBuilder, StartError, Stats};
+
+#[cfg(feature = "server")]
+pub use millet_edge as edge;
+
+/// The users and rooms of the client edge, as grains and programs see them.
+#[cfg(feature = "server")]
+pub mod clients {
+    pub use millet_core::Event;
+    pub use millet_edge::{login::Presence, protocol::EVERYBODY};
+    pub use millet_edge_grains::{
+        Client, ClientCtx, RoomHandle, RoomOptions, RoomStatus, UserHandle, UserStatus,
+    };
+}
+
+/// Calls that are stored, and made when they are due.
+#[cfg(feature = "server")]
+pub mod reminders {
+    pub use millet_reminders::{RemindCtx, Reminder};
+}
+
+/// The `#[event]` attribute: what grains push to users and publish in rooms.
+#[cfg(feature = "server")]
+pub use millet_macros::event;
 
 /// The `#[grain]` attribute: Rust-first grain interfaces.
 #[cfg(feature = "server")]

@@ -8,4 +8,4 @@ pub use millet_runtime::{
 };
 
 #[cfg(feature = "server")]
-pub use crate::{adapters::json::JsonCaller, node::Node};
+pub use crate::{adapters::json::JsonCaller, clients::ClientCtx, node::Node, reminders::RemindCtx};

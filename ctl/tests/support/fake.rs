@@ -5,6 +5,7 @@ use std::{io::Write as _, pin::Pin, time::Duration};
 
 use millet_proto::{
     admin::{
+        client_service_server::ClientServiceServer,
         cluster_service_server::{ClusterService, ClusterServiceServer},
         grain_service_server::{GrainService, GrainServiceServer},
         node_service_server::{NodeService, NodeServiceServer},
@@ -22,7 +23,7 @@ use tonic::{Request, Response, Status, async_trait, transport::Server};
 
 use super::canned;
 
-type Answer<T> = Result<Response<T>, Status>;
+pub(super) type Answer<T> = Result<Response<T>, Status>;
 type Told<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Starts it; it ends with the test's runtime.
@@ -34,20 +35,21 @@ pub async fn start() -> String {
         .add_service(NodeServiceServer::new(Fake))
         .add_service(GrainServiceServer::new(Fake))
         .add_service(PlacementServiceServer::new(Fake))
+        .add_service(ClientServiceServer::new(Fake))
         .add_service(MembersServer::new(Fake))
         .serve_with_incoming(TcpListenerStream::new(listener));
     tokio::spawn(serve);
     addr
 }
 
-struct Fake;
+pub(super) struct Fake;
 
-fn ok<T>(message: T) -> Answer<T> {
+pub(super) fn ok<T>(message: T) -> Answer<T> {
     Ok(Response::new(message))
 }
 
 /// What a write did, or how it was refused: by the revision that it names, or by its subject.
-fn write(subject: &str, options: Option<WriteOptions>) -> Result<Option<WriteResult>, Status> {
+pub(super) fn write(subject: &str, options: Option<WriteOptions>) -> Result<Option<WriteResult>, Status> {
     let o = options.ok_or_else(|| Status::invalid_argument("no options"))?;
     if o.if_revision == 1 {
         return Err(Status::aborted("changed at revision 88210, not since 1"));

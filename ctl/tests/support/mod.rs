@@ -4,7 +4,9 @@
 
 pub mod canned;
 pub mod fake;
+mod fake_clients;
 pub mod purse;
+pub mod typed;
 
 use std::{path::Path, process::Output};
 

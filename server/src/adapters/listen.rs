@@ -26,15 +26,11 @@ use super::{
     admin::{Guard, Guarded},
     http::{HttpLayer, WithPages},
 };
-use crate::world::{Accepted, Listener, Net, os};
-
-/// Connections that the port for people takes at once: tools, probes and collectors need a few dozen, and
-/// each may hold as many answers as it has streams. One more takes the place of whoever has asked nothing for longest: a
-/// probe that finds no room would have the node restarted.
-const ADMIN_CONNECTIONS: usize = 256;
-/// Of the files that this process may open, the part that connections of callers outside may take: the node's
-/// own, its log's among them, must always find one, or a metadata member ends.
-const API_PART: usize = 4;
+pub use crate::ports::Speaks;
+use crate::{
+    ports::{Connections, Door},
+    world::{Accepted, Listener, Net},
+};
 
 /// A port that could not be taken.
 #[derive(Debug, thiserror::Error)]
@@ -76,26 +72,12 @@ pub fn admin(pages: &HttpLayer, guard: &Guard, routes: Routes) -> WithPages<Repa
     pages.layer(Repair::inner(SNAPSHOT).layer(guard.layer(routes.prepare())))
 }
 
-/// What a port lets in.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Speaks {
-    /// gRPC, so HTTP/2 only.
-    Grpc,
-    /// The same, on at most an [`API_PART`]th as many connections as there may be open files.
-    Calls,
-    /// GET over HTTP/1.1 too, on at most [`ADMIN_CONNECTIONS`] connections.
-    GrpcAndGet,
-}
-
-impl Speaks {
-    /// Connections that the port takes at once.
-    fn seats(self) -> Arc<Seats> {
-        match self {
-            // Nodes know each other.
-            Self::Grpc => Seats::new(usize::MAX),
-            Self::Calls => Seats::new((os::file_limit() / API_PART).max(1)),
-            Self::GrpcAndGet => Seats::giving_way(ADMIN_CONNECTIONS),
-        }
+/// The connections that a port takes at once, by the table's row for what it speaks.
+fn seats(speaks: Speaks) -> Arc<Seats> {
+    let row = Door::ALL.into_iter().map(Door::row).find(|row| row.speaks == speaks);
+    match row.map_or(Connections::Any, |row| row.connections) {
+        Connections::ClosingIdlest(most) => Seats::giving_way(most),
+        limit @ (Connections::Any | Connections::EighthsOfFiles(_)) => Seats::new(limit.most()),
     }
 }
 
@@ -147,6 +129,10 @@ impl Port {
 
     /// Connections that were turned away, by what metrics call the reason.
     pub fn rejected(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        Reject::ALL.iter().map(|why| (why.name(), self.rejects.count(*why)))
+        // The gateway counts its own refusals.
+        Reject::ALL
+            .iter()
+            .filter(|_| self.speaks != Speaks::Pomelo)
+            .map(|why| (why.name(), self.rejects.count(*why)))
     }
 }

@@ -4,6 +4,7 @@
 //! keys are refused with file, line and the nearest key; settings that contradict each other are refused
 //! with the rule and the numbers. Units are in the names.
 
+mod clients;
 mod parse;
 mod reached;
 mod settings;
@@ -15,7 +16,7 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 use millet_core::limits;
 use millet_directory::SessionTiming;
 
-use crate::adapters::admin::Level;
+use crate::{adapters::admin::Level, ports::Door};
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 
@@ -30,13 +31,24 @@ pub struct Config {
     pub security: SecuritySettings,
 }
 
-/// What a node does.
+/// What a node does for its cluster. Whether it also serves clients: [`NodeSettings::is_gateway`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Role {
     /// A member of the metadata store.
     Meta,
     /// Hosts grains.
     Worker,
+}
+
+impl NodeSettings {
+    /// Whether the node has the role `gateway`: it holds clients' connections.
+    pub fn is_gateway(&self) -> bool {
+        self.has_role("gateway")
+    }
+
+    pub(crate) fn has_role(&self, name: &str) -> bool {
+        self.roles.iter().any(|role| role == name)
+    }
 }
 
 impl Config {
@@ -101,11 +113,18 @@ impl Config {
 
     /// Refuses settings that contradict each other, with the rule and the numbers.
     pub fn check(&self) -> Result<(), ConfigError> {
+        self.check_in_memory()?;
+        self.roles().map(drop)
+    }
+
+    /// As [`Config::check`], for a node that needs no metadata members.
+    pub(crate) fn check_in_memory(&self) -> Result<(), ConfigError> {
         values::check(self)?;
         self.check_timing()?;
-        self.roles()?;
+        self.named_roles()?;
         self.admin_level(None)?;
         self.check_security()?;
+        clients::check_security(&self.security)?;
         self.reached_at(None)?;
         let (c, n) = (&self.cluster, &self.node);
         if c.heartbeat_ms.saturating_mul(2) > c.election_min_ms || c.election_min_ms >= c.election_max_ms {
@@ -122,14 +141,12 @@ impl Config {
                 c.quorum_probe_ms, c.election_max_ms
             ));
         }
-        for (key, listen, advertise) in
-            [("peer", &n.peer_listen, &n.peer_advertise), ("api", &n.api_listen, &n.api_advertise)]
-        {
+        for row in Door::ALL.map(Door::row) {
+            let (Some(listen), Some(advertise)) = (row.address(n), row.advertise) else { continue };
             let everywhere = listen.starts_with("0.0.0.0:") || listen.starts_with("[::]:");
-            if everywhere && advertise.is_empty() {
-                return refuse(format!(
-                    "node.{key}_listen is {listen}, which others cannot dial; set node.{key}_advertise"
-                ));
+            if everywhere && row.advertised(n).is_none() {
+                let (key, advertise) = (row.listen.key, advertise.key);
+                return refuse(format!("{key} is {listen}, which others cannot dial; set {advertise}"));
             }
         }
         let texts =
@@ -198,19 +215,23 @@ impl Config {
         session.check().map_err(|e| ConfigError::Contradiction { rule: format!("[cluster]: {e}") })
     }
 
-    /// What this node does.
-    pub fn roles(&self) -> Result<BTreeSet<Role>, ConfigError> {
+    fn named_roles(&self) -> Result<BTreeSet<Role>, ConfigError> {
+        const KNOWN: &str = "roles are \"meta\", \"worker\" and \"gateway\"";
         let role = |name: &String| match name.as_str() {
-            "meta" => Ok(Role::Meta),
-            "worker" => Ok(Role::Worker),
-            other => Err(ConfigError::Contradiction {
-                rule: format!("node.roles names {other:?}; roles are \"meta\" and \"worker\""),
-            }),
+            "meta" => Some(Ok(Role::Meta)),
+            "worker" => Some(Ok(Role::Worker)),
+            "gateway" => None,
+            other => Some(refuse(format!("node.roles names {other:?}; {KNOWN}"))),
         };
-        let roles = self.node.roles.iter().map(role).collect::<Result<BTreeSet<_>, _>>()?;
-        if roles.is_empty() {
-            return refuse("node.roles is empty; name \"meta\", \"worker\" or both".into());
+        if self.node.roles.is_empty() {
+            return refuse(format!("node.roles is empty; {KNOWN}"));
         }
+        self.node.roles.iter().filter_map(role).collect()
+    }
+
+    /// What this node does for its cluster; nothing if it is only a gateway.
+    pub fn roles(&self) -> Result<BTreeSet<Role>, ConfigError> {
+        let roles = self.named_roles()?;
         if !roles.contains(&Role::Meta) && self.node.members.is_empty() {
             return refuse("node.roles has no \"meta\" and node.members is empty; name the members".into());
         }

@@ -206,7 +206,8 @@ settings! {
     NodeSettings in "node" {
         /// For people and logs; empty: made from the node's id.
         name: String = "";
-        /// What the node does: `meta` (a member of the metadata store), `worker` (hosts grains), or both.
+        /// What the node does: `meta` (a member of the metadata store), `worker` (hosts grains), `gateway` (holds
+        /// clients' connections), or several of them.
         roles: Vec<String> = ["meta", "worker"].map(String::from);
         /// Where the node keeps its id and, as a member, the log, snapshots and grain state. One process
         /// at a time; the lock file says which.
@@ -230,6 +231,26 @@ settings! {
         /// What callers of `admin_listen` may do: `none`, `view`, `operate` or `destroy`, each with all before
         /// it. Empty: everything where it listens on this machine only, else nothing.
         admin_permission: String = "";
+        /// Where clients connect, over WebSocket or TCP. Bound only with the role `gateway`.
+        client_listen: String = "127.0.0.1:7403";
+        /// The web pages that may connect, such as `https://game.example`; `*`: all. Clients that are no browsers need
+        /// no entry.
+        client_origins: Vec<String> = [];
+        /// Milliseconds between two heartbeats, in whole seconds. A client that is silent for two is disconnected.
+        client_heartbeat_ms: u64 = 10_000_u64;
+        /// Milliseconds for which a user without a connection can resume his session. Read by workers.
+        client_grace_ms: u64 = 30_000_u64;
+        /// Milliseconds over which a leaving gateway sends its clients to others; at most half of `drain_limit_ms`
+        /// is used.
+        client_move_ms: u64 = 10_000_u64;
+        /// Clients' connections that a gateway takes at once; 0: five eighths of the files that the process may open.
+        client_connections: u64 = 0_u64;
+        /// Packets that one client may send in a second before reading slows down.
+        client_packets_per_second: u64 = 200_u64;
+        /// Connections from one address that have not logged in yet.
+        client_pending_per_address: u64 = 1024_u64;
+        /// Bytes that the node holds for clients: half for connections, half for the newest messages of users and rooms.
+        client_buffer_bytes: u64 = 268_435_456_u64;
         /// The metadata members' peer addresses, `host:port`, the same list on every node. Empty: this
         /// node is the only member and makes its own cluster when it first starts.
         members: Vec<String> = [];
@@ -288,5 +309,17 @@ settings! {
         /// Signed tokens that name nobody count as well as those that name `jwt_audience`: while it is introduced, until
         /// the last token without it has expired.
         jwt_audience_optional: bool = false;
+        /// What signs the JSON web tokens that clients log in with; as `jwt_key_file`, but with other keys. Read again
+        /// when it changes.
+        client_jwt_key_file: String = "";
+        /// What the claim `aud` of clients' tokens must name. Required with `client_jwt_key_file`.
+        client_jwt_audience: String = "";
+        /// A certificate for the client port that browsers trust, with its chain (PEM). Empty: the node's own, if it
+        /// has one. Read again when it changes.
+        client_cert_file: String = "";
+        /// That certificate's private key (PEM). Read again when it changes.
+        client_key_file: String = "";
+        /// The client port speaks no TLS, wherever it listens: for gateways behind a load balancer that ends TLS.
+        client_plaintext: bool = false;
     }
 }

@@ -104,6 +104,45 @@ fn other_contradictions_are_refused() {
 }
 
 #[test]
+fn settings_for_clients_that_cannot_be_meant_are_refused() {
+    for (text, part) in [
+        ("node.roles = ['gateway']", "node.members is empty"),
+        (
+            "node.roles = ['meta', 'gateway']\nnode.client_listen = ''",
+            "m.toml:2: node.client_listen is wrong",
+        ),
+        ("node.client_heartbeat_ms = 10", "m.toml:1: node.client_heartbeat_ms is 10; it is at least 1000"),
+        ("node.client_heartbeat_ms = 1500", "a multiple of 1000"),
+        ("node.client_grace_ms = 600001", "at most 600000"),
+        ("node.client_packets_per_second = 0", "at least 1"),
+        ("node.client_pending_per_address = 4294967296", "at most 4294967295"),
+        ("node.client_buffer_bytes = 256", "at least 131072"),
+        ("node.client_origins = ['game.example']", "no browser sends"),
+        ("node.client_origins = ['https://game.example/']", "no browser sends"),
+        ("node.client_origins = ['https://game.example:443']", "no browser sends"),
+        ("node.client_origins = ['https://*.example']", "no browser sends"),
+        ("security.client_jwt_key_file = 'k'", "client_jwt_audience go together"),
+        ("security.client_jwt_audience = 'game'", "client_jwt_audience go together"),
+        (
+            "security = { jwt_key_file = 'k', client_jwt_key_file = 'k', client_jwt_audience = 'a' }",
+            "of their own",
+        ),
+        ("security.client_cert_file = 'c'", "client_key_file go together"),
+        (
+            "security = { client_cert_file = 'c', client_key_file = 'k', client_plaintext = true }",
+            "not be used",
+        ),
+    ] {
+        let said = read(text).expect_err(text);
+        assert!(said.contains(part), "{text}: {said}");
+    }
+    read("node.client_origins = ['*', 'null', 'http://[::1]:8080', 'capacitor://localhost']")
+        .expect("origins");
+    read("node = { roles = ['gateway'], members = ['a:1'], client_listen = '0.0.0.0:7403' }")
+        .expect("a gateway");
+}
+
+#[test]
 fn an_address_is_checked_where_it_is_read() {
     for (key, text, advice) in [
         ("members", r#"["127.0.0.1:17491; 127.0.0.1:17492"]"#, "is several addresses; write each by itself"),

@@ -5,7 +5,7 @@ use std::path::Path;
 use millet_core::Address;
 
 use super::Config;
-use crate::{adapters::admin::Level, world};
+use crate::{adapters::admin::Level, ports::Door, world};
 
 /// A setting that cannot be meant.
 pub(super) struct Wrong {
@@ -20,25 +20,18 @@ type Checked = Result<(), Wrong>;
 /// Looks at every setting whose type says less than what it may be.
 pub(super) fn check(config: &Config) -> Checked {
     let (n, s) = (&config.node, &config.security);
-    bound("node.peer_listen", &n.peer_listen)?;
-    for (key, text) in [("node.api_listen", &n.api_listen), ("node.admin_listen", &n.admin_listen)] {
-        if !text.is_empty() {
-            bound(key, text)?;
-        }
+    for row in Door::ALL.map(Door::row) {
+        row.address(n).map_or(Ok(()), |text| bound(row.listen.key, text))?;
+        row.advertised(n).map_or(Ok(()), |(key, text)| dialled(key, text))?;
     }
-    for (key, text) in [
-        ("node.peer_advertise", &n.peer_advertise),
-        ("node.api_advertise", &n.api_advertise),
-        ("node.otlp_endpoint", &n.otlp_endpoint),
-    ] {
-        if !text.is_empty() {
-            dialled(key, text)?;
-        }
+    if !n.otlp_endpoint.is_empty() {
+        dialled("node.otlp_endpoint", &n.otlp_endpoint)?;
     }
+    super::clients::check_values(n)?;
     n.members.iter().try_for_each(|member| dialled("node.members", member))?;
     one_of("node.state_engine", &n.state_engine, &["sled", "redb"])?;
     one_of("node.log", &n.log, &["text", "json"])?;
-    n.roles.iter().try_for_each(|role| one_of("node.roles", role, &["meta", "worker"]))?;
+    n.roles.iter().try_for_each(|role| one_of("node.roles", role, &["meta", "worker", "gateway"]))?;
     Level::parse(&n.admin_permission, None)
         .map_err(|why| Wrong { key: "node.admin_permission", why: format!("is wrong: {why}") })?;
     for (key, path) in [
@@ -49,6 +42,9 @@ pub(super) fn check(config: &Config) -> Checked {
         ("security.dev_ca_dir", &s.dev_ca_dir),
         ("security.tokens_file", &s.tokens_file),
         ("security.jwt_key_file", &s.jwt_key_file),
+        ("security.client_jwt_key_file", &s.client_jwt_key_file),
+        ("security.client_cert_file", &s.client_cert_file),
+        ("security.client_key_file", &s.client_key_file),
     ] {
         at_home(key, path)?;
     }

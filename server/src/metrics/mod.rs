@@ -191,6 +191,21 @@ metrics! {
     ConnectionsRefused = Counter "millet_connections_refused_total" ["port", "reason"]
         "Connections that a port has turned away: its limits, what they spoke, their TLS handshake.";
 
+    ClientSessions = Gauge "millet_client_sessions" []
+        "Logged-in connections of clients at this gateway.";
+    ClientLogins = Counter "millet_client_logins_total" ["kind"]
+        "Logins that have succeeded at this gateway: of the kind login or resume.";
+    ClientCalls = Counter "millet_client_calls_total" []
+        "Calls of clients that this gateway has handed on to grains.";
+    ClientMessages = Counter "millet_client_messages_total" []
+        "Messages of users and rooms that this gateway has written to clients.";
+    ClientGaps = Counter "millet_client_gaps_total" []
+        "How often a client has missed messages that were no longer kept.";
+    ClientRefusals = Counter "millet_client_refusals_total" ["reason"]
+        "Requests that this gateway has refused and connections that it has ended, by the name that the client is told.";
+    ClientBuffers = Gauge "millet_client_buffer_bytes" ["use"]
+        "Bytes held for connections and for streams; each may take half of node.client_buffer_bytes.";
+
     ProcessMemory = Gauge "process_resident_memory_bytes" []
         "Resident memory of the process.";
     ProcessFiles = Gauge "process_open_fds" []

@@ -4,6 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use millet_core::{BoxFuture, Caller, SessionLease, limits, model::NodeInfo};
 use millet_directory::{Deps, Directory, DirectoryConfig, KeeperSettings, Owners, Residents, TypeConfig};
+use millet_edge::budget::Budget;
 use millet_gateway::{Api, Interfaces};
 use millet_raft_meta::AddressBook;
 use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
@@ -12,10 +13,13 @@ use tonic::service::Routes;
 use tower::Layer as _;
 
 use super::{
-    Addresses, Node, Plan, StartError,
-    builder::Step,
+    Node, Plan, StartError,
+    clients::{self, Clients},
     health,
+    hosting::Hosting,
+    listeners::Listeners,
     plane::{MakeLink, Plane},
+    reminders,
 };
 use crate::{
     adapters::{
@@ -27,12 +31,13 @@ use crate::{
         json::JsonCaller,
         keeper,
         launcher::{Launcher, Reports},
-        listen::{self, Port, Speaks},
+        listen::{self, Port},
         peer::{Transport, TransportConfig},
         shard_stores::ShardStores,
     },
     config::{Config, SecuritySettings},
     metrics::{Front, Sources},
+    ports::Door,
     security::{self, Security},
     world::{Listener, Placed, World},
 };
@@ -53,30 +58,32 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     if cfg!(panic = "abort") {
         return Err(StartError::PanicAbort);
     }
-    config.check()?;
-    let (stop, leaving) = (CancellationToken::new(), CancellationToken::new());
-    let api = Door::default();
-    let Plan { steps, memory, in_memory, launcher } = plan;
+    let Plan { hosting, memory, in_memory, launcher } = plan;
+    if in_memory { config.check_in_memory() } else { config.check() }?;
+    let stop = CancellationToken::new();
+    let (leaving, api) = (stop.child_token(), ApiListener::default());
     // What is in memory ends with the process.
     let launcher = launcher.filter(|_| !in_memory);
-    let security = if in_memory { Security::default() } else { Security::open(&world, &config)? };
-    let ports = Ports::bind(&world, &security, &config, in_memory).await?;
-    let addresses = ports.addresses;
+    let security = match in_memory {
+        true => Security::default().with_clients(&world, &config)?,
+        false => Security::open(&world, &config)?,
+    };
+    let mut ports = Listeners::bind(&world, &security, &config.node, in_memory).await?;
+    let (addresses, client_address) = (ports.addresses(), ports.address(Door::Clients));
     // From here on whoever dials a node does it as this node, and finds it where it is now.
     let book = match in_memory {
         true => AddressBook::default(),
         false => AddressBook::new(config.reached_at(addresses.peer)?, &config.node.members),
     };
-    let net = Placed::new(security.net(security::Door::Peers, &world), book);
+    let net = Placed::new(security.net(Door::Peers, &world), book);
     let world = World { net: Arc::new(net), ..world };
     let own = advertised(&config.node.peer_advertise, addresses.peer);
     let plane = Plane::open(&world, &config, in_memory.then_some(memory), &own).await?;
     let transport = Transport::new(world.clone(), TransportConfig::new(plane.node, world.threads.cores()));
     let outside = advertised(&config.node.api_advertise, addresses.api);
-    let parts = Parts::build(&world, &config, steps, &plane, &transport, (own, outside))?;
+    let parts = Parts::build(&world, &config, &security, hosting, &plane, &transport, (own, outside))?;
 
-    let age = Duration::from_millis(config.node.api_connection_age_ms);
-    let (served, mut health) = (Served::new(age), Vec::new());
+    let mut health = Vec::new();
     let admin = Admin::new(
         &world,
         plane.node,
@@ -86,11 +93,11 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         plane.members().to_vec(),
         security.expiry(&world.clock),
     );
-    if let Some(listener) = ports.peer {
+    if let Some((port, listener)) = ports.take(Door::Peers) {
         let routes = plane.serve(admin.add_inspect(Routes::new(transport.service())));
-        serve_peers(&world, served.peer.clone(), routes, &transport, listener, &stop);
+        serve_peers(&world, port, routes, &transport, listener, &stop);
     }
-    if let Some(listener) = ports.api {
+    if let Some((port, listener)) = ports.take(Door::Callers) {
         let service = Api::new(
             parts.interfaces.clone(),
             parts.caller.clone(),
@@ -102,29 +109,31 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         let service = service.within(world.threads.memory());
         let (routes, reporter) = millet_gateway::router(service, true)?;
         health.push(health::Reporter::Grpc(reporter));
-        let access = Access::new("api", security.tokens());
+        let access = Access::new(port.name(), security.tokens());
         let service = access.layer(routes);
-        world.io.spawn("api listener", Box::pin(api.clone().serve(served.api.clone(), service, listener)));
+        let port = port.with_age(Duration::from_millis(config.node.api_connection_age_ms));
+        world.io.spawn("api listener", Box::pin(api.clone().serve(port, service, listener)));
     } else {
         api.closed.cancel();
     }
-    if let Some(listener) = ports.admin {
+    if let Some((port, listener)) = ports.take(Door::People) {
         let (reporter, service) = millet_gateway::health_service();
         health.push(health::Reporter::Grpc(reporter));
         let signs = Arc::<health::Signs>::default();
         health.push(health::Reporter::Http(signs.clone()));
         world.spawner.spawn("pulse", Box::pin(health::pulse(Arc::downgrade(&signs), world.clock.clone())));
-        let access = Access::new("admin listener", security.tokens());
-        let (ports, refusals) = (served.all(), security.refusals());
-        let front = Front { ports, addresses, refusals, expiry: security.expiry(&world.clock) };
-        let sources = parts.sources(&plane, &transport, front);
+        let access = Access::new(port.name(), security.tokens());
+        let sources = parts.sources(&plane, &transport, parts.front(&world, &ports, &security));
         let guard = Guard { level: config.admin_level(addresses.admin)?, access };
         let pages = Pages::new(signs, world.clock.clone(), sources, guard.clone());
         let routes = admin.routes(Routes::new(service)).map_err(StartError::Reflection)?;
         let service = listen::admin(&pages.layer(), &guard, routes);
-        let (name, stop) = (served.admin.name(), stop.clone().cancelled_owned());
-        let serving = listen::serve(served.admin, service, listener, stop, LISTENER_GRACE);
+        let (name, stop) = (port.name(), stop.clone().cancelled_owned());
+        let serving = listen::serve(port, service, listener, stop, LISTENER_GRACE);
         world.io.spawn(name, Box::pin(serving));
+    }
+    if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(Door::Clients)) {
+        clients.serve(&world, port, listener);
     }
     let watching = health::report(parts.health(&plane), world.clock.clone(), health, leaving.clone());
     world.io.spawn("health", Box::pin(watching));
@@ -136,7 +145,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         world: world.clone(),
         ttl: config.ttl(),
         directory: parts.directory.clone(),
-        runtime: parts.runtime.clone(),
+        residents: parts.residents,
         transport: transport.clone(),
         info: parts.info,
         launcher: launcher.clone().map(|launcher| (launcher, plane.members().to_vec())),
@@ -144,7 +153,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         admin,
     };
     let known = plane.member().is_none_or(|m| m.membership().is_some()) || config.is_alone();
-    if known && config.roles()?.contains(&crate::config::Role::Meta) || in_memory {
+    if in_memory || known && plane.member().is_some() {
         let (cluster, link) = joining.await?;
         finish.go(cluster, link)?;
     } else {
@@ -162,7 +171,8 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
             }),
         );
     }
-    tracing::info!(node = %plane.node, peer = ?addresses.peer, api = ?addresses.api, "node started");
+    reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
+    tracing::info!(node = %plane.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
         config,
         world,
@@ -174,6 +184,8 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         caller: parts.caller,
         json: parts.json,
         api,
+        clients: parts.clients,
+        client_address,
         stop,
         leaving,
         launcher,
@@ -184,7 +196,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
 /// The listener for callers outside: it closes before the node's session does, and calls that are under
 /// way may end.
 #[derive(Clone, Default)]
-pub(super) struct Door {
+pub(super) struct ApiListener {
     closing: CancellationToken,
     closed: CancellationToken,
 }
@@ -193,7 +205,7 @@ pub(super) struct Door {
 /// take unless its caller says otherwise. Longer ones are `Unknown` to their callers.
 const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
 
-impl Door {
+impl ApiListener {
     async fn serve(self, port: Port, service: Checked<Routes>, listener: Box<dyn Listener>) {
         // Also if serving panics: whoever waits for the door must not wait for ever.
         let _closed = self.closed.drop_guard();
@@ -211,6 +223,10 @@ impl Door {
 struct Parts {
     directory: Arc<Directory>,
     runtime: Arc<Runtime>,
+    /// The runtime, behind the gateway if there is one (E26).
+    residents: Arc<dyn Residents>,
+    clients: Option<Clients>,
+    streams: Arc<Budget>,
     caller: Arc<dyn Caller>,
     interfaces: Arc<Interfaces>,
     json: JsonCaller,
@@ -221,7 +237,8 @@ impl Parts {
     fn build(
         world: &World,
         config: &Config,
-        steps: Vec<Step>,
+        security: &Security,
+        hosting: Hosting,
         plane: &Plane,
         transport: &Arc<Transport>,
         (peer_addr, api_addr): (String, String),
@@ -232,7 +249,9 @@ impl Parts {
             entropy: world.entropy.clone(),
         };
         let builder = RuntimeBuilder::new(deps).store("default", plane.store.clone());
-        let builder = steps.into_iter().fold(builder, |builder, step| step(builder));
+        let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
+        let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
+        let builder = hosting.install(builder, &config.node, &streams);
         let stores = builder.stores().into_iter().map(|(_, store)| store);
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
@@ -257,13 +276,18 @@ impl Parts {
         );
         let owners: Arc<dyn Owners> = directory.clone();
         let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
-        let interfaces = Arc::new(Interfaces::new(builder.services())?);
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
         let json =
             JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
         let runtime = builder.resource(json.clone()).build(owners)?;
-        directory.attach(runtime.clone());
-        Ok(Self { directory, runtime, caller, interfaces, json, info })
+        let clients =
+            routes.map(|routes| Clients::new(world, &config.node, security, &directory, &streams, routes));
+        let residents: Arc<dyn Residents> = match &clients {
+            Some(clients) => clients.gateway.in_front_of(runtime.clone()),
+            None => runtime.clone(),
+        };
+        directory.attach(residents.clone());
+        Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info })
     }
 }
 
@@ -273,6 +297,16 @@ impl Parts {
         health::Organs {
             directory: Arc::downgrade(&self.directory),
             member: plane.member().map(Arc::downgrade),
+        }
+    }
+
+    /// What metrics tell of the ports.
+    fn front(&self, world: &World, ports: &Listeners, security: &Security) -> Front {
+        Front {
+            ports: ports.ports().map(|(door, port)| (port, security.expiry_at(door, &world.clock))).collect(),
+            refusals: security.refusals(),
+            gateway: self.clients.as_ref().map(|c| (Arc::downgrade(&c.gateway), c.buffers.clone())),
+            streams: self.streams.clone(),
         }
     }
 
@@ -295,7 +329,7 @@ struct Finish {
     world: World,
     ttl: Duration,
     directory: Arc<Directory>,
-    runtime: Arc<Runtime>,
+    residents: Arc<dyn Residents>,
     transport: Arc<Transport>,
     info: NodeInfo,
     /// With the metadata members.
@@ -307,14 +341,13 @@ struct Finish {
 
 impl Finish {
     fn go(self, cluster: String, link: MakeLink) -> Result<(), StartError> {
-        let residents: Arc<dyn Residents> = self.runtime;
         let own = &self.info.peer_addr;
         let reports =
             self.launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.papers));
         let begins = move |session: &SessionLease| reports.iter().for_each(|r| r.begins(session));
         self.admin.joined(cluster.clone());
         let identity = Arc::new(DirectoryIdentity(Arc::downgrade(&self.directory)));
-        self.transport.attach(cluster, identity, Arc::downgrade(&residents));
+        self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));
         self.directory.start();
         let settings = KeeperSettings { ttl: self.ttl };
         keeper::start(&self.world, &self.directory, self.info, settings, link, begins)
@@ -346,67 +379,4 @@ fn serve_peers(
     let (name, stop) = (port.name(), stop.clone().cancelled_owned());
     let serving = listen::serve_connections(port, listen::inner(routes), others, stop, LISTENER_GRACE);
     world.io.spawn(name, Box::pin(serving));
-}
-
-/// The ports as they are served. Nodes have one for everything; their calls are served apart.
-struct Served {
-    peer: Port,
-    api: Port,
-    admin: Port,
-}
-
-impl Served {
-    /// `age`: the longest that a caller's connection lasts.
-    fn new(age: Duration) -> Self {
-        Self {
-            peer: Port::new("peer listener", Speaks::Grpc),
-            api: Port::new("api", Speaks::Calls).with_age(age),
-            admin: Port::new("admin listener", Speaks::GrpcAndGet),
-        }
-    }
-
-    /// For metrics.
-    fn all(&self) -> Vec<Port> {
-        vec![self.peer.clone(), self.api.clone(), self.admin.clone()]
-    }
-}
-
-/// The three listeners, bound before anything starts: a taken port stops the node early.
-struct Ports {
-    addresses: Addresses,
-    peer: Option<Box<dyn Listener>>,
-    api: Option<Box<dyn Listener>>,
-    admin: Option<Box<dyn Listener>>,
-}
-
-impl Ports {
-    async fn bind(
-        world: &World,
-        security: &Security,
-        config: &Config,
-        in_memory: bool,
-    ) -> Result<Self, StartError> {
-        let bind = async |door, key, addr: &str| {
-            let (listener, bound) = listen::bind(&*security.net(door, world), key, addr).await?;
-            security.check(door, key, bound)?;
-            Ok::<_, StartError>((Some(listener), Some(bound)))
-        };
-        let mut ports = Self { addresses: Addresses::default(), peer: None, api: None, admin: None };
-        let node = &config.node;
-        if !in_memory {
-            security.check_peers(node)?;
-        }
-        let peer = if in_memory { "127.0.0.1:0" } else { node.peer_listen.as_str() };
-        (ports.peer, ports.addresses.peer) = bind(security::Door::Peers, "node.peer_listen", peer).await?;
-        if !in_memory && !node.api_listen.is_empty() {
-            let door = security::Door::Callers;
-            (ports.api, ports.addresses.api) = bind(door, "node.api_listen", &node.api_listen).await?;
-        }
-        if !in_memory && !node.admin_listen.is_empty() {
-            let door = security::Door::People;
-            (ports.admin, ports.addresses.admin) =
-                bind(door, "node.admin_listen", &node.admin_listen).await?;
-        }
-        Ok(ports)
-    }
 }

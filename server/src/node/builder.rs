@@ -2,10 +2,10 @@
 
 use std::{path::Path, sync::Arc};
 
-use millet_core::store::StateStore;
+use millet_core::{Service, store::StateStore};
 use millet_runtime::{Grain, RuntimeBuilder};
 
-use super::{Departure, Node, StartError, assemble, plane::Memory};
+use super::{Departure, Node, StartError, assemble, hosting::Hosting, plane::Memory};
 use crate::{
     adapters::launcher::Launcher,
     config::Config,
@@ -15,12 +15,10 @@ use crate::{
     },
 };
 
-pub(super) type Step = Box<dyn FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send>;
-
 /// What a node hosts: grains, resources, stores.
 #[derive(Default)]
 pub struct Plan {
-    pub(super) steps: Vec<Step>,
+    pub(super) hosting: Hosting,
     /// Metadata and state in memory, where they are.
     pub(super) memory: Option<Memory>,
     pub(super) in_memory: bool,
@@ -38,10 +36,33 @@ pub struct NodeBuilder {
 }
 
 impl NodeBuilder {
-    /// Hosts grains of type `G`.
+    /// Hosts grains of type `G`. A node with the role `gateway` and without `worker` only [offers](Self::offer) them.
     #[must_use]
-    pub fn grain<G: Grain>(self) -> Self {
-        self.step(|runtime| runtime.grain::<G>())
+    pub fn grain<G: Grain>(mut self) -> Self {
+        self.plan.hosting.grains.push(RuntimeBuilder::grain::<G>);
+        self.offer::<G::Service>()
+    }
+
+    /// Lets clients and the API's callers reach grains of the interface `S`, which other nodes host.
+    #[must_use]
+    pub fn offer<S: Service>(mut self) -> Self {
+        self.plan.hosting.offer::<S>();
+        self
+    }
+
+    /// Hosts users, rooms and reminders. A node does so by itself if one of its interfaces has a method for clients, or
+    /// if it is both `worker` and `gateway`.
+    #[must_use]
+    pub fn clients(mut self) -> Self {
+        self.plan.hosting.wants_clients = true;
+        self
+    }
+
+    /// Hosts the table of reminders; `ctx.reminder(name)` needs a node that does.
+    #[must_use]
+    pub fn reminders(mut self) -> Self {
+        self.plan.hosting.wants_reminders = true;
+        self
     }
 
     /// Gives grains a resource, found by its type: `c.resource::<T>()` in `create`.
@@ -70,7 +91,8 @@ impl NodeBuilder {
         Ok(self)
     }
 
-    /// Keeps metadata and state in memory, opens no port and writes no file: for tests and samples.
+    /// Keeps metadata and state in memory, opens no port and writes no file: for tests and samples. With the role
+    /// `gateway` it opens the client port.
     #[must_use]
     pub fn in_memory(mut self) -> Self {
         self.plan.in_memory = true;
@@ -214,7 +236,7 @@ impl NodeBuilder {
     }
 
     fn step(mut self, step: impl FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send + 'static) -> Self {
-        self.plan.steps.push(Box::new(step));
+        self.plan.hosting.steps.push(Box::new(step));
         self
     }
 }

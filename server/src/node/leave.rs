@@ -1,4 +1,4 @@
-//! The graceful way out: not ready, drain grains, hand over shards, close the session, stop.
+//! The graceful way out: not ready, move clients, drain grains, hand over shards, close the session, stop.
 
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ impl From<Left> for Departure {
 }
 
 impl Node {
-    /// Leaves: says that it is not ready and serves on for `node.lame_duck_ms`; then takes no new grains, ends its activations (saving what is dirty), hands its shards over,
+    /// Leaves: says that it is not ready and serves on for `node.lame_duck_ms`; then sends its clients to other
+    /// gateways, takes no new grains, ends its activations (saving what is dirty), hands its shards over,
     /// closes its session, then stops. That is bounded by `node.drain_limit_ms`; what is not done by then is
     /// left to the expiry of the session.
     ///
@@ -61,7 +62,6 @@ impl Node {
         }
         // Who comes in meanwhile was sent by a load balancer that has not heard yet.
         tokio::time::sleep(Duration::from_millis(self.config.node.lame_duck_ms)).await;
-        self.directory.depart();
         let limit = Duration::from_millis(self.config.node.drain_limit_ms);
         let now = self.world.clock.boottime();
         let until = now.after(limit);
@@ -69,6 +69,14 @@ impl Node {
         let directory = self.directory.clone();
         let session = directory.session().map(|s| s.id());
         let leave = async {
+            // Clients that move still need this node's session and its links to other nodes (E25).
+            if let Some(clients) = &self.clients {
+                let within = Duration::from_millis(self.config.node.client_move_ms).min(limit / 2);
+                if tokio::time::timeout(drained_by.since(now), clients.leave(within)).await.is_err() {
+                    tracing::warn!(node = %self.id(), "clients are still connected");
+                }
+            }
+            directory.depart();
             let drained = directory.drain(drained_by).await;
             let left = drained_by.since(self.world.clock.boottime());
             if tokio::time::timeout(left, self.api.close()).await.is_err() {

@@ -2,22 +2,29 @@
 //!
 //! - `builder`: what users say.
 //! - `assemble`: how the parts are put together, on any World.
+//! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
+//! - `clients`: the role `gateway`. `reminders`: keeps their table active.
 //! - `plane`: where its metadata and state live.
 //! - `health`: when the node says that it is ready.
 //! - `leave`: the graceful way out.
 
 mod assemble;
 mod builder;
+mod clients;
 mod error;
 mod health;
+mod hosting;
 mod leave;
+mod listeners;
 mod plane;
+mod reminders;
 mod stats;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
 use millet_core::{Caller, Key, NodeId};
 use millet_directory::Directory;
+use millet_edge_grains::{RoomHandle, UserHandle};
 use millet_runtime::{Hosted, Runtime};
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +43,7 @@ use crate::{
 };
 use plane::Plane;
 
-/// Where a node listens.
+/// Where a node listens; for clients, see [`Node::client_address`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Addresses {
     /// Other nodes.
@@ -61,7 +68,9 @@ pub struct Node {
     plane: Plane,
     caller: Arc<dyn Caller>,
     json: JsonCaller,
-    api: assemble::Door,
+    api: assemble::ApiListener,
+    clients: Option<clients::Clients>,
+    client_address: Option<SocketAddr>,
     /// Listeners stop taking connections.
     stop: CancellationToken,
     leaving: CancellationToken,
@@ -80,6 +89,16 @@ impl Node {
     /// A typed reference to a grain, wherever it lives.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
         self.runtime.get::<S>(key)
+    }
+
+    /// A user of the client edge, wherever he is connected: as `ctx.user(id)` in a grain.
+    pub fn user(&self, id: impl Display) -> UserHandle {
+        UserHandle::new(self.runtime.detached(), id)
+    }
+
+    /// A room of the client edge: as `ctx.room(name)` in a grain.
+    pub fn room(&self, name: impl Display) -> RoomHandle {
+        RoomHandle::new(self.runtime.detached(), name)
     }
 
     /// Calls by name, for gateways and tools.
@@ -124,6 +143,11 @@ impl Node {
     /// Where it listens.
     pub fn addresses(&self) -> Addresses {
         self.addresses
+    }
+
+    /// Where clients connect, if the node has the role `gateway`.
+    pub fn client_address(&self) -> Option<SocketAddr> {
+        self.client_address
     }
 
     /// Finds and follows owners; for tools and tests.
@@ -177,6 +201,7 @@ impl Drop for Node {
         self.stop.cancel();
         self.directory.stop();
         self.transport.close();
+        drop(self.clients.take());
         self.plane.abandon(&self.world);
         // May be dropped within an async context: never block here.
         self.threads.drain(..).for_each(tokio::runtime::Runtime::shutdown_background);

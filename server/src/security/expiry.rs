@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use millet_core::Clock;
 
-use super::{identity::Identity, watched::Current};
+use super::shown::Shown;
 
 /// Certificates of months are renewed weeks before their end: with less left, nobody does it.
 const SOON: Duration = Duration::from_secs(14 * DAY);
@@ -48,24 +48,24 @@ impl Validity {
 /// The certificate in force, as far as its end goes.
 #[derive(Clone)]
 pub struct Expiry {
-    identity: Arc<Current<Identity>>,
+    shown: Shown,
     clock: Arc<dyn Clock>,
 }
 
 impl Expiry {
-    /// Of this identity, by the wall clock.
-    pub(super) fn new(identity: Arc<Current<Identity>>, clock: Arc<dyn Clock>) -> Self {
-        Self { identity, clock }
+    /// Of this certificate, by the wall clock.
+    pub(super) fn new(shown: Shown, clock: Arc<dyn Clock>) -> Self {
+        Self { shown, clock }
     }
 
     /// How long it is still good; zero once it has expired.
     pub fn left(&self) -> Duration {
-        self.identity.get().validity.left(self.now())
+        self.shown.validity().left(self.now())
     }
 
     /// The same, where it should have been renewed by now.
     pub fn ending(&self) -> Option<Duration> {
-        let (validity, now) = (self.identity.get().validity, self.now());
+        let (validity, now) = (self.shown.validity(), self.now());
         validity.is_ending(now).then(|| validity.left(now))
     }
 
@@ -75,7 +75,11 @@ impl Expiry {
 
     /// Says it in the log if it is time to.
     pub(super) fn warn(&self, warnings: &mut Warnings) {
-        let validity = self.identity.get().validity;
+        let validity = self.shown.validity();
+        let (whose, key) = match self.shown {
+            Shown::Node(_) => ("this node's", "cert_file"),
+            Shown::Public(_) => ("the client port's", "client_cert_file"),
+        };
         match warnings.due(validity, self.now()) {
             Some(Duration::ZERO) if validity.is_authority => tracing::error!(
                 "the authority that signed this node's certificate has expired: callers and tools refuse the node, \
@@ -87,11 +91,11 @@ impl Expiry {
                 Days(left)
             ),
             Some(Duration::ZERO) => tracing::error!(
-                "this node's certificate has expired: whoever connects from now on refuses it; put another in its \
-                 place (security.cert_file)"
+                "{whose} certificate has expired: whoever connects from now on refuses it; put another in its \
+                 place (security.{key})"
             ),
             Some(left) => tracing::warn!(
-                "this node's certificate expires in {}; put another in its place (security.cert_file)",
+                "{whose} certificate expires in {}; put another in its place (security.{key})",
                 Days(left)
             ),
             None => {}

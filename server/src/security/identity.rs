@@ -23,15 +23,12 @@ use rustls::{
 };
 
 use super::{SecurityError, expiry::Validity, reasons, watched::Part};
+use crate::ports::{ByDoor, Door, Trust};
 
 /// One reading of authority, certificate and key.
 pub struct Identity {
-    /// For nodes that connect: they show a certificate of the same authority.
-    pub peers: Arc<ServerConfig>,
-    /// For callers, who show tokens if anything.
-    pub callers: Arc<ServerConfig>,
-    /// For people, whose tools may speak HTTP/1.1.
-    pub people: Arc<ServerConfig>,
+    /// For those who connect to each port.
+    pub(super) servers: ByDoor<Arc<ServerConfig>>,
     /// For connecting to other nodes.
     pub client: Arc<ClientConfig>,
     /// Of the certificate and what signed it.
@@ -59,9 +56,6 @@ impl TimeProvider for WallClock {
     }
 }
 
-const HTTP2: &[u8] = b"h2";
-const HTTP1: &[u8] = b"http/1.1";
-
 impl Identity {
     /// From the authority's certificates, the node's own and its key. `host` is where other nodes reach this
     /// one; nobody does where it is missing. Nodes are those whose certificates cover `peer_name`, if it is not empty.
@@ -79,9 +73,7 @@ impl Identity {
         let (authorities, chain) = (certificates(ca)?, certificates(cert)?);
         let roots =
             store(&authorities).map_err(|e| ca.refuse(format!("holds a certificate that is none: {e}")))?;
-        // What the parser says may quote the file.
-        let secret = PrivateKeyDer::from_pem_slice(&pem(key)?)
-            .map_err(|_| key.refuse("holds no private key; name a PEM file with one"))?;
+        let secret = private_key(key)?;
         let unfit = |e: &dyn fmt::Display| ca.refuse(format!("cannot be used: {e}"));
         let name = Some(peer_name).filter(|name| !name.is_empty()).map(|name| {
             ServerName::try_from(name.to_owned()).map_err(|_| {
@@ -102,38 +94,88 @@ impl Identity {
             .with_client_cert_verifier(Arc::new(nodes))
             .with_single_cert(chain.clone(), secret.clone_key())
             .map_err(pair)?;
-        peers.alpn_protocols = vec![HTTP2.to_vec()];
         peers.session_storage = Arc::new(Welcomes);
         peers.send_tls13_tickets = 1;
-        let mut callers = ServerConfig::builder_with_details(provider.clone(), time.clone())
-            .with_safe_default_protocol_versions()
-            .map_err(|e| unfit(&e))?
-            .with_no_client_auth()
-            .with_single_cert(chain.clone(), secret.clone_key())
-            .map_err(pair)?;
-        callers.alpn_protocols = vec![HTTP2.to_vec()];
-        // Whoever records what is said before a handshake ends can say it again: a call would run twice.
-        callers.max_early_data_size = 0;
-        callers.session_storage = ServerSessionMemoryCache::new(SESSIONS);
-        callers.send_tls13_tickets = 2;
-        let mut people = callers.clone();
-        people.alpn_protocols.push(HTTP1.to_vec());
+        let others = for_anybody(&provider, &time, chain.clone(), secret.clone_key()).map_err(pair)?;
+        let servers = Door::ALL.map(|door| match door.row().trust {
+            Trust::Certificate => at(door, peers.clone()),
+            Trust::Token | Trust::Login => at(door, others.clone()),
+        });
         let mut client = ClientConfig::builder_with_details(provider, time)
             .with_protocol_versions(&[&TLS13])
             .map_err(|e| unfit(&e))?
             .with_root_certificates(roots)
             .with_client_auth_cert(chain, secret)
             .map_err(pair)?;
-        client.alpn_protocols = vec![HTTP2.to_vec()];
+        client.alpn_protocols = alpn(Door::Peers);
         client.resumption = Resumption::disabled();
-        Ok(Self {
-            peers: Arc::new(peers),
-            callers: Arc::new(callers),
-            people: Arc::new(people),
-            client: Arc::new(client),
-            validity,
-        })
+        Ok(Self { servers, client: Arc::new(client), validity })
     }
+}
+
+/// One reading of the client port's own certificate and key. Clients judge its authority and its names.
+pub struct Public {
+    pub(super) server: Arc<ServerConfig>,
+    pub(super) validity: Validity,
+}
+
+impl Public {
+    /// From the certificate and its key.
+    ///
+    /// # Errors
+    /// Which file is wrong, and what to do.
+    pub fn new(parts: &[Part], clock: Arc<dyn Clock>) -> Result<Self, SecurityError> {
+        let [cert, key] = parts else { unreachable!("two files are read") };
+        let (provider, time) = (Arc::new(aws_lc_rs::default_provider()), Arc::new(WallClock(clock)));
+        let chain = certificates(cert)?;
+        let unfit = |e: &dyn fmt::Display| cert.refuse(format!("cannot be used: {e}"));
+        // Any verifier tells a certificate's times: it looks at them first.
+        let roots = store(&chain).map_err(|e| unfit(&e))?;
+        let validity = validity(&Nodes::new(&provider, &roots, None).map_err(|e| unfit(&e))?, &chain[..1]);
+        let now = Duration::from_secs(time.now().as_secs());
+        if now < validity.from {
+            return Err(cert.refuse(reasons::certificate(&CertificateError::NotValidYet)));
+        }
+        if now > validity.until {
+            return Err(cert.refuse(reasons::certificate(&CertificateError::Expired)));
+        }
+        let server = for_anybody(&provider, &time, chain, private_key(key)?)
+            .map_err(|e| key.refuse(format!("does not go with the certificate: {e}")))?;
+        Ok(Self { server: at(Door::Clients, server), validity })
+    }
+}
+
+/// For those who show no certificate.
+fn for_anybody(
+    provider: &Arc<CryptoProvider>,
+    time: &Arc<WallClock>,
+    chain: Vec<CertificateDer<'static>>,
+    secret: PrivateKeyDer<'static>,
+) -> Result<ServerConfig, Error> {
+    let mut config = ServerConfig::builder_with_details(provider.clone(), time.clone())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, secret)?;
+    // Whoever records what is said before a handshake ends can say it again: a call would run twice.
+    config.max_early_data_size = 0;
+    config.session_storage = ServerSessionMemoryCache::new(SESSIONS);
+    config.send_tls13_tickets = 2;
+    Ok(config)
+}
+
+fn at(door: Door, mut config: ServerConfig) -> Arc<ServerConfig> {
+    config.alpn_protocols = alpn(door);
+    Arc::new(config)
+}
+
+fn alpn(door: Door) -> Vec<Vec<u8>> {
+    door.row().speaks.alpn().iter().map(|name| name.as_bytes().to_vec()).collect()
+}
+
+fn private_key(part: &Part) -> Result<PrivateKeyDer<'static>, SecurityError> {
+    // What the parser says may quote the file.
+    PrivateKeyDer::from_pem_slice(&pem(part)?)
+        .map_err(|_| part.refuse("holds no private key; name a PEM file with one"))
 }
 
 /// Sessions of callers that are remembered, so that they connect again without a certificate's worth of arithmetic. Each

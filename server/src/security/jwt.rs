@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use parking_lot::Mutex;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
     Bearer, Denied, Role,
@@ -12,7 +12,7 @@ use super::{
 };
 
 /// Clocks of who signs and who checks may differ by so many seconds.
-const LEEWAY_SECONDS: f64 = 30.0;
+pub(super) const LEEWAY_SECONDS: f64 = 30.0;
 /// Good tokens remembered, so that a caller's signature is checked once and not at every call (0.1 ms).
 const REMEMBERED: usize = 16_384;
 /// Signatures of bad tokens checked in one second: strangers must not keep the threads busy with signatures that carry votes and
@@ -30,7 +30,7 @@ pub struct Wanted {
 
 /// Tokens signed with the keys of one file, for one audience.
 pub struct Signed {
-    keys: Keys,
+    pub(super) keys: Keys,
     wanted: Wanted,
     /// By the SHA-256 of the token: its claims.
     good: Mutex<HashMap<[u8; 32], Claims>>,
@@ -55,7 +55,7 @@ struct Claims {
 
 /// Whom a token is for (RFC 7519, section 4.1.3).
 #[derive(Deserialize)]
-struct Audience {
+pub(super) struct Audience {
     aud: Option<Names>,
 }
 
@@ -68,7 +68,7 @@ enum Names {
 
 impl Wanted {
     /// Whether a token for these is for us; a token that names anybody is for nobody who has no name.
-    fn is_in(&self, audience: &Audience) -> bool {
+    pub(super) fn is_in(&self, audience: &Audience) -> bool {
         let name = &self.audience;
         match &audience.aud {
             None => name.is_empty() || self.or_nobody,
@@ -115,13 +115,13 @@ impl Signed {
         Ok(Bearer { role, name: claims.sub.chars().filter(|c| !c.is_control()).take(64).collect() })
     }
 
-    /// As [`Signed::read`], within the bound for bad ones.
+    /// As [`read`], within the bound for bad ones.
     fn check(&self, token: &[u8], now: u64) -> Result<(Claims, Audience), Denied> {
         let is_full = |bad: &Bad| bad.second == now && bad.count >= BAD_A_SECOND;
         if is_full(&self.bad.lock()) {
             return Err(Denied::Busy);
         }
-        self.read(token).ok_or_else(|| {
+        read(&self.keys, token).ok_or_else(|| {
             let mut bad = self.bad.lock();
             if bad.second != now {
                 *bad = Bad { second: now, count: 0 };
@@ -131,19 +131,19 @@ impl Signed {
             Denied::Unknown
         })
     }
+}
 
-    /// The claims, if the signature is good, and whom they are for.
-    fn read(&self, token: &[u8]) -> Option<(Claims, Audience)> {
-        let token = std::str::from_utf8(token).ok()?;
-        let (signed, signature) = token.rsplit_once('.')?;
-        let (header, claims) = signed.split_once('.')?;
-        let bytes = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).ok();
-        let header: Header = serde_json::from_slice(&bytes(header)?).ok()?;
-        let signature = bytes(signature)?;
-        let good = self.keys.have_signed(&header, signed.as_bytes(), &signature);
-        let claims = bytes(claims).filter(|_| good)?;
-        Some((serde_json::from_slice(&claims).ok()?, serde_json::from_slice(&claims).ok()?))
-    }
+/// The claims, if the signature is good, and whom they are for.
+pub(super) fn read<C: DeserializeOwned>(keys: &Keys, token: &[u8]) -> Option<(C, Audience)> {
+    let token = std::str::from_utf8(token).ok()?;
+    let (signed, signature) = token.rsplit_once('.')?;
+    let (header, claims) = signed.split_once('.')?;
+    let bytes = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).ok();
+    let header: Header = serde_json::from_slice(&bytes(header)?).ok()?;
+    let signature = bytes(signature)?;
+    let good = keys.have_signed(&header, signed.as_bytes(), &signature);
+    let claims = bytes(claims).filter(|_| good)?;
+    Some((serde_json::from_slice(&claims).ok()?, serde_json::from_slice(&claims).ok()?))
 }
 
 #[cfg(test)]

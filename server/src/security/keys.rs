@@ -10,7 +10,7 @@ use rustls::pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
 use serde::Deserialize;
 use webpki::{RawPublicKeyEntity, aws_lc_rs as algorithms};
 
-use super::jwk;
+use super::{SecurityError, jwk, watched::Part};
 
 /// How a secret begins. Whatever else is no public key is refused: taken for a secret, a key that everybody may know
 /// would let everybody sign.
@@ -87,6 +87,20 @@ impl Keys {
             1..=MOST_KEYS => Ok(keys),
             n => Err(format!("has {n} keys, over the limit of {MOST_KEYS}; take old ones out")),
         }
+    }
+
+    /// As [`Keys::read`]; logs what else the file holds.
+    pub(super) fn of(part: &Part) -> Result<Self, SecurityError> {
+        let keys = Self::read(&part.bytes).map_err(|why| part.refuse(why))?;
+        for what in &keys.unused {
+            tracing::warn!(file = part.path, "signs nothing here (security.{}): {what}", part.key);
+        }
+        Ok(keys)
+    }
+
+    /// Whether a key is in both, however each file writes it.
+    pub(super) fn overlap(&self, other: &Self) -> bool {
+        self.all.iter().any(|own| other.all.iter().any(|key| own.kind.is_same(&key.kind)))
     }
 
     /// How many there are.
@@ -207,6 +221,15 @@ impl Kind {
         });
         let (name, algorithm) = kind.ok_or("a key of another kind than RSA, P-256 and Ed25519")?;
         Ok(Self::Public { name, algorithm, spki: spki.to_vec() })
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        match self {
+            Self::Hs256(readings) => {
+                readings.iter().any(|key| other.has_signed("HS256", &[], hmac::sign(key, &[]).as_ref()))
+            }
+            Self::Public { spki: own, .. } => matches!(other, Self::Public { spki, .. } if spki == own),
+        }
     }
 
     fn has_signed(&self, alg: &str, signed: &[u8], signature: &[u8]) -> bool {

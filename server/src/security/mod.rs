@@ -1,14 +1,17 @@
 //! Who may talk to a node, and how it knows them. Off unless `[security]` says otherwise.
 //!
 //! - `identity`: a node's certificate, checked, as what TLS needs of it.
+//! - `shown`: which certificate a port shows.
 //! - `expiry`: warns before a certificate expires.
 //! - `dev_ca`: an authority for development, made by whoever starts first.
 //! - `tls`: a network that speaks TLS on top of another one.
 //! - `reasons`: what went wrong in a handshake, for people.
 //! - `silent`: who gives way where all places for handshakes are taken.
 //! - `tokens`, `jwt`: what callers show, and the role it gives them; `keys`, `jwk`: who signs it.
+//! - `client_tokens`: what clients of a gateway log in with.
 //! - `watched`: files that are read again when they change.
 
+mod client_tokens;
 mod dev_ca;
 mod expiry;
 mod identity;
@@ -16,24 +19,34 @@ mod jwk;
 mod jwt;
 mod keys;
 mod reasons;
+mod shown;
 mod silent;
 mod tls;
 mod tokens;
 mod watched;
 
-use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use millet_core::{Clock, world::Disk};
 use tokio_util::sync::CancellationToken;
 
+pub use crate::ports::Door;
 use crate::{
     config::{Config, NodeSettings, SecuritySettings},
+    ports::{ByDoor, Trust},
     world::{Net, World},
 };
+use client_tokens::{ClientTokens, keep_apart};
 pub use expiry::{Days, Expiry};
-use identity::Identity;
+use identity::{Identity, Public};
+use keys::Keys;
 pub use reasons::Refusals;
-pub use tls::Door;
+use shown::Shown;
 use tls::TlsNet;
 pub use tls::host;
 pub use tokens::{Bearer, Denied, Role, Tokens};
@@ -69,6 +82,16 @@ pub enum SecurityError {
         /// Where the node listens, or whom it talks to.
         addr: String,
     },
+    /// Others could read what clients say.
+    #[error(
+        "node.client_listen is {addr}, beyond this machine, and the port has no certificate; set \
+         security.client_cert_file and client_key_file, or security.client_plaintext = true behind a load balancer \
+         that ends TLS"
+    )]
+    ClientPlaintext {
+        /// Where the node listens.
+        addr: SocketAddr,
+    },
 }
 
 /// What a node's `[security]` came to.
@@ -77,12 +100,17 @@ pub struct Security {
     identity: Option<Arc<Current<Identity>>>,
     tokens: Option<Arc<Current<Tokens>>>,
     allow_plaintext: bool,
+    /// The client port's own certificate.
+    public: Option<Arc<Current<Public>>>,
+    /// Shared with what reads the operators' keys again, which must differ from these.
+    client_tokens: Arc<OnceLock<Arc<ClientTokens>>>,
+    client_plaintext: bool,
     watched: Vec<Box<dyn watched::Look>>,
     refused: Refused,
 }
 
 /// Whose handshake was refused, by door.
-struct Refused([Arc<Refusals>; 3]);
+struct Refused(ByDoor<Arc<Refusals>>);
 
 impl Default for Refused {
     fn default() -> Self {
@@ -97,10 +125,42 @@ impl Security {
     /// A file is missing or cannot be used; the certificate is not this node's.
     pub fn open(world: &World, config: &Config) -> Result<Self, SecurityError> {
         let node = &config.node;
-        let own = if node.peer_advertise.is_empty() { &node.peer_listen } else { &node.peer_advertise };
-        let hosts = [own, &node.api_advertise, &node.api_listen, &node.admin_listen];
-        let hosts = hosts.into_iter().filter(|addr| !addr.is_empty()).map(|addr| tls::host(addr).to_owned());
-        Self::read(world, &config.security, &hosts.collect::<Vec<_>>())
+        let addresses = Door::ALL.map(Door::row).map(|row| {
+            let (advertised, bound) = (row.advertised(node).map(|(_, addr)| addr), row.address(node));
+            // Nodes know each other by one name.
+            if row.trust == Trust::Certificate { [advertised.or(bound), None] } else { [advertised, bound] }
+        });
+        let hosts: Vec<_> =
+            addresses.into_iter().flatten().flatten().map(|addr| host(addr).to_owned()).collect();
+        Self::read(world, &config.security, &hosts)?.with_clients(world, config)
+    }
+
+    /// Adds what a gateway needs for its client port. Other nodes need not have those files.
+    pub(crate) fn with_clients(mut self, world: &World, config: &Config) -> Result<Self, SecurityError> {
+        if !config.node.is_gateway() {
+            return Ok(self);
+        }
+        let (s, disk) = (&config.security, &*world.disk);
+        self.client_plaintext = s.client_plaintext;
+        if !s.client_cert_file.is_empty() {
+            let files = [("client_cert_file", &s.client_cert_file), ("client_key_file", &s.client_key_file)];
+            let clock = world.clock.clone();
+            self.public = Some(self.watch(disk, &files, move |parts| Public::new(parts, clock.clone()))?);
+        }
+        if !s.client_jwt_key_file.is_empty() {
+            let operators = self.tokens();
+            let keys =
+                self.watch(disk, &[("client_jwt_key_file", &s.client_jwt_key_file)], move |parts| {
+                    let [part] = parts else { unreachable!("one file is read") };
+                    let keys = Keys::of(part)?;
+                    operators.iter().try_for_each(|operators| keep_apart(part, &keys, &operators.get()))?;
+                    Ok(keys)
+                })?;
+            let wanted = jwt::Wanted { audience: s.client_jwt_audience.clone(), or_nobody: false };
+            self.client_tokens
+                .get_or_init(|| Arc::new(ClientTokens { keys, wanted, clock: world.clock.clone() }));
+        }
+        Ok(self)
     }
 
     /// The world of somebody who only dials nodes: a tool, a launcher.
@@ -136,7 +196,14 @@ impl Security {
             let audience = s.jwt_audience.clone();
             let wanted = jwt::Wanted { audience, or_nobody: s.jwt_audience_optional };
             let clock: Arc<dyn Clock> = world.clock.clone();
-            let make = move |parts: &[Part]| Tokens::new(parts, &wanted, clock.clone());
+            let clients = security.client_tokens.clone();
+            let make = move |parts: &[Part]| {
+                let tokens = Tokens::new(parts, &wanted, clock.clone())?;
+                if let (Some(clients), Some(key_file)) = (clients.get(), parts.last()) {
+                    keep_apart(key_file, &clients.keys.get(), &tokens)?;
+                }
+                Ok(tokens)
+            };
             security.tokens = Some(security.watch(disk, &files, make)?);
         }
         Ok(security)
@@ -153,29 +220,43 @@ impl Security {
         Ok(current)
     }
 
-    /// The world's network as it is behind this door: with TLS where the node has a certificate.
-    pub fn net(&self, door: Door, world: &World) -> Arc<dyn Net> {
-        match &self.identity {
-            Some(identity) => {
-                let (identity, refusals) = (identity.clone(), self.refused.0[door as usize].clone());
-                let spawner = match door {
-                    Door::Callers => &world.caller_handshakes,
-                    Door::Peers | Door::People => &world.handshakes,
-                };
-                Arc::new(TlsNet::new(world.net.clone(), identity, door, spawner.clone(), refusals))
-            }
-            None => world.net.clone(),
+    /// The certificate of a port; `None`: it speaks plaintext.
+    fn shown(&self, door: Door) -> Option<Shown> {
+        let own = self.identity.clone().map(Shown::Node);
+        match door.row().trust {
+            Trust::Certificate | Trust::Token => own,
+            Trust::Login if self.client_plaintext => None,
+            Trust::Login => self.public.clone().map(Shown::Public).or(own),
         }
     }
 
-    /// Whose handshakes were refused, by port; none where the node speaks plaintext.
+    /// The world's network as it is behind this door: with TLS where the port has a certificate.
+    pub fn net(&self, door: Door, world: &World) -> Arc<dyn Net> {
+        let Some(shown) = self.shown(door) else { return world.net.clone() };
+        let spawner = if door.row().is_public { &world.caller_handshakes } else { &world.handshakes };
+        let refusals = self.refused.0[door as usize].clone();
+        Arc::new(TlsNet::new(world.net.clone(), shown, door, spawner.clone(), refusals))
+    }
+
+    /// Whose handshakes were refused, by port; none where a port speaks plaintext.
     pub fn refusals(&self) -> Vec<Arc<Refusals>> {
-        self.identity.iter().flat_map(|_| self.refused.0.clone()).collect()
+        let secured = Door::ALL.into_iter().filter(|door| self.shown(*door).is_some());
+        secured.map(|door| self.refused.0[door as usize].clone()).collect()
     }
 
     /// When the node's certificate expires; `None` where it has none.
     pub fn expiry(&self, clock: &Arc<dyn Clock>) -> Option<Expiry> {
-        self.identity.clone().map(|identity| Expiry::new(identity, clock.clone()))
+        self.expiry_at(Door::Peers, clock)
+    }
+
+    /// The same of the certificate that a port shows.
+    pub(crate) fn expiry_at(&self, door: Door, clock: &Arc<dyn Clock>) -> Option<Expiry> {
+        self.shown(door).map(|shown| Expiry::new(shown, clock.clone()))
+    }
+
+    /// What clients may log in with; `None` where only open methods log them in.
+    pub(crate) fn client_tokens(&self) -> Option<Arc<dyn millet_edge::link::Tokens>> {
+        Some(self.client_tokens.get()?.clone())
     }
 
     /// What callers must show; `None` where they need nothing.
@@ -188,12 +269,16 @@ impl Security {
     /// # Errors
     /// The listener, and what to do.
     pub fn check(&self, door: Door, key: &'static str, addr: SocketAddr) -> Result<(), SecurityError> {
-        if self.identity.is_some() {
+        let trust = door.row().trust;
+        if self.shown(door).is_some() || (trust == Trust::Login && self.client_plaintext) {
             return Ok(());
         }
         let is_here = addr.ip().is_loopback();
         if !is_here && !self.allow_plaintext {
-            return Err(SecurityError::Plaintext { key, addr: addr.to_string() });
+            return Err(match trust {
+                Trust::Certificate | Trust::Token => SecurityError::Plaintext { key, addr: addr.to_string() },
+                Trust::Login => SecurityError::ClientPlaintext { addr },
+            });
         }
         if !is_here {
             tracing::warn!(
@@ -204,7 +289,7 @@ impl Security {
             );
         }
         // On this machine too, for whoever sets tokens and believes that they guard everything.
-        if door == Door::Peers && (!is_here || self.tokens.is_some()) {
+        if trust == Trust::Certificate && (!is_here || self.tokens.is_some()) {
             tracing::warn!(
                 listener = key,
                 %addr,
@@ -236,7 +321,10 @@ impl Security {
         if self.watched.is_empty() {
             return;
         }
-        let (expiry, mut warnings) = (self.expiry(&world.clock), expiry::Warnings::default());
+        let shown = self.identity.map(Shown::Node).into_iter().chain(self.public.map(Shown::Public));
+        let mut expiries: Vec<_> = shown
+            .map(|shown| (Expiry::new(shown, world.clock.clone()), expiry::Warnings::default()))
+            .collect();
         let (io, disk, mut watched) = (world.io.clone(), world.disk.clone(), self.watched);
         let task = async move {
             while stop.run_until_cancelled(tokio::time::sleep(LOOK)).await.is_some() {
@@ -250,7 +338,7 @@ impl Security {
                 io.spawn_blocking("security files", Box::new(look));
                 let Ok(again) = looked.await else { return };
                 watched = again;
-                expiry.iter().for_each(|expiry| expiry.warn(&mut warnings));
+                expiries.iter_mut().for_each(|(expiry, warnings)| expiry.warn(warnings));
             }
         };
         world.io.spawn("security files", Box::pin(task));

@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use millet_core::{BoxFuture, world::Spawner};
 use millet_gateway::FIRST_BYTES;
-use rustls::{ServerConfig, pki_types::ServerName};
+use rustls::pki_types::ServerName;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf},
     sync::mpsc,
@@ -26,10 +26,10 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::{
-    identity::Identity,
+    Door,
     reasons::{Refusals, dialled},
+    shown::Shown,
     silent::{Listened, Silent, Visitor},
-    watched::Current,
 };
 use crate::world::{Listener, Net, Stream, os, writes_to_stream};
 
@@ -37,8 +37,8 @@ use crate::world::{Listener, Net, Stream, os, writes_to_stream};
 /// longest time, or waits with the system until one has ended. Each costs a socket, a task and up to some 20 KiB: so
 /// many that nobody keeps a port busy with a few.
 const HANDSHAKES: usize = 4096;
-/// A listener's handshakes take at most one in so many of the files that this process may open: three listeners
-/// leave more than half to connections that are through, and to the disk.
+/// A listener's handshakes take at most one in so many of the files that this process may open: four listeners
+/// leave half to connections that are through, and to the disk.
 const FILES_PER_HANDSHAKE: usize = 8;
 /// One in so many places more, for who has given way and is still leaving.
 const LEAVING: usize = 4;
@@ -47,43 +47,10 @@ const HANDSHAKE: Duration = FIRST_BYTES;
 /// How a TLS client begins.
 const TLS_RECORD: u8 = 0x16;
 
-/// Who comes to a listener.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Door {
-    /// Other nodes, which show a certificate.
-    Peers,
-    /// Callers outside the cluster.
-    Callers,
-    /// People, probes and collectors.
-    People,
-}
-
-impl Door {
-    /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 3] = [Self::Peers, Self::Callers, Self::People];
-
-    /// What the log calls its listener.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Peers => "peer listener",
-            Self::Callers => "api",
-            Self::People => "admin listener",
-        }
-    }
-
-    fn config(self, identity: &Identity) -> Arc<ServerConfig> {
-        match self {
-            Self::Peers => identity.peers.clone(),
-            Self::Callers => identity.callers.clone(),
-            Self::People => identity.people.clone(),
-        }
-    }
-}
-
-/// TLS with whatever identity is in force when a connection is made.
+/// TLS with whatever certificate is in force when a connection is made.
 pub struct TlsNet {
     inner: Arc<dyn Net>,
-    identity: Arc<Current<Identity>>,
+    shown: Shown,
     door: Door,
     spawner: Arc<dyn Spawner>,
     refusals: Arc<Refusals>,
@@ -94,19 +61,19 @@ impl TlsNet {
     /// `refusals`.
     pub fn new(
         inner: Arc<dyn Net>,
-        identity: Arc<Current<Identity>>,
+        shown: Shown,
         door: Door,
         spawner: Arc<dyn Spawner>,
         refusals: Arc<Refusals>,
     ) -> Self {
-        Self { inner, identity, door, spawner, refusals }
+        Self { inner, shown, door, spawner, refusals }
     }
 
     /// On top of `inner`, with so many handshakes at once.
     fn listener(&self, inner: Box<dyn Listener>, most: usize) -> TlsListener {
         let (ended, done) = mpsc::channel(most + leaving(most));
         let shared = Shared {
-            identity: self.identity.clone(),
+            shown: self.shown.clone(),
             door: self.door,
             refusals: self.refusals.clone(),
             silent: Arc::default(),
@@ -122,7 +89,10 @@ impl TlsNet {
         let name = ServerName::try_from(host(addr).to_owned()).map_err(|e| {
             io::Error::new(io::ErrorKind::InvalidInput, format!("{addr:?} names no host: {e}"))
         })?;
-        let connector = TlsConnector::from(self.identity.get().client.clone());
+        let Shown::Node(identity) = &self.shown else {
+            return Err(io::Error::other("the client port's certificate is not for dialling nodes"));
+        };
+        let connector = TlsConnector::from(identity.get().client.clone());
         let stream = connector.connect(name, stream).await.map_err(|e| dialled(addr, e))?;
         let stream = welcomed(stream).await.map_err(|e| dialled(addr, e))?;
         Ok(Box::new(Dialled { stream, addr: addr.into() }))
@@ -193,7 +163,7 @@ async fn welcomed<S: AsyncRead + AsyncWrite + Unpin>(
 type Accepted = (Box<dyn Stream>, SocketAddr);
 
 struct Shared {
-    identity: Arc<Current<Identity>>,
+    shown: Shown,
     door: Door,
     refusals: Arc<Refusals>,
     silent: Arc<Silent>,
@@ -312,7 +282,7 @@ impl Shared {
             say_tls(stream, first).await?;
             return Ok(None);
         }
-        let acceptor = TlsAcceptor::from(self.door.config(&self.identity.get()));
+        let acceptor = TlsAcceptor::from(self.shown.config(self.door));
         let mut stream: server::TlsStream<_> =
             acceptor.accept(Begun { first: Bytes::copy_from_slice(&[first]), stream }).await?;
         stream.get_mut().0.stream.is_through();
@@ -409,7 +379,10 @@ writes_to_stream!([<S: AsyncWrite + Unpin>] Begun<S>, [<S: AsyncWrite + Unpin>] 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{security::dev_ca, world::World};
+    use crate::{
+        security::{Current, dev_ca, identity::Identity},
+        world::World,
+    };
 
     /// With two places, both taken by connections that say nothing or no more, somebody who speaks is let in at once.
     #[tokio::test]
@@ -419,7 +392,7 @@ mod tests {
         let papers = dev_ca::issue(dir.path(), &*world.entropy, &here).expect("issued");
         let identity = Identity::new(&papers, Some(&here[0]), "", world.clock.clone()).expect("good");
         let refusals = Arc::new(Refusals::new("test"));
-        let identity = Current::new(identity);
+        let identity = Shown::Node(Current::new(identity));
         let net = TlsNet::new(world.net.clone(), identity, Door::People, world.io.clone(), refusals.clone());
         let inner = world.net.bind("127.0.0.1:0").await.expect("bound");
         let addr = inner.local_addr().expect("bound").to_string();

@@ -114,16 +114,17 @@ impl Tokens {
         let mut tokens = Self { listed: Vec::new(), signed: None, clock };
         for part in parts {
             if part.key == "jwt_key_file" {
-                let keys = Keys::read(&part.bytes).map_err(|why| part.refuse(why))?;
-                for what in &keys.unused {
-                    tracing::warn!(file = part.path, "signs nothing here (security.jwt_key_file): {what}");
-                }
-                tokens.signed = Some(Signed::new(keys, wanted));
+                tokens.signed = Some(Signed::new(Keys::of(part)?, wanted));
             } else {
                 tokens.listed = list(&part.bytes).map_err(|why| part.refuse(why))?;
             }
         }
         Ok(tokens)
+    }
+
+    /// What signs the signed ones.
+    pub(super) fn keys(&self) -> Option<&Keys> {
+        self.signed.as_ref().map(|signed| &signed.keys)
     }
 
     /// Who shows this `authorization` header.

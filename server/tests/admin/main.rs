@@ -1,5 +1,6 @@
 //! The admin services, asked over real sockets of whole nodes. One file a service.
 
+mod clients;
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod grains;
@@ -8,6 +9,8 @@ mod members;
 mod nodes;
 mod pins;
 mod placement;
+#[path = "../cluster/player.rs"]
+mod player;
 mod states;
 
 use millet::{

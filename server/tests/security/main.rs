@@ -1,6 +1,7 @@
 //! Who is let in, on whole nodes and real sockets: certificates between nodes, tokens of callers, what both
 //! see when they are refused, and that no secret is ever written.
 
+mod clients;
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod log;

@@ -6,12 +6,13 @@
 //! - `guard`: who may call what.
 //! - `peers`: asking one node, or all of them at once.
 //! - `operations`: writes that happen once, however often they are asked for; the audit log.
-//! - `cluster`, `node`, `grain`, `placement`, `members`: the services, a file each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`: the services, a file each.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: what single methods of theirs do.
 //! - `meta`: asking the metadata members.
 //! - `inspect`: what this node answers other nodes.
 
 mod check;
+mod client;
 mod cluster;
 mod events;
 mod evict;
@@ -37,8 +38,9 @@ use millet_core::{BootTime, NodeId};
 use millet_directory::Directory;
 use millet_proto::{
     admin::{
-        cluster_service_server::ClusterServiceServer, grain_service_server::GrainServiceServer,
-        node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
+        client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
+        grain_service_server::GrainServiceServer, node_service_server::NodeServiceServer,
+        placement_service_server::PlacementServiceServer,
     },
     wire::{inspect_server::InspectServer, members_server::MembersServer},
 };
@@ -136,6 +138,7 @@ impl Admin {
             .add_service(ClusterServiceServer::new(cluster::Service(self.clone())))
             .add_service(NodeServiceServer::new(node::Service(self.clone())))
             .add_service(PlacementServiceServer::new(placement::Service(self.clone())))
+            .add_service(ClientServiceServer::new(client::Service(self.clone())))
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
         Ok(millet_gateway::add_reflection(routes, sets)?)

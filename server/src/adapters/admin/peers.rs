@@ -5,14 +5,15 @@ use std::{collections::BTreeMap, future::Future, time::Duration};
 use futures::{StreamExt, stream};
 use millet_core::{NodeId, SessionId, error::beginning, model::SessionInfo};
 use millet_proto::wire::inspect_client::InspectClient;
+use tokio::sync::SemaphorePermit;
 use tonic::{Status, transport::Channel};
 
 use super::Admin;
 
 /// A node that has not answered by then counts as missing: a screen that waits for the dead helps nobody.
-const ASK: Duration = Duration::from_secs(3);
+pub(super) const ASK: Duration = Duration::from_secs(3);
 /// Asked at a time.
-const AT_ONCE: usize = 64;
+pub(super) const AT_ONCE: usize = 64;
 /// Requests to all nodes at a time: each opens a connection to every one of them.
 pub(super) const FAN_OUTS: usize = 8;
 /// Names that an error lists.
@@ -93,6 +94,15 @@ impl Admin {
         }
     }
 
+    /// One of the [`FAN_OUTS`] turns to ask all nodes.
+    pub(super) fn fan_out(&self) -> Result<SemaphorePermit<'_>, Status> {
+        self.fan_outs.try_acquire().map_err(|_| {
+            Status::resource_exhausted(format!(
+                "{FAN_OUTS} such requests are under way at this node: ask again"
+            ))
+        })
+    }
+
     /// Asks every node; answers in the order of [`Admin::nodes`].
     pub(super) async fn ask_all<T, F>(
         &self,
@@ -101,11 +111,7 @@ impl Admin {
     where
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let _turn = self.fan_outs.try_acquire().map_err(|_| {
-            Status::resource_exhausted(format!(
-                "{FAN_OUTS} such requests are under way at this node: ask again"
-            ))
-        })?;
+        let _turn = self.fan_out()?;
         let ask = &ask;
         let all = self.nodes()?.into_iter().map(|node| async move {
             let answer = self.ask(&node, ask).await;

@@ -64,7 +64,7 @@ pub async fn serve_connections<S, E>(
 {
     let (mut open, stopping) = (JoinSet::new(), CancellationToken::new());
     let (builder, seats, mut ages) =
-        (protocol::builder(port.speaks), port.speaks.seats(), Ages::new(port.age));
+        (protocol::builder(port.speaks), super::seats(port.speaks), Ages::new(port.age));
     {
         let (mut connections, mut stop) = (pin!(connections), pin!(stop));
         loop {

@@ -27,10 +27,8 @@ const WRONG: usize = CONTROL_FRAMES as usize;
 /// How connections of a port are served.
 pub(super) fn builder(speaks: Speaks) -> auto::Builder<TokioExecutor> {
     let builder = auto::Builder::new(TokioExecutor::new());
-    let (mut builder, streams) = match speaks {
-        Speaks::Grpc | Speaks::Calls => (builder.http2_only(), STREAMS),
-        Speaks::GrpcAndGet => (builder, ADMIN_STREAMS),
-    };
+    let (mut builder, streams) =
+        if speaks == Speaks::GrpcAndGet { (builder, ADMIN_STREAMS) } else { (builder.http2_only(), STREAMS) };
     builder
         .http1()
         .timer(TokioTimer::new())

@@ -1,0 +1,96 @@
+//! Which grains a node hosts, Millet's own among them, and which interfaces it offers to callers and clients.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use millet_core::{AppError, ClientMark, ErrorKind, Service, ServiceInfo};
+use millet_edge::{
+    budget::Budget,
+    routes::{Codec, Routes},
+};
+use millet_edge_grains::{Room, Shared, User};
+use millet_gateway::{InterfaceError, Interfaces, JsonMethod};
+use millet_reminders::Page;
+use millet_runtime::RuntimeBuilder;
+
+use super::StartError;
+use crate::config::NodeSettings;
+
+pub(super) type Step = Box<dyn FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send>;
+
+/// What the program has told the builder.
+#[derive(Default)]
+pub(super) struct Hosting {
+    /// Resources and stores.
+    pub(super) steps: Vec<Step>,
+    pub(super) grains: Vec<fn(RuntimeBuilder) -> RuntimeBuilder>,
+    pub(super) wants_clients: bool,
+    pub(super) wants_reminders: bool,
+    /// The program's interfaces, hosted or not. Millet's own are not offered to anybody outside.
+    offered: Vec<(ServiceInfo, &'static [(&'static str, ClientMark)])>,
+}
+
+impl Hosting {
+    pub(super) fn offer<S: Service>(&mut self) {
+        if self.offered.iter().all(|(service, _)| service.name != S::NAME) {
+            self.offered.push((ServiceInfo::of::<S>(), S::CLIENT));
+        }
+    }
+
+    /// What the API knows.
+    pub(super) fn interfaces(&self) -> Result<Interfaces, InterfaceError> {
+        Interfaces::new(self.offered.iter().map(|(service, _)| *service))
+    }
+
+    /// What clients may call (E28).
+    pub(super) fn routes(&self, interfaces: &Interfaces) -> Result<Routes, StartError> {
+        let mut routes = Routes::default();
+        for (service, marks) in &self.offered {
+            for &(method, mark) in *marks {
+                JsonMethod::new(interfaces, service.name, method)
+                    .and_then(|form| routes.add(service, (method, mark), Box::new(Json(form))))
+                    .map_err(|e| InterfaceError { name: service.name.into(), why: e.to_string() })?;
+            }
+        }
+        Ok(routes)
+    }
+
+    /// Registers all that a node with these settings hosts.
+    pub(super) fn install(
+        self,
+        builder: RuntimeBuilder,
+        node: &NodeSettings,
+        streams: &Arc<Budget>,
+    ) -> RuntimeBuilder {
+        let builder = self.steps.into_iter().fold(builder, |builder, step| step(builder));
+        if node.is_gateway() && !node.has_role("worker") {
+            return builder;
+        }
+        let mut builder = self.grains.into_iter().fold(builder, |builder, grain| grain(builder));
+        let is_marked = self.offered.iter().any(|(_, marks)| !marks.is_empty());
+        let has_clients = self.wants_clients || is_marked || node.is_gateway();
+        if has_clients {
+            let grace = std::time::Duration::from_millis(node.client_grace_ms);
+            builder =
+                builder.grain::<User>().grain::<Room>().resource(Shared { grace, streams: streams.clone() });
+        }
+        if has_clients || self.wants_reminders { builder.grain::<Page>() } else { builder }
+    }
+}
+
+/// Clients speak the same JSON as the API's callers.
+struct Json(JsonMethod);
+
+impl Codec for Json {
+    fn arguments(&self, json: &str) -> Result<Bytes, ErrorKind> {
+        self.0.arguments(json)
+    }
+
+    fn result(&self, result: &[u8]) -> Result<String, ErrorKind> {
+        self.0.result(result)
+    }
+
+    fn error(&self, error: &AppError) -> serde_json::Value {
+        self.0.error(error)
+    }
+}
