@@ -1,0 +1,87 @@
+// The types that applications see.
+
+import type { MilletError } from "./error.js";
+
+/** Settings of `connect`. */
+export interface Options {
+  /** The user's token. A function is asked again before the token expires. Without one, log in by an open method. */
+  token?: string | (() => string | Promise<string>);
+  /** A class with the interface of browsers' WebSocket. Default: the global one. */
+  WebSocket?: new (url: string) => unknown;
+  /** Keeps the session over a reload. Default: a page's `sessionStorage`; `null`: nothing is kept. */
+  storage?: Storage | null;
+  /** Milliseconds for `connect`, for a request, and for the token function. Default: 30,000. */
+  timeout?: number;
+  /** Milliseconds after which an answer is overdue and a ping is sent, which gets twice as long. Default: 2,000. */
+  patience?: number;
+  /** Gets failures that no promise can report: of handlers, renewals and the storage. Default: `console.error`. */
+  onError?: (error: unknown) => void;
+}
+
+/** What is needed of `sessionStorage`. */
+export interface Storage {
+  getItem(key: string): string | null | undefined;
+  setItem(key: string, value: string): void;
+  removeItem(key: string): void;
+}
+
+/** Settings of a request. */
+export interface CallOptions {
+  /** Milliseconds until it fails, the wait for a connection included. */
+  timeout?: number;
+}
+
+/** A grain's interface, as `milletctl sdk typescript` writes it. `methods` is a type only. */
+export interface Service<Methods> {
+  readonly name: string;
+  readonly methods?: Methods;
+}
+
+/** `offline` is final. */
+export type State = "online" | "resuming" | "offline";
+
+/** Events are missing here; load again what they would have told. */
+export interface Gap {
+  /** A room's name, or `""` for the user's own events. */
+  readonly stream: string;
+}
+
+/** The events of one room. `on` returns a function that removes the handler. */
+export interface Room<Events> {
+  on(event: "gap", handler: (gap: Gap) => unknown): () => void;
+  on<Name extends keyof Events & string>(event: Name, handler: (event: Events[Name]) => unknown): () => void;
+}
+
+/** A user's session, over as many connections as it takes. */
+export interface Client<Events = Record<string, any>> {
+  /** Whether requests leave now, wait, or fail. */
+  readonly state: State;
+  /** The user's id; undefined before a login and when offline. */
+  readonly user: string | undefined;
+  /** The session's number, as grains see it. */
+  readonly session: number | undefined;
+  /** The rooms that grains have let the session into. */
+  readonly rooms: readonly string[];
+  /** The address of the gateway that was used last. */
+  readonly url: string;
+
+  /** Calls `Interface.method` or `Interface/key.method`. Rejects with a `MilletError`. */
+  request<Result = unknown>(route: string, args?: object, options?: CallOptions): Promise<Result>;
+  /** The methods of a grain; without a key, of the user's own. */
+  grain<Methods>(service: Service<Methods>, key?: string | number | bigint, options?: CallOptions): Methods;
+
+  /** Hears each change of `state`. Every `on` returns a function that removes the handler. */
+  on(event: "state", handler: (state: State, why?: MilletError) => unknown): () => void;
+  /** Hears of missing events, before the events that follow them. */
+  on(event: "gap", handler: (gap: Gap) => unknown): () => void;
+  /** Hears an event from any room, or from the user's own stream `""`. */
+  on<Name extends keyof Events & string>(
+    event: Name,
+    handler: (event: Events[Name], stream: string) => unknown,
+  ): () => void;
+  /** Selects one room's events. It does not join: only grains let users in. */
+  room(name: string): Room<Events>;
+
+  /** Logs out. Requests under way get their answers; those that wait fail. Never rejects. */
+  close(): Promise<void>;
+}

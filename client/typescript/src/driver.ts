@@ -1,0 +1,296 @@
+// The client: one loop that dials, logs in, waits until the link ends or asks for a move, and dials again.
+
+import type { CallOptions, Client, Options, Room, Service, State } from "./api.js";
+import { Calls } from "./calls.js";
+import { type Failure, MilletError } from "./error.js";
+import { type Handler, Handlers } from "./handlers.js";
+import { Link } from "./link.js";
+import { after, tabStorage, watchPage } from "./host.js";
+import { Session, type Welcome } from "./session.js";
+import { Tokens } from "./tokens.js";
+
+/** The longest wait after one failed try. It doubles with each further one, up to the second number. */
+const BACKOFF_MS = [500, 20_000];
+/** How long a move waits for open answers. Later ones still come on the old link. */
+const MOVE_WAIT_MS = 50;
+/** A second loss within this time is not followed by a try at once. */
+const FLAP_MS = 1000;
+
+export class Driver implements Client<any> {
+  state: State = "resuming";
+  url = "";
+
+  private readonly timeout: number;
+  private readonly report: (error: unknown) => void;
+  private readonly calls = new Calls();
+  private readonly handlers: Handlers;
+  private readonly kept: Session;
+  private readonly tokens?: Tokens;
+  private readonly unwatch: () => void;
+  private readonly connectTimer: ReturnType<typeof setTimeout>;
+  /** All that are open: more than one during a move. */
+  private readonly links = new Set<Link>();
+  /** The one whose streams count (E24). */
+  private active?: Link;
+  private lastFailure?: Failure;
+  /** A session that has ended, until the next login tells the gaps of its streams. */
+  private former?: { user: string; streams: string[] };
+  private closing?: Promise<void>;
+  /** Ends the loop's present wait. */
+  private wake = () => {};
+
+  /** `connected` is called once, and is unset from then on. */
+  constructor(
+    private readonly urls: string[],
+    private readonly options: Options,
+    private connected?: (error?: MilletError) => void,
+  ) {
+    const { token, timeout = 30_000, storage = tabStorage(), onError = console.error } = options;
+    this.timeout = timeout;
+    this.report = (error) => void Promise.resolve(error).then(onError).catch(console.error);
+    this.handlers = new Handlers(this.report);
+    this.kept = new Session(storage, `millet ${[...urls].sort()}`, this.report);
+    if (token != null) this.tokens = new Tokens(token, timeout);
+    this.unwatch = watchPage((event) => {
+      if ((event as PageTransitionEvent).persisted) this.kept.reloadSecrets();
+      this.links.forEach((link) => link.ping());
+      this.wake();
+    });
+    this.connectTimer = after(timeout, () =>
+      this.stop(this.lastFailure ?? { error: "deadline", message: `not connected after ${timeout} ms` }),
+    );
+    void this.run();
+  }
+
+  get user() {
+    return this.kept.user;
+  }
+
+  get session() {
+    return this.kept.number;
+  }
+
+  get rooms() {
+    return this.kept.rooms;
+  }
+
+  request(route: string, args: object = {}, options?: CallOptions): Promise<any> {
+    return this.calls.add(route, args, options?.timeout ?? this.timeout);
+  }
+
+  grain<Methods>(service: Service<Methods>, key?: string | number | bigint, options?: CallOptions): Methods {
+    const grain = key === undefined ? service.name : `${service.name}/${key}`;
+    // `await`, JSON and printing look for these names, and must not cause a call.
+    const get = (plain: any, method: string | symbol) =>
+      typeof method === "symbol" || method === "then" || method === "toJSON" || method in plain
+        ? plain[method]
+        : (args?: object) => this.request(`${grain}.${method}`, args, options);
+    return new Proxy({}, { get });
+  }
+
+  on(event: string, handler: Handler): () => void {
+    return this.handlers.on(event === "state" || event === "gap" ? `millet.${event}` : event, handler);
+  }
+
+  room(name: string): Room<any> {
+    return {
+      on: (event: string, handler: Handler) => this.handlers.on(event === "gap" ? "millet.gap" : event, handler, name),
+    };
+  }
+
+  close(): Promise<void> {
+    const link = this.active;
+    if (link && this.user) {
+      // `stop` leaves it open, for the last answers and the farewell.
+      this.links.delete(link);
+      this.closing = link.logOut(this.timeout);
+    }
+    this.stop({ error: "logged_out", message: "the client has ended the session" });
+    return Promise.resolve(this.closing);
+  }
+
+  private get isOffline(): boolean {
+    return this.state === "offline";
+  }
+
+  private async run(): Promise<void> {
+    let failures = 0;
+    let lostAt = 0;
+    for (let tries = 0; !this.isOffline; tries++) {
+      const isTokenNew = !this.tokens || this.tokens.isStale;
+      try {
+        if (isTokenNew) await this.tokens?.fetch();
+        if (this.isOffline) return;
+        const link = this.dial(this.urls[tries % this.urls.length], failures);
+        await this.enter(link);
+        while (this.active === link && !link.isLeaving) await this.wait(Infinity);
+        this.lastFailure = link.end;
+        failures = Math.abs(Date.now() - lostAt) < FLAP_MS ? 1 : 0;
+        lostAt = Date.now();
+      } catch (thrown) {
+        if (this.isOffline) return;
+        const why = (this.lastFailure = thrown as Failure);
+        if (this.mend(why, isTokenNew)) continue;
+        const isTokenFinal = why.error === "token_expired" || (why.error === "no_token" && this.connected);
+        if (!why.reconnect || isTokenFinal || why.error === "session_ended") return this.stop(why);
+        if (why.error === "no_token") this.report(new MilletError(why));
+        // A move may meet other gateways that are leaving, and shows only when it has tried them all.
+        if (++failures > this.urls.length && !this.active) this.setState("resuming", why);
+      }
+      await this.backOff(failures, this.lastFailure?.retry_after_ms);
+    }
+  }
+
+  private dial(url: string, failures: number): Link {
+    let socket;
+    try {
+      if (!url) throw "no address";
+      socket = new (this.options.WebSocket ?? WebSocket)(url) as WebSocket;
+    } catch (error) {
+      throw { error: "bad_options", message: `cannot dial ${url}; check it and the option WebSocket: ${error}` };
+    }
+    const link: Link = new Link(url, socket, this.options.patience ?? 2000, failures, {
+      position: (stream, id, offset, gap) => {
+        if (link !== this.active) return;
+        this.kept.setPosition(stream, [id, offset]);
+        if (gap) this.tellGap(stream);
+      },
+      push: (route, body, stream) => this.push(link, route, body, stream),
+      tick: () => {
+        if (link === this.active) this.tokens?.renewIfDue(link).catch((why) => this.report(new MilletError(why)));
+      },
+      ended: (why) => this.ended(link, why),
+    });
+    this.links.add(link);
+    return link;
+  }
+
+  /** Makes the link the active one. During a move, the old one serves until this one is ready (E24). */
+  private async enter(link: Link): Promise<void> {
+    await link.ready;
+    // Before a login any open answer may bring one, which must then be resumed.
+    await this.calls.hold(this.user ? MOVE_WAIT_MS : this.timeout);
+    const old = this.active;
+    if (link.end) {
+      if (old) this.calls.use(old);
+      throw link.end;
+    }
+    this.active = undefined;
+    if (!this.user && !this.tokens) {
+      old?.close();
+      return this.activate(link);
+    }
+    try {
+      const login = { token: this.tokens?.current, resume: this.kept.resume(link.secret) };
+      await link.ask("millet.login", login, (welcome: Welcome) => {
+        // Requests that wait were made in the former user's name.
+        if (this.former && this.former.user !== welcome.user) {
+          return this.stop({ error: "other_user", message: "the new token is another user's; connect again" });
+        }
+        this.kept.welcome(welcome, link.secret);
+        this.tokens?.accepted(welcome.expires_in_ms);
+        this.activate(link);
+      });
+    } catch (why) {
+      link.close();
+      throw why;
+    }
+  }
+
+  private activate(link: Link): void {
+    this.active = link;
+    this.url = link.url;
+    this.calls.use(link);
+    this.setState("online");
+    for (const stream of this.former?.streams ?? []) this.tellGap(stream);
+    this.former = undefined;
+    if (this.connected) this.handlers.start();
+    this.settleConnect();
+  }
+
+  /** Removes the cause of a refused login, if that can be done here. */
+  private mend(why: Failure, isTokenNew: boolean): boolean {
+    const hasEnded = why.error === "session_ended";
+    if (this.tokens && !isTokenNew && (why.error === "token_expired" || why.error === "bad_token")) {
+      this.tokens.current = undefined;
+    } else if (this.user && this.connected && (hasEnded || !why.reconnect)) {
+      this.kept.forget();
+    } else if (this.user && this.tokens && hasEnded) {
+      this.former = { user: this.user, streams: this.kept.forget() };
+      this.setState("resuming", why);
+    } else {
+      return false;
+    }
+    return true;
+  }
+
+  private push(link: Link, route: string, body: any, stream: string): void {
+    if (route === "millet.move") {
+      link.isLeaving = true;
+      this.wake();
+    }
+    if (link !== this.active) return;
+    if (route === "millet.session") this.kept.welcome(body, link.secret);
+    else if (route === "millet.rooms") this.kept.setRooms(body.rooms);
+    else if (!route.startsWith("millet.")) this.kept.advance(stream);
+    if (route === "millet.limit" || !route.startsWith("millet.")) this.handlers.emit(route, [body, stream], stream);
+  }
+
+  private ended(link: Link, why: Failure): void {
+    this.links.delete(link);
+    this.calls.pump();
+    if (link !== this.active) return;
+    this.active = undefined;
+    if (!why.reconnect) return this.stop(why);
+    // A gateway closes a connection without a login after a minute, which is no news for a login form.
+    const isExpected = why.ran === "no" && (link.isLeaving || !this.user);
+    if (!isExpected) this.setState("resuming", why);
+    this.wake();
+  }
+
+  /** Full jitter. A hint from the page ends that wait, but not the one that the gateway has asked for. */
+  private async backOff(failures: number, askedMs = 0): Promise<void> {
+    for (const until = Date.now() + askedMs; Date.now() < until && !this.isOffline; ) {
+      await this.wait(until - Date.now());
+    }
+    const limit = failures ? Math.min(BACKOFF_MS[0] * 2 ** (failures - 1), BACKOFF_MS[1]) : askedMs;
+    if (limit && !this.isOffline) await this.wait(Math.random() * limit);
+  }
+
+  private wait(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = after(ms, resolve);
+      this.wake = () => resolve(clearTimeout(timer));
+    });
+  }
+
+  private stop(why: Failure): void {
+    if (this.isOffline) return;
+    this.active = undefined;
+    // A `connect` that has failed leaves the stored session to the next one.
+    if (!this.connected) this.kept.forget();
+    this.calls.close(why);
+    this.links.forEach((link) => link.close());
+    this.tokens?.stop();
+    this.unwatch();
+    this.setState("offline", why);
+    this.settleConnect(new MilletError(why));
+    this.wake();
+  }
+
+  private settleConnect(error?: MilletError): void {
+    clearTimeout(this.connectTimer);
+    this.connected?.(error);
+    this.connected = undefined;
+  }
+
+  private setState(state: State, why?: Failure): void {
+    if (state === this.state || this.isOffline) return;
+    this.state = state;
+    this.handlers.emit("millet.state", [state, why && new MilletError(why)]);
+  }
+
+  private tellGap(stream: string): void {
+    this.handlers.emit("millet.gap", [{ stream }], stream);
+  }
+}

@@ -1,0 +1,169 @@
+// One connection: handshake, heartbeats, answers by id, and noticing that it is dead. It knows nothing of sessions.
+
+import type { Failure } from "./error.js";
+import { after } from "./host.js";
+import { Type, data, json, packet, packets, request, utf8 } from "./wire.js";
+
+/**
+ * A tick is half the patience. Waits are counted in ticks, not by the clock: a page that stood still has not read its
+ * socket, and must not blame the gateway for that.
+ */
+const PING_TICKS = 4;
+/** A later try gets up to three times as many, for slow networks. */
+const HANDSHAKE_TICKS = 5;
+
+/** Called once: with the answer, or with the link's `end`. */
+export type Answer = (failure: Failure | undefined, result?: any) => void;
+
+export interface Listener {
+  position(stream: string, id: string, offset: number, gap?: "gap"): void;
+  push(route: string, body: any, stream: string): void;
+  /** Time has passed. Also called for heartbeats, since a hidden tab's timers hardly run. */
+  tick(): void;
+  ended(why: Failure): void;
+}
+
+export class Link {
+  /** Settles with the handshake. */
+  readonly ready: Promise<void>;
+  secret = "";
+  /** The gateway has asked for a move. */
+  isLeaving = false;
+  /** Why it has ended. Its `ran` holds for the requests without an answer. */
+  end?: Failure;
+
+  private readonly asked = new Map<number, { at: number; answer: Answer }>();
+  private readonly timer: ReturnType<typeof setInterval>;
+  private handshake!: Answer;
+  private lastId = 0;
+  private stream = "";
+  private heartbeatMs = 0;
+  private heardAt = Date.now();
+  private tickedAt = Date.now();
+  /** Until a sign of life must have come; 0 if none is awaited. */
+  private ticksLeft: number;
+
+  constructor(
+    readonly url: string,
+    private readonly socket: WebSocket,
+    private readonly patience: number,
+    failures: number,
+    private readonly listener: Listener,
+  ) {
+    this.ready = new Promise((resolve, reject) => (this.handshake = (why) => (why ? reject(why) : resolve())));
+    this.ticksLeft = HANDSHAKE_TICKS * Math.min(1 + failures, 3);
+    this.timer = setInterval(() => this.tick(), patience / 2);
+    socket.binaryType = "arraybuffer";
+    socket.onopen = () => this.send(packet(Type.Handshake, utf8('{"sys":{"millet":{"version":1}}}')));
+    socket.onmessage = (message) => this.read(message.data);
+    socket.onclose = () => this.close();
+    socket.onerror = (event) => this.close(`has failed: ${(event as ErrorEvent)?.message || "network error"}`);
+  }
+
+  request(route: Uint8Array, body: Uint8Array, answer: Answer): void {
+    if (this.end) return answer(this.end);
+    this.lastId = (this.lastId % 0x0fffffff) + 1;
+    this.asked.set(this.lastId, { at: Date.now(), answer });
+    this.send(request(this.lastId, route, body));
+  }
+
+  /** Calls a route of the gateway. `take` runs before the next packet is read; a promise's reaction would not. */
+  ask(route: string, args: object, take?: (result: any) => void): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.request(utf8(route), utf8(JSON.stringify(args)), (why, result) =>
+        why ? reject(why) : resolve(take?.(result)),
+      ),
+    );
+  }
+
+  /** Ends the link unless the gateway shows soon that it is there. */
+  ping(): void {
+    if (this.ticksLeft || this.end) return;
+    this.ticksLeft = PING_TICKS;
+    this.send(packet(Type.Heartbeat, [1]));
+  }
+
+  /** Ends the session. Resolves after the last answers and the farewell, or after `ms`. */
+  logOut(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = after(ms, () => this.close());
+      this.listener.ended = () => resolve(clearTimeout(timer));
+      this.request(utf8("millet.logout"), utf8("{}"), () => {});
+    });
+  }
+
+  close(how = "was closed"): void {
+    const message = `the connection to ${this.url} ${how}`;
+    this.finish({ error: "disconnected", message, ran: "unknown", reconnect: true });
+  }
+
+  private send(bytes: ArrayBuffer): void {
+    try {
+      this.socket.send(bytes);
+    } catch (error) {
+      this.close(`has failed: ${error}`);
+    }
+  }
+
+  private read(message: ArrayBuffer): void {
+    this.heardAt = Date.now();
+    try {
+      for (const [type, body] of packets(message)) if (!this.end) this.take(type, body);
+    } catch (error) {
+      this.close(`cannot be read: ${error}`);
+    }
+    if (this.secret) this.ticksLeft = 0;
+  }
+
+  private take(type: Type, bytes: Uint8Array): void {
+    switch (type) {
+      case Type.Handshake: {
+        const answer = json(bytes);
+        if (answer.code !== 200) return this.finish(answer);
+        this.secret = answer.sys.millet.secret;
+        this.heartbeatMs = answer.sys.heartbeat * 1000;
+        this.send(packet(Type.Acknowledgement));
+        return this.handshake(undefined);
+      }
+      case Type.Heartbeat:
+        if (bytes[0] === 1) this.send(packet(Type.Heartbeat));
+        return this.listener.tick();
+      case Type.Data: {
+        const message = data(bytes);
+        if ("route" in message) return this.listener.push(message.route, message.body, this.stream);
+        const asked = this.asked.get(message.id);
+        this.asked.delete(message.id);
+        return asked?.answer(message.isError ? message.body : undefined, message.body);
+      }
+      case Type.Farewell:
+        return this.finish({ ...json(bytes), ran: "no" });
+      case Type.Position: {
+        const [stream, id, offset, gap] = json(bytes);
+        this.stream = stream;
+        return this.listener.position(stream, id, offset, gap);
+      }
+    }
+  }
+
+  private tick(): void {
+    if (this.ticksLeft && !--this.ticksLeft) return this.close("does not answer");
+    const now = Date.now();
+    const [oldest] = this.asked.values();
+    const isOverdue = oldest && now - Math.max(oldest.at, this.heardAt) >= this.patience;
+    const hasSlept = Math.abs(now - this.tickedAt) > 2 * this.patience;
+    this.tickedAt = now;
+    if (isOverdue || hasSlept || now - this.heardAt > this.heartbeatMs + this.patience) this.ping();
+    this.listener.tick();
+  }
+
+  private finish(why: Failure): void {
+    if (this.end) return;
+    this.end = why;
+    clearInterval(this.timer);
+    this.socket.close();
+    this.handshake(why);
+    for (const { answer } of this.asked.values()) answer(why);
+    this.asked.clear();
+    this.listener.ended(why);
+  }
+}

@@ -1,0 +1,117 @@
+// What a resume needs: the user, the secrets and a position in each stream. A copy is kept in the storage.
+
+import type { Storage } from "./api.js";
+
+/** As many as a resume may show. */
+const SECRETS = 16;
+
+type Position = [id: string, offset: number];
+
+/** The answer to a login. */
+export interface Welcome {
+  user: string;
+  session: number;
+  rooms: string[];
+  positions: Record<string, Position>;
+  expires_in_ms?: number | null;
+}
+
+export class Session {
+  user?: string;
+  number?: number;
+  rooms: readonly string[] = [];
+  private secrets: string[] = [];
+  private positions = new Map<string, Position>();
+  private isUnsaved = false;
+
+  constructor(
+    private storage: Storage | null,
+    private readonly key: string,
+    private readonly report: (error: unknown) => void,
+  ) {
+    Object.assign(this, this.load());
+  }
+
+  /** The argument `resume` for the connection with this secret, which counts from now on: the answer may get lost. */
+  resume(secret: string): object | undefined {
+    if (!this.user) return;
+    const positions = Object.create(null); // A room may be called `__proto__`.
+    this.positions.forEach((position, stream) => (positions[stream] = position));
+    const secrets = [...this.secrets];
+    if (this.secrets.push(secret) > SECRETS) this.secrets.splice(1, 1);
+    this.save();
+    return { user: this.user, secrets, positions };
+  }
+
+  welcome(welcome: Welcome, secret: string): void {
+    this.user = welcome.user;
+    this.number = welcome.session;
+    this.secrets = [secret];
+    this.positions = new Map([...Object.entries(welcome.positions), ...this.positions]);
+    this.setRooms(welcome.rooms);
+  }
+
+  setRooms(rooms: string[]): void {
+    this.rooms = rooms;
+    const streams = new Set(["", ...rooms]);
+    for (const stream of this.positions.keys()) if (!streams.has(stream)) this.positions.delete(stream);
+    this.save();
+  }
+
+  setPosition(stream: string, position: Position): void {
+    this.positions.set(stream, position);
+    this.save();
+  }
+
+  advance(stream: string): void {
+    const position = this.positions.get(stream);
+    if (position) this.setPosition(stream, [position[0], position[1] + 1]);
+  }
+
+  /** Returns the streams that the session had. */
+  forget(): string[] {
+    const streams = new Set(["", ...this.rooms, ...this.positions.keys()]);
+    // The storage may belong to a newer client by now.
+    if (this.user && this.load()?.secrets[0] === this.secrets[0]) this.write((to) => to.removeItem(this.key));
+    this.user = this.number = undefined;
+    this.rooms = [];
+    this.positions.clear();
+    return [...streams];
+  }
+
+  /** For a page that the Back button has brought back: the tab's next page may have resumed meanwhile. */
+  reloadSecrets(): void {
+    const stored = this.load();
+    if (stored && stored.user === this.user && stored.number === this.number) this.secrets = stored.secrets;
+  }
+
+  private load() {
+    try {
+      const text = this.storage?.getItem(this.key);
+      if (!text) return;
+      const { user, number, secrets, positions } = JSON.parse(text);
+      return { user, number, secrets: [...secrets], positions: new Map(positions) };
+    } catch (error) {
+      this.report(error);
+    }
+  }
+
+  /** Once for all packets of a WebSocket message. */
+  private async save(): Promise<void> {
+    if (this.isUnsaved || !this.storage) return;
+    this.isUnsaved = true;
+    await undefined;
+    this.isUnsaved = false;
+    const { user, number, secrets, positions } = this;
+    if (user) this.write((to) => to.setItem(this.key, JSON.stringify({ user, number, secrets, positions: [...positions] })));
+  }
+
+  private write(change: (storage: Storage) => void): void {
+    try {
+      if (this.storage) change(this.storage);
+    } catch (error) {
+      this.storage = null;
+      this.report(error);
+    }
+  }
+}

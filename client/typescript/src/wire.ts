@@ -1,0 +1,72 @@
+// Packets as bytes. No state, and no need for TextEncoder, which some game engines lack.
+
+export const enum Type {
+  Handshake = 1,
+  Acknowledgement,
+  Heartbeat,
+  Data,
+  Farewell,
+  Position,
+}
+
+/** A response has an id, a push a route. */
+export type Data = { id: number; isError: boolean; body: any } | { route: string; body: any };
+
+const PUSH = 0x06;
+const ERROR = 0x24;
+const decoder = typeof TextDecoder === "function" ? new TextDecoder() : undefined;
+
+export function utf8(text: string): Uint8Array {
+  if (typeof TextEncoder === "function") return new TextEncoder().encode(text);
+  return Uint8Array.from(unescape(encodeURIComponent(text)), (c) => c.charCodeAt(0));
+}
+
+function text(bytes: Uint8Array): string {
+  if (decoder) return decoder.decode(bytes);
+  return decodeURIComponent(escape(bytes.reduce((all, byte) => all + String.fromCharCode(byte), "")));
+}
+
+export function json(bytes: Uint8Array): any {
+  return JSON.parse(text(bytes));
+}
+
+/** A whole buffer, since some engines cannot send a view. */
+export function packet(type: Type, ...parts: ArrayLike<number>[]): ArrayBuffer {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  const bytes = new Uint8Array(4 + length);
+  let at = 0;
+  for (const part of [[type, length >> 16, length >> 8, length], ...parts]) {
+    bytes.set(part, at);
+    at += part.length;
+  }
+  return bytes.buffer;
+}
+
+export function request(id: number, route: Uint8Array, body: Uint8Array): ArrayBuffer {
+  const head = [0];
+  for (; id > 127; id >>>= 7) head.push((id & 127) | 128);
+  return packet(Type.Data, head, [id, route.length], route, body);
+}
+
+/** The packets of one WebSocket message. */
+export function* packets(message: ArrayBuffer): Generator<[Type, Uint8Array]> {
+  const bytes = new Uint8Array(message);
+  for (let at = 0; at < bytes.length; ) {
+    const end = at + 4 + ((bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]);
+    if (end > bytes.length) throw new Error("a packet is cut short");
+    yield [bytes[at], bytes.subarray(at + 4, end)];
+    at = end;
+  }
+}
+
+export function data(bytes: Uint8Array): Data {
+  if (bytes[0] === PUSH) {
+    const end = 2 + bytes[1];
+    return { route: text(bytes.subarray(2, end)), body: json(bytes.subarray(end)) };
+  }
+  let id = 0;
+  let at = 1;
+  do id += (bytes[at] & 127) * 128 ** (at - 1);
+  while (bytes[at++] > 127);
+  return { id, isError: bytes[0] === ERROR, body: json(bytes.subarray(at)) };
+}

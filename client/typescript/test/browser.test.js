@@ -1,0 +1,117 @@
+// The SDK in Chromium, against real nodes: what a tab goes through.
+
+import { deepEqual, equal, rejects } from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { after, describe, test } from "node:test";
+import { connect } from "@millet/client";
+import WebSocket from "ws";
+import { Player, network, startChromium, startNode, token, until } from "./rig.js";
+
+const web = createServer((request, response) => {
+  const isScript = request.url === "/sdk.js";
+  response.setHeader("content-type", isScript ? "text/javascript" : "text/html");
+  response.end(isScript ? readFileSync("dist/esm/index.js") : "<!doctype html>");
+});
+await once(web.listen(0, "127.0.0.1"), "listening");
+const origin = `http://127.0.0.1:${web.address().port}`;
+// No heartbeat of `node` comes during a test, so only the SDK can find a dead connection.
+const [browser, node] = await Promise.all([
+  startChromium(),
+  startNode({ MILLET_NODE_CLIENT_ORIGINS: origin, MILLET_NODE_CLIENT_HEARTBEAT_MS: "600000" }),
+]);
+const strict = await node.startGateway({ MILLET_NODE_CLIENT_ORIGINS: origin, MILLET_NODE_CLIENT_HEARTBEAT_MS: "1000" });
+const friend = await connect(node.url, { WebSocket, token: token("friend"), patience: 20_000 });
+const context = await browser.newContext();
+
+async function tab(t, user, url, options) {
+  const page = await context.newPage();
+  t.after(() => page.close());
+  await page.goto(origin);
+  const enter = () =>
+    page.evaluate(async ([url, options]) => {
+      window.me = await (await import("/sdk.js")).connect(url, options);
+      window.heard = [];
+      me.on("note", (note) => heard.push(note.text));
+      me.on("gap", () => heard.push("gap"));
+      await new Promise((resolve) => me.on("state", (state) => resolve(heard.push(state))));
+    }, [url, { token: token(user), ...options }]);
+  await enter();
+  const heard = () => page.evaluate("heard");
+  const hears = (last) => until(async () => (await heard()).includes(last)).then(heard);
+  return { page, enter, hears, push: (text) => friend.grain(Player).push({ user, text }) };
+}
+
+describe("in Chromium", { concurrency: 3 }, () => {
+  after(async () => {
+    await Promise.all([friend.close(), browser.close()]);
+    await Promise.all([node.stop(), strict.stop(), web.close()]);
+  });
+
+  test("a tab whose timers do not run, as a hidden one, stays connected", async (t) => {
+    const net = await network(t, strict);
+    const { page, hears, push } = await tab(t, "hidden", net.url);
+    await page.evaluate(() => {
+      for (let timer = setTimeout(() => {}); timer > 0; timer--) clearTimeout(timer);
+      window.setTimeout = window.setInterval = () => 0;
+    });
+    let beats = 0;
+    net.cutsAt = (bytes) => void (beats += bytes.includes("\x03\0\0\x01\x01"));
+    await until(() => beats > 4);
+    await push("still here");
+    deepEqual(await hears("still here"), ["online", "still here"]);
+  });
+
+  test("a frozen tab that the gateway has dropped resumes when it thaws", async (t) => {
+    const net = await network(t, strict);
+    const { page, hears, push } = await tab(t, "frozen", net.url);
+    const devtools = await context.newCDPSession(page);
+    let isDropped = false;
+    net.cutsAt = (bytes) => void (isDropped ||= bytes.includes('"error":"heartbeat"'));
+    // Chromium does not freeze a tab that is driven by a test. The debugger stops it just as well.
+    await devtools.send("Debugger.enable");
+    await devtools.send("Debugger.pause");
+    await until(() => isDropped);
+    await push("meanwhile");
+    await devtools.send("Debugger.resume");
+    deepEqual(await hears("meanwhile"), ["online", "resuming", "online", "meanwhile"]);
+  });
+
+  const hints = {
+    "a sleep": "{ const now = Date.now; Date.now = () => now() + 20_000; }",
+    online: "dispatchEvent(new Event('online'))",
+    visibilitychange: "document.dispatchEvent(new Event('visibilitychange'))",
+  };
+  for (const [name, hint] of Object.entries(hints)) {
+    test(`after ${name} a dead connection is found without a request`, async (t) => {
+      const net = await network(t, node);
+      const { page, hears, push } = await tab(t, name, net.url, { patience: 1000 });
+      net.silence();
+      await push("meanwhile");
+      await page.evaluate(hint);
+      deepEqual(await hears("meanwhile"), ["online", "resuming", "online", "meanwhile"]);
+    });
+  }
+
+  test("a reload resumes with exactly what was missed, though the old connection looks alive", async (t) => {
+    const net = await network(t, node);
+    const { page, enter, hears, push } = await tab(t, "reloader", net.url);
+    await push("before");
+    await hears("before");
+    net.silence();
+    await page.reload();
+    await push("meanwhile");
+    await enter();
+    deepEqual(await hears("meanwhile"), ["online", "meanwhile"]);
+    await friend.grain(Player).kick({ user: "reloader", reason: "enough" });
+    await hears("offline");
+    equal(await page.evaluate("sessionStorage.length"), 0);
+  });
+
+  test("a page whose origin is not listed is told so", async (t) => {
+    const gateway = await node.startGateway({ MILLET_NODE_CLIENT_ORIGINS: "https://play.example" });
+    t.after(() => gateway.stop());
+    await rejects(tab(t, "stranger", gateway.url), /node\.client_origins/);
+  });
+});

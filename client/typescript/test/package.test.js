@@ -1,0 +1,35 @@
+// The package as it is shipped: size, types, and the copy in samples/chat.
+
+import { equal, ok } from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { test } from "node:test";
+import { gzipSync } from "node:zlib";
+import { program, scratch } from "./rig.js";
+
+test("no build is over 10 KB gzipped, and there is no dependency", (t) => {
+  for (const file of ["millet.js", "esm/index.js", "cjs/index.js"]) {
+    const bytes = gzipSync(readFileSync(`dist/${file}`)).length;
+    t.diagnostic(`${file}: ${bytes} bytes`);
+    ok(bytes <= 10_000);
+  }
+  equal(JSON.parse(readFileSync("package.json")).dependencies, undefined);
+  ok(!readFileSync("package-lock.json").includes('"resolved"'), "the lock file names a registry");
+});
+
+test("samples/chat has the current build", () => {
+  ok(readFileSync("dist/millet.js").equals(readFileSync("../../samples/chat/page/millet.js")), "run: npm run sample");
+});
+
+test("generated types fit all three builds, and catch mistakes", () => {
+  for (const part of ["package.json", "dist"]) {
+    cpSync(part, join(scratch, "node_modules/@millet/client", part), { recursive: true });
+  }
+  writeFileSync(join(scratch, "chat.ts"), execFileSync(program("milletctl"), ["sdk", "typescript", "../../samples/chat/src"]));
+  const files = ["usage.mts", "usage.cts"];
+  for (const file of files) cpSync("test/usage.ts", join(scratch, file));
+  const flags = "--noEmit --strict --skipDefaultLibCheck --module node16 --target es2020 --lib es2020".split(" ");
+  const tsc = spawnSync(process.execPath, [resolve("node_modules/typescript/bin/tsc"), ...flags, ...files], { cwd: scratch });
+  equal(tsc.status, 0, `${tsc.stdout}`);
+});
