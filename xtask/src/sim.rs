@@ -18,11 +18,12 @@ use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
 pub const USAGE: &str =
-    "       cargo xtask sim --seeds A..B [--only FAULT] [--aim AIM] [--resume FILE] [--jobs N]
+    "       cargo xtask sim --seeds A..B [--players] [--only FAULT] [--aim AIM] [--resume FILE] [--jobs N]
        cargo xtask sim --controls [--only RULE] [--resume FILE] [--jobs N]
-       cargo xtask sim --twice A..B [--jobs N]
+       cargo xtask sim --twice A..B [--players] [--jobs N]
        cargo xtask sim --table FILE
   --seeds    these seeds, the last one not
+  --players  with gateways and players; give such runs seeds or a FILE of their own
   --aim      aimed at one rule, as its control is
   --resume   adds to the sums in FILE, which is made where it is missing; no seed is counted twice
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
@@ -37,6 +38,7 @@ struct Options {
     seeds: Option<std::ops::Range<u64>>,
     twice: bool,
     controls: bool,
+    players: bool,
     only: Option<String>,
     aim: Option<String>,
     resume: Option<PathBuf>,
@@ -57,6 +59,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     let Some(seeds) = options.seeds else { bail!("name the seeds: --seeds A..B") };
     let campaign = Campaign {
         binary,
+        players: options.players,
         only: options.only,
         aim: options.aim,
         off: None,
@@ -79,7 +82,8 @@ fn write_table(page: &Path, sums: &Path) -> Result<()> {
 fn parse(words: &[&str]) -> Result<Options> {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let (only, aim, resume) = (None, None, None);
-    let mut options = Options { seeds: None, twice: false, controls: false, only, aim, resume, jobs };
+    let mut options =
+        Options { seeds: None, twice: false, controls: false, players: false, only, aim, resume, jobs };
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let mut value = || words.next().copied().with_context(|| format!("{word} needs a value"));
@@ -87,6 +91,7 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--seeds" => options.seeds = Some(range(value()?)?),
             "--twice" => (options.seeds, options.twice) = (Some(range(value()?)?), true),
             "--controls" => options.controls = true,
+            "--players" => options.players = true,
             "--only" => options.only = Some(value()?.to_owned()),
             "--aim" => options.aim = Some(value()?.to_owned()),
             "--resume" => options.resume = Some(value()?.into()),

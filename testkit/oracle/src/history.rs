@@ -8,7 +8,10 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::invariant::Invariant;
+pub use crate::{
+    invariant::Invariant,
+    play::{Play, PlayerLimits, Step, Turn},
+};
 
 /// The version of the format, in every header.
 pub const FORMAT: u32 = 1;
@@ -136,6 +139,10 @@ pub struct Limits {
     pub holding_kinds: Vec<String>,
     /// Fault kinds that may hold up the answers of other sessions than their target's.
     pub pausing_kinds: Vec<String>,
+    /// States that their grains clear. The store forgets a cleared state in time; then it begins with version 1 again.
+    pub cleared_slots: Vec<String>,
+    /// For C1, C2 and C4, which a run with players must give something to check.
+    pub players: PlayerLimits,
 }
 
 impl Default for Limits {
@@ -150,6 +157,8 @@ impl Default for Limits {
             late_us: None,
             holding_kinds: Vec::new(),
             pausing_kinds: Vec::new(),
+            cleared_slots: Vec::new(),
+            players: PlayerLimits::default(),
         }
     }
 }
@@ -404,6 +413,11 @@ pub enum Observed {
         state_hashes: Vec<String>,
         /// Leases that name no living session.
         orphan_leases: u64,
+    },
+    /// A record of the players.
+    Player {
+        /// What one of them did or saw.
+        play: Play,
     },
     /// For the reader of a timeline.
     Note {

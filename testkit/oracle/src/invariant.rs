@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What is checked. I6 (reminders) and I7 (pushes) are not here: neither feature exists yet.
+/// What is checked. I6 (reminders) and I7 (confirmed pushes) are not.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Invariant {
@@ -43,11 +43,17 @@ pub enum Invariant {
     AtMostOne,
     /// A grain that was collected comes back with its state.
     IdleReturn,
+    /// C1: after a newer login, the older client runs no call and gets no new message.
+    OneSession,
+    /// C2: messages arrive in order and once, or a gap is told.
+    Streams,
+    /// C4: a user's grain hears JOINED and LEFT of every session, in this order.
+    Presence,
 }
 
 impl Invariant {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 21] = [
         Self::SingleActivation,
         Self::AcceptedWrites,
         Self::GrainLeases,
@@ -66,7 +72,13 @@ impl Invariant {
         Self::Conservation,
         Self::AtMostOne,
         Self::IdleReturn,
+        Self::OneSession,
+        Self::Streams,
+        Self::Presence,
     ];
+
+    /// Those that only a run with players can judge.
+    pub const OF_PLAYERS: [Self; 3] = [Self::OneSession, Self::Streams, Self::Presence];
 
     /// For people.
     pub fn title(self) -> &'static str {
@@ -86,9 +98,12 @@ impl Invariant {
             Self::Convergence => "I10 convergence",
             Self::Memory => "I11 bounded memory",
             Self::Coverage => "I12 fault coverage",
-            Self::Conservation => "C1  money is conserved",
-            Self::AtMostOne => "C2  at most one singleton",
-            Self::IdleReturn => "C3  idle grains keep state",
+            Self::Conservation => "W1  money is conserved",
+            Self::AtMostOne => "W2  at most one singleton",
+            Self::IdleReturn => "W3  idle grains keep state",
+            Self::OneSession => "C1  one session a user",
+            Self::Streams => "C2  order, and no silent gap",
+            Self::Presence => "C4  gone means gone",
         }
     }
 }

@@ -1,13 +1,13 @@
 //! The oracle of the proof: one history format for simulation and torture, and the checkers that read it.
 //!
-//! - `history`, `reader`, `writer`: the format, as JSON lines.
+//! - `history`, `play`, `reader`, `writer`: the format, as JSON lines.
 //! - `run`: a history put together.
 //! - `checks`: one file per family of invariants; `wgl` and
 //!   `frontier` search the order of a register's operations.
 //! - `verdict`, `report`, `findings`, `timeline`, `failover`, `spread`: the judgement, and how it is shown.
 //!
-//! Invariants are those of the guarantees page, numbered I1 to I12. I6 (reminders at least once) and I7
-//! (safe pushes) are not checked: neither feature exists yet.
+//! Invariants are those of the guarantees page, numbered I1 to I12, and its promises to players C1, C2 and C4.
+//! W1 to W3 are the workload's own. I6 (reminders at least once) and I7 (confirmed pushes) are not checked.
 //!
 //! The crate knows nothing of Millet itself: its types are the history's own.
 
@@ -17,6 +17,7 @@ mod findings;
 mod frontier;
 pub mod history;
 mod invariant;
+mod play;
 mod reader;
 mod report;
 mod run;

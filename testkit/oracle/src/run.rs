@@ -4,7 +4,9 @@
 use std::{collections::HashMap, io::BufRead};
 
 use crate::{
-    history::{Call, Epoch, Fault, Header, Line, Micros, Observed, OpId, Phase, Served, Value, Workload},
+    history::{
+        Call, Epoch, Fault, Header, Line, Micros, Observed, OpId, Phase, Play, Served, Value, Workload,
+    },
     reader::{HistoryError, Reader},
 };
 
@@ -130,6 +132,8 @@ pub struct Run {
     pub phases: Vec<(Phase, Micros)>,
     /// How the cluster stood.
     pub settled: Vec<Settled>,
+    /// What players did and saw, in the order of the lines.
+    pub plays: Vec<(Micros, Play)>,
     /// Notes for timelines.
     pub notes: Vec<(Micros, String)>,
     /// The time of the end line; without it the run did not finish.
@@ -216,6 +220,7 @@ impl Run {
             Observed::Settled { leaders, state_hashes, orphan_leases } => {
                 self.settled.push(Settled { leaders, state_hashes, orphan_leases });
             }
+            Observed::Player { play } => self.plays.push((at, play)),
             Observed::Note { text } => self.notes.push((at, text)),
         }
     }

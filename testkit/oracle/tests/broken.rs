@@ -2,6 +2,8 @@
 //! fault passes.
 
 mod common;
+#[path = "broken/players.rs"]
+mod players;
 
 use common::{History, accepted, account, by, entry, epoch, invalid, refused};
 use millet_oracle::{
@@ -161,6 +163,15 @@ fn i1_a_version_with_a_gap_is_refused() {
     stored.stored(12, 5, epoch(5, 1), 1).stored(13, 5, epoch(5, 1), 3);
     stored.ledger(50, 9, 9, vec![entry(1, 1, 5), entry(2, 2, 5), entry(3, 3, 9)]);
     refused(&stored, Invariant::AcceptedWrites, "version 3 of ledger was stored after 1");
+}
+
+#[test]
+fn i1_only_a_state_that_is_cleared_may_begin_again() {
+    let mut h = History::new();
+    h.stored(12, 5, epoch(5, 1), 2).stored(13, 9, epoch(9, 1), 1);
+    refused(&h, Invariant::AcceptedWrites, "version 1 of ledger was stored after 2");
+    h.header.limits.cleared_slots.push("ledger".into());
+    accepted(&h, Invariant::AcceptedWrites);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use millet_core::store::StateStore;
 use millet_oracle::history::{Phase, Workload};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_raft_meta::client::{ClientOptions, StateClient};
-use millet_workload::{StoreRegisters, client, converge, read_back, store_client};
+use millet_workload::{Players, StoreRegisters, client, converge, read_back, store_client};
 use tokio::sync::watch;
 
 use crate::{
@@ -23,6 +23,8 @@ use crate::{
 
 /// Connections to the state store: enough for each of its clients to have its own.
 const STORES: usize = 6;
+/// Mean pause of a player, and between the messages of a stream.
+const PLAYER_PAUSE: Duration = Duration::from_millis(200);
 /// How long the operator waits for one answer.
 const ASKED: Duration = Duration::from_secs(2);
 
@@ -60,6 +62,20 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
                 Workload::Store => store_client(role, stores, settings, recorder, stopped).await,
                 _ => client(role, ways, settings, recorder, stopped).await,
             }
+            shared.done.lock().stopped += 1;
+        });
+    }
+    if params.players {
+        let players = Players {
+            net: machine.world().net,
+            gateways: params.gateways(),
+            seed: params.seed_of(4),
+            pause: PLAYER_PAUSE,
+            recorder: recorder.clone(),
+        };
+        let (playing, shared) = (players.run(ways.clone(), stopped.clone()), shared.clone());
+        tokio::spawn(async move {
+            playing.await;
             shared.done.lock().stopped += 1;
         });
     }

@@ -81,7 +81,7 @@ pub struct Cluster {
 pub struct Done {
     /// Grains that did not answer after the faults, once all were asked.
     pub converged: Option<usize>,
-    /// Clients that have stopped.
+    /// Clients that have stopped; all players count as one.
     pub stopped: usize,
     /// Grains that could not be read back, once all were asked.
     pub read: Option<usize>,

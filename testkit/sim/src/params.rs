@@ -7,7 +7,7 @@ use millet::config::Config;
 use millet_core::{control::Point, world::Entropy as _};
 use millet_oracle::history::Workload;
 use millet_testkit::SeededEntropy;
-use millet_workload::Settings;
+use millet_workload::{Players, Settings};
 
 use crate::{aim::Aim, nemesis::Kind};
 
@@ -97,6 +97,8 @@ pub struct Params {
     pub engine: &'static str,
     /// Nothing breaks: an operator lets nodes leave, drains them and moves grains, one step at a time.
     pub orderly: bool,
+    /// Whether players connect. Then every worker is a gateway, and one more node is nothing else.
+    pub players: bool,
     /// What it is aimed at.
     pub aim: Option<Aim>,
     /// What is left out, to see that this does not pass.
@@ -107,6 +109,8 @@ pub struct Params {
 const PEER: u16 = 7400;
 /// The port for outside callers.
 const API: u16 = 7401;
+/// The port for players.
+const CLIENT: u16 = 7403;
 /// Faults begin when the cluster has had time to form.
 pub const CALM: Duration = Duration::from_secs(5);
 
@@ -179,6 +183,7 @@ impl Params {
             step_ms: [1, 3, 7, 7, 7, 7][usize::try_from(dice.below(6)).unwrap_or(0)],
             in_step: dice.below(3) > 0,
             orderly,
+            players: false,
             aim: None,
             without: None,
         }
@@ -213,7 +218,8 @@ impl Params {
     pub fn nodes(&self) -> Vec<(String, bool, bool)> {
         let metas = (1..=self.metas).map(|n| (format!("m{n}"), true, self.together));
         let more = if self.together { self.workers.saturating_sub(self.metas) } else { self.workers };
-        metas.chain((1..=more).map(|n| (format!("w{n}"), false, true))).collect()
+        let gateway = self.players.then(|| ("g1".to_owned(), false, false));
+        metas.chain((1..=more).map(|n| (format!("w{n}"), false, true))).chain(gateway).collect()
     }
 
     /// The settings of one node.
@@ -241,6 +247,9 @@ impl Params {
         node.snapshot_every = self.snapshot_every;
         node.log_segment_bytes = 256 * 1024;
         config.security.allow_plaintext = true;
+        if self.is_gateway(member, worker) {
+            Players::configure(&mut config, format!("0.0.0.0:{CLIENT}"));
+        }
         config
     }
 
@@ -253,6 +262,18 @@ impl Params {
     pub fn apis(&self) -> Vec<String> {
         let workers = self.nodes().into_iter().filter(|(_, _, worker)| *worker);
         workers.map(|(name, ..)| format!("{name}:{API}")).collect()
+    }
+
+    /// Whether players connect to such a node.
+    pub fn is_gateway(&self, member: bool, worker: bool) -> bool {
+        self.players && (worker || !member)
+    }
+
+    /// Where players connect.
+    pub fn gateways(&self) -> Vec<String> {
+        let gateways =
+            self.nodes().into_iter().filter(|(_, member, worker)| self.is_gateway(*member, *worker));
+        gateways.map(|(name, ..)| format!("{name}:{CLIENT}")).collect()
     }
 
     /// What the callers do.

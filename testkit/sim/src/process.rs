@@ -13,7 +13,7 @@ use millet_core::{Clock as _, GrainId, SessionId};
 use millet_directory::HandedTo;
 use millet_raft_meta::Member;
 use millet_runtime::Migrated;
-use millet_workload::{Host, install};
+use millet_workload::{Host, Players, install};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -51,13 +51,17 @@ pub struct Probe {
     pub orders: Option<mpsc::Sender<(Order, Outcome)>>,
 }
 
-/// Runs a node that is a member, a worker or both.
+/// Runs a node that is a member, a worker, both, or only a gateway.
 pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool), probe: Arc<Mutex<Probe>>) {
     let config = shared.params.config(&machine.name, roles.0, roles.1);
     let (linger, stage) = (Duration::from_millis(shared.params.linger_ms), shared.stage.subscribe());
     let lingers = move || if *stage.borrow() == Stage::Faults { linger } else { Duration::ZERO };
     let host = Host::simulated(STARTS.fetch_add(1, Ordering::Relaxed), Some(shared.leases.clone()), lingers);
-    let node = match install(Node::builder().config(config), &host).launch_in(machine.world()).await {
+    let mut builder = install(Node::builder().config(config), &host);
+    if shared.params.is_gateway(roles.0, roles.1) {
+        builder = Players::install(builder);
+    }
+    let node = match builder.launch_in(machine.world()).await {
         Ok(node) => node,
         Err(e) => return (machine.world().fatal)(format!("does not start: {e}")),
     };

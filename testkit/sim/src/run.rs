@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use mad_turmoil::{rand::set_rng, time::SimClocksGuard};
 use millet_core::control::{self, Accepted};
 use millet_oracle::{Header, Invariant, Limits, Verdict, check_history, history::Observed};
-use millet_workload::{Buffer, Leases, Recorder, recorded};
+use millet_workload::{Buffer, Leases, Players, Recorder, recorded};
 use parking_lot::Mutex;
 use serde::Serialize;
 
@@ -48,6 +48,8 @@ pub struct Outcome {
 /// What a run is asked to be.
 pub struct Asked {
     pub seed: u64,
+    /// Whether players connect too.
+    pub players: bool,
     /// Faults of this kind only.
     pub only: Option<Kind>,
     /// Whether it is aimed.
@@ -61,7 +63,7 @@ pub struct Asked {
 /// Runs one seed.
 pub fn seed(asked: &Asked) -> Result<Outcome> {
     let drawn = Params::of(asked.seed, asked.only, asked.aim);
-    let params = Arc::new(Params { without: asked.without, ..drawn });
+    let params = Arc::new(Params { without: asked.without, players: asked.players, ..drawn });
     // Everything that asks the system for random numbers or the time gets simulated ones from here on.
     set_rng(rand::SeedableRng::seed_from_u64(asked.seed));
     let clocks = SimClocksGuard::init();
@@ -138,13 +140,19 @@ fn header(params: &Params) -> Header {
     // Aimed runs may call no sharded grain.
     requires.extend(params.aim.is_none().then_some(ShardLeases));
     let names = |kinds: &[Kind]| kinds.iter().map(|kind| kind.name().to_owned()).collect();
-    let limits = Limits {
+    let mut limits = Limits {
         requires,
         late_us: Some(LATE_US),
         holding_kinds: names(&[Kind::Partition, Kind::OneWay, Kind::Hold, Kind::PointStall]),
         pausing_kinds: names(&[Kind::Stall]),
         ..Limits::default()
     };
+    if params.players {
+        // Of `millet.User` and `millet.Room` (E11).
+        limits.cleared_slots = vec!["stream".into()];
+        limits.players =
+            Players::limits(names(&[Kind::Reset, Kind::Drain, Kind::Move, Kind::ClockRate, Kind::WallJump]));
+    }
     let off = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
     let rules_off = off.split(',').filter(|r| !r.is_empty()).map(str::to_owned).collect();
     Header { limits, rules_off, ..Header::new("sim", params.seed, params.ttl_ms * 1_000) }
@@ -158,7 +166,7 @@ fn drive(
     nemesis: &mut Nemesis,
     broken: &mut Vec<String>,
 ) -> Result<()> {
-    let clients = params.load().roles().len();
+    let clients = params.load().roles().len() + usize::from(params.players);
     let mut stage = Stage::Faults;
     let mut since = Duration::ZERO;
     while stage != Stage::Over {

@@ -14,15 +14,15 @@ fn trace(seed: u64, more: &[&str]) -> (String, u64) {
     (hash, outcome["events"].as_u64().expect("a trace has events"))
 }
 
-/// With faults, on redb and on sled, twice: once as it is, once with log lines, which must not change what happens.
+/// With faults, on redb and on sled, one of them with players. Log lines must not change what happens.
 #[test]
 fn the_same_seed_gives_the_same_trace_and_another_seed_another() {
-    let seen = [16, 6].map(|seed| {
-        let first = trace(seed, &[]);
+    let seen = [(16, &["--players"][..]), (6, &[])].map(|(seed, more)| {
+        let first = trace(seed, more);
         assert!(first.1 > 1_000, "seed {seed} is a run in which something happens: {first:?}");
         first
     });
-    assert_eq!(seen[0], trace(16, &["--log", "warn"]), "log lines change nothing");
+    assert_eq!(seen[0], trace(16, &["--players", "--log", "warn"]), "log lines change nothing");
     assert_eq!(seen[1], trace(6, &[]));
     assert_ne!(seen[0], seen[1], "different seeds are different runs");
 }

@@ -18,6 +18,8 @@ pub struct NodeSpec {
     pub peer: String,
     /// Where it listens for callers; empty: nowhere.
     pub api: String,
+    /// Where a worker listens for players.
+    pub gateway: String,
     /// Where a member listens for administrators; empty: nowhere.
     pub admin: String,
     /// The metadata members' peer addresses.

@@ -13,14 +13,16 @@ use anyhow::{Context, Result};
 use millet::{
     adapters::meta::{Clients, ClusterStore},
     client::Client,
-    world::{Dial, OsClock, Tasks},
+    world::{Dial, OsClock, OsNet, Tasks},
 };
 use millet_oracle::{
     Header, Verdict, check_history,
     history::{Invariant, Limits, Observed, Workload},
 };
 use millet_raft_meta::client::ClientOptions;
-use millet_workload::{Recorder, Settings, StoreRegisters, client, converge, read_back, store_client};
+use millet_workload::{
+    Players, Recorder, Settings, StoreRegisters, client, converge, read_back, store_client,
+};
 use tokio::{sync::watch, task::JoinSet};
 
 use crate::{cluster::Cluster, nemesis::Kind, node::routes::Routed};
@@ -29,6 +31,8 @@ use crate::{cluster::Cluster, nemesis::Kind, node::routes::Routed};
 const DEADLINE: Duration = Duration::from_secs(6);
 /// What one process may have resident: far above what this load needs, far below what a leak would take.
 const RSS_BYTES: u64 = 512 * 1024 * 1024;
+/// Mean pause of a player, and between the messages of a stream.
+const PLAYER_PAUSE: Duration = Duration::from_millis(400);
 /// Reading everything back, per pass.
 const READ_BACK: Duration = Duration::from_secs(60);
 
@@ -64,6 +68,7 @@ pub fn record(dir: &Path, seed: u64, ttl: Duration, kinds: &[Kind]) -> Result<(A
         rss_bytes: Some(RSS_BYTES),
         effects: kinds.iter().map(|k| (k.name().to_owned(), 1)).collect(),
         requires: REQUIRED.to_vec(),
+        players: Players::limits([Kind::ResetLinks, Kind::ClockJump].map(|k| k.name().into()).into()),
         ..Limits::default()
     };
     let to = BufWriter::new(File::create(&file).context("creating the history")?);
@@ -89,6 +94,9 @@ impl Traffic {
                 clients.spawn(client(role, ways.clone(), settings, recorder, stop));
             }
         }
+        let (net, gateways) = (Arc::new(OsNet), cluster.links.gateways());
+        let players = Players { net, gateways, seed, pause: PLAYER_PAUSE, recorder: recorder.clone() };
+        clients.spawn(players.run(ways.clone(), stopped));
         Ok(Self { ways, stores, recorder, stop, clients, file })
     }
 

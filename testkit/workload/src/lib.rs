@@ -5,6 +5,7 @@
 //! - `recorder`: the history as it comes about.
 //! - `way`: how a client gets into the cluster, in process or over the network.
 //! - `load`: the clients; `ask`: their calls; `settings`: who does how much.
+//! - `players`: clients of the gateways.
 //! - `read_back`: after the faults, and after the load.
 //! - `store_register`: registers straight in a state store.
 //!
@@ -16,6 +17,7 @@ pub mod grains;
 mod host;
 mod leases;
 mod load;
+mod players;
 mod read_back;
 mod recorder;
 mod settings;
@@ -27,6 +29,7 @@ pub use grains::install;
 pub use host::{Host, recorded};
 pub use leases::Leases;
 pub use load::{Stop, client};
+pub use players::Players;
 pub use read_back::{converge, read_back};
 pub use recorder::{Buffer, Recorder};
 pub use settings::{Role, Settings};

@@ -116,6 +116,13 @@ impl Recorder {
         failed.map_or(flushed, Err)
     }
 
+    /// A number that nothing else in the history has, higher than all before it.
+    pub(crate) fn number(&self) -> u64 {
+        let mut state = self.state.lock();
+        state.next_op += 1;
+        state.next_op - 1
+    }
+
     /// An operation on another key may reach this one, which is to be read back then.
     pub(crate) fn reaches(&self, workload: Workload, key: u64) {
         self.state.lock().asked.insert((workload, key));

@@ -27,6 +27,8 @@ const LOOK: Duration = Duration::from_millis(20);
 /// How seeds are run.
 pub struct Campaign {
     pub binary: PathBuf,
+    /// Whether players connect too.
+    pub players: bool,
     /// Faults of this kind only.
     pub only: Option<String>,
     /// What runs are aimed at.
@@ -101,7 +103,9 @@ impl Sums {
         if self.done.len() >= ENOUGH {
             verdict.cover(&self.kinds.iter().map(|kind| (kind.clone(), 1)).collect());
             for (invariant, tally) in &mut verdict.invariants {
-                if !narrowed && *invariant != Invariant::Memory && tally.standing() == Standing::Idle {
+                // A seed with players fails by itself if their checks have nothing.
+                let may_idle = *invariant == Invariant::Memory || Invariant::OF_PLAYERS.contains(invariant);
+                if !narrowed && !may_idle && tally.standing() == Standing::Idle {
                     tally.invalid.push("no seed had anything to check".into());
                 }
             }
@@ -284,6 +288,7 @@ impl Campaign {
 
     fn args(&self, seed: u64) -> Vec<String> {
         let mut args = vec!["--seed".to_owned(), seed.to_string()];
+        args.extend(self.players.then(|| "--players".to_owned()));
         args.extend(self.only.iter().flat_map(|kind| ["--only".to_owned(), kind.clone()]));
         args.extend(self.without.iter().flat_map(|part| ["--without".to_owned(), part.clone()]));
         args.extend(self.aim.iter().flat_map(|aim| ["--aim".to_owned(), aim.clone()]));

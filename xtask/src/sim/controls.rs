@@ -33,6 +33,8 @@ enum Show {
     Any,
     /// Faults of this kind.
     Only(&'static str),
+    /// Players, under faults of this kind.
+    Players(&'static str),
     /// Runs aimed at it.
     Aim(&'static str),
 }
@@ -58,7 +60,7 @@ impl Control {
     fn campaign(&self, binary: &Path, jobs: usize, is_off: bool) -> Campaign {
         let (only, aim) = match self.show {
             Show::Any => (None, None),
-            Show::Only(kind) => (Some(kind.to_owned()), None),
+            Show::Only(kind) | Show::Players(kind) => (Some(kind.to_owned()), None),
             Show::Aim(aim) => (None, Some(aim.to_owned())),
         };
         let (off, without) = match self.off {
@@ -66,7 +68,8 @@ impl Control {
             Off::Rule(rule) => (Some(rule.to_owned()), None),
             Off::Part(part) => (None, Some(part.to_owned())),
         };
-        Campaign { binary: binary.to_owned(), only, aim, off, without, jobs }
+        let players = matches!(self.show, Show::Players(_));
+        Campaign { binary: binary.to_owned(), players, only, aim, off, without, jobs }
     }
 }
 
@@ -90,6 +93,7 @@ const CONTROLS: &[Control] = &[
     Control::rule("R17", Show::Aim("watch"), "R17", "a watch without revision, that goes back"),
     Control::rule("R12", Show::Aim("exit"), "I1d ", "the deadline in a global"),
     Control::rule("Exit", Show::Aim("exit"), "I1d ", "no exit check"),
+    Control::rule("E10", Show::Players("node_crash"), "C2 ", "a stream that keeps its id over a crash"),
     Control::part("load", "INVALID I2 ", "nobody calls"),
     Control::part("faults", "I12", "no fault begins"),
     Control::part("read_back", "INVALID I2 ", "nothing is read once more at the end"),

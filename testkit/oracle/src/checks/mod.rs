@@ -6,6 +6,7 @@ mod ids;
 mod late;
 mod leases;
 mod ledger;
+mod players;
 mod register;
 mod surroundings;
 mod transfers;
@@ -27,6 +28,7 @@ pub(crate) fn all(findings: &mut Findings<'_>) {
     register::check(findings);
     ids::check(findings);
     transfers::check(findings);
+    players::check(findings);
     converge::check(findings);
     surroundings::check(findings);
 }

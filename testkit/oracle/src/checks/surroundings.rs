@@ -33,7 +33,8 @@ pub(super) fn check(f: &mut Findings<'_>) {
     if run.ended.is_none() {
         f.invalid(Invariant::Coverage, "the history has no end line: the run did not finish");
     }
-    for required in &run.header.limits.requires {
+    let of_players = Invariant::OF_PLAYERS.iter().filter(|_| run.header.limits.players.count > 0);
+    for required in run.header.limits.requires.iter().chain(of_players) {
         if f.tallies.get(required).is_none_or(|t| t.standing() == Standing::Idle) {
             f.invalid(*required, "nothing was there to check");
         }

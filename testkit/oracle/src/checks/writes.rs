@@ -30,6 +30,7 @@ pub(super) fn check(f: &mut Findings<'_>) {
         if let Some(before) = stored.insert((write.grain, slot), (*epoch, version))
             && before != (*epoch, version)
             && version != before.1 + 1
+            && !(version == 1 && run.header.limits.cleared_slots.contains(slot))
         {
             violated(format!("version {version} of {slot} was stored after {}", before.1));
         }

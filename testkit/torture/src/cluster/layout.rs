@@ -18,7 +18,7 @@ use crate::{
 
 /// Positions of the metadata members, which host nothing.
 pub const MEMBERS: Range<usize> = 0..3;
-/// Positions of the workers, which host grains and are no members.
+/// Positions of the workers, which host grains, are gateways, and are no members.
 pub const WORKERS: Range<usize> = 3..6;
 /// How many nodes there are.
 pub const NODES: usize = WORKERS.end;
@@ -29,6 +29,7 @@ pub const CLIENTS: usize = NODES;
 const PEER: u16 = 7400;
 const API: u16 = 7401;
 const ADMIN: u16 = 7402;
+const GATEWAY: u16 = 7403;
 
 /// Addresses of every node.
 pub struct Layout {
@@ -36,6 +37,7 @@ pub struct Layout {
     peers: Vec<SocketAddr>,
     apis: Vec<SocketAddr>,
     admins: Vec<SocketAddr>,
+    gateways: Vec<SocketAddr>,
 }
 
 impl Layout {
@@ -43,20 +45,27 @@ impl Layout {
     pub fn new(apart: bool) -> Result<Self> {
         if apart {
             let at = |port| (0..NODES).map(|i| SocketAddr::new(IpAddr::V4(netns::own(i)), port)).collect();
-            return Ok(Self { apart, peers: at(PEER), apis: at(API), admins: at(ADMIN) });
+            return Ok(Self {
+                apart,
+                peers: at(PEER),
+                apis: at(API),
+                admins: at(ADMIN),
+                gateways: at(GATEWAY),
+            });
         }
         let held: Vec<_> =
-            (0..3 * NODES).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<std::io::Result<_>>()?;
+            (0..4 * NODES).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<std::io::Result<_>>()?;
         let at: Vec<_> = held.iter().map(TcpListener::local_addr).collect::<std::io::Result<_>>()?;
         Ok(Self {
             apart,
             peers: at[..NODES].to_vec(),
             apis: at[NODES..2 * NODES].to_vec(),
-            admins: at[2 * NODES..].to_vec(),
+            admins: at[2 * NODES..3 * NODES].to_vec(),
+            gateways: at[3 * NODES..].to_vec(),
         })
     }
 
-    /// One proxy for each directed pair of nodes, and one from the clients to each worker.
+    /// One proxy for each directed pair of nodes, and two from the clients to each worker.
     pub fn routes(&self) -> Vec<Route> {
         let mut routes = Vec::new();
         for from in 0..NODES {
@@ -66,6 +75,9 @@ impl Layout {
         }
         routes.extend(MEMBERS.map(|to| self.route(CLIENTS, to, self.peers[to])));
         routes.extend(WORKERS.map(|to| self.route(CLIENTS, to, self.apis[to])));
+        routes.extend(
+            WORKERS.map(|to| Route { is_gateway: true, ..self.route(CLIENTS, to, self.gateways[to]) }),
+        );
         routes
     }
 
@@ -73,7 +85,13 @@ impl Layout {
         let listen =
             if self.apart && from != CLIENTS { netns::stand_in(from, to) } else { Ipv4Addr::LOCALHOST };
         let source = self.apart.then(|| IpAddr::V4(netns::stand_in(to, from)));
-        Route { pair: (from, to), listen: SocketAddr::new(IpAddr::V4(listen), 0), target, source }
+        Route {
+            pair: (from, to),
+            is_gateway: false,
+            listen: SocketAddr::new(IpAddr::V4(listen), 0),
+            target,
+            source,
+        }
     }
 
     /// What members call each other.
@@ -96,6 +114,7 @@ impl Layout {
             member,
             peer: self.peers[i].to_string(),
             api: if member { String::new() } else { self.apis[i].to_string() },
+            gateway: self.gateways[i].to_string(),
             admin: if member { self.admins[i].to_string() } else { String::new() },
             members: self.members(),
             routes,

@@ -25,6 +25,8 @@ pub type Pair = (usize, usize);
 pub struct Route {
     /// From whom to whom.
     pub pair: Pair,
+    /// It leads to the port for players. It shares the faults of its pair's other proxy.
+    pub is_gateway: bool,
     /// Where the proxy listens; port 0 takes a free one.
     pub listen: SocketAddr,
     /// What it leads to.
@@ -43,7 +45,7 @@ struct Way {
 pub struct Links {
     ways: BTreeMap<Pair, Way>,
     up: BTreeMap<usize, watch::Sender<bool>>,
-    at: BTreeMap<Pair, SocketAddr>,
+    at: BTreeMap<(Pair, bool), SocketAddr>,
     _proxies: JoinSet<()>,
 }
 
@@ -70,7 +72,7 @@ impl Links {
         for mut route in routes {
             // Bound once now, so that the port is known; then again whenever the target is up.
             route.listen = TcpListener::bind(route.listen).await?.local_addr()?;
-            at.insert(route.pair, route.listen);
+            at.insert((route.pair, route.is_gateway), route.listen);
             let (from, to) = route.pair;
             let ends = |pair: &Pair| (ways[pair].condition.subscribe(), ways[pair].flow.clone());
             let proxy =
@@ -82,7 +84,12 @@ impl Links {
 
     /// Where `pair.0` dials to reach `pair.1`.
     pub fn at(&self, pair: Pair) -> SocketAddr {
-        self.at[&pair]
+        self.at[&(pair, false)]
+    }
+
+    /// Where players dial to reach the gateways.
+    pub fn gateways(&self) -> Vec<String> {
+        self.at.iter().filter(|((_, is_gateway), _)| *is_gateway).map(|(_, at)| at.to_string()).collect()
     }
 
     /// Whether a node's process is there: connections to it are taken, else refused and reset.
@@ -244,7 +251,7 @@ mod tests {
     async fn links() -> Links {
         let target = echo().await;
         let listen = "127.0.0.1:0".parse().expect("an address");
-        let route = Route { pair: (0, 1), listen, target, source: None };
+        let route = Route { pair: (0, 1), is_gateway: false, listen, target, source: None };
         Links::start(vec![route]).await.expect("a proxy")
     }
 

@@ -12,7 +12,7 @@ use millet::{
     world::{OsClock, RealDisk, World},
 };
 use millet_core::Clock;
-use millet_workload::{Host, install};
+use millet_workload::{Host, Players, install};
 
 use crate::{
     probe::Probe,
@@ -45,7 +45,7 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
     let mut builder = Node::builder().config(config(&spec));
     let host = Host::new(spec.start);
     if !spec.member {
-        builder = install(builder.grain::<Probe>(), &host);
+        builder = Players::install(install(builder.grain::<Probe>(), &host));
     }
     let io = tokio::runtime::Handle::current();
     let node = io.spawn(builder.launch_in(world)).await??;
@@ -93,6 +93,9 @@ fn config(spec: &NodeSpec) -> Config {
     config.node.admin_permission = "destroy".into();
     config.security.allow_plaintext = true;
     config.node.members = spec.members.clone();
+    if !spec.member {
+        Players::configure(&mut config, spec.gateway.clone());
+    }
     config
 }
 

@@ -1,11 +1,13 @@
 //! The workload's grains. Each answers with its token and its life beside what was asked, so that the
-//! oracle can tell activations apart.
+//! oracle can tell activations apart. `lobby` and `player` do not; they are for [`Players`](crate::Players).
 
 pub mod account;
 pub mod counter;
 pub mod diary;
 pub mod issuer;
 mod ledger;
+pub mod lobby;
+pub mod player;
 pub mod register;
 pub mod singleton;
 pub mod sleeper;
@@ -16,7 +18,7 @@ pub use ledger::{Appended, Pages};
 
 use crate::host::Host;
 
-/// Gives a node all grains of the workload.
+/// Gives a node all grains of the workload but the players'.
 #[must_use]
 pub fn install(node: NodeBuilder, host: &Host) -> NodeBuilder {
     node.resource(host.clone())
