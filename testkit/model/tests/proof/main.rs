@@ -1,6 +1,8 @@
 //! The models, explored to their bounds; and each rule switched off, which must be seen.
 
 mod grain;
+mod session;
 mod shard;
 mod store;
+mod stream;
 mod timed;
