@@ -57,7 +57,11 @@ export class Link {
     socket.onopen = () => this.send(packet(Type.Handshake, utf8('{"sys":{"millet":{"version":1}}}')));
     socket.onmessage = (message) => this.read(message.data);
     socket.onclose = () => this.close();
-    socket.onerror = (event) => this.close(`has failed: ${(event as ErrorEvent)?.message || "network error"}`);
+    socket.onerror = (event) => {
+      // Browsers do not tell a page why.
+      const guess = this.secret ? "network error" : "no gateway is there, or node.client_origins lacks this page";
+      this.close(`has failed: ${(event as ErrorEvent)?.message || guess}`);
+    };
   }
 
   request(route: Uint8Array, body: Uint8Array, answer: Answer): void {

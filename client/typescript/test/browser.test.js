@@ -1,6 +1,6 @@
 // The SDK in Chromium, against real nodes: what a tab goes through.
 
-import { deepEqual, equal, rejects } from "node:assert/strict";
+import { deepEqual, equal } from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -109,9 +109,10 @@ describe("in Chromium", { concurrency: 3 }, () => {
     equal(await page.evaluate("sessionStorage.length"), 0);
   });
 
-  test("a page whose origin is not listed is told so", async (t) => {
+  test("a page whose origin is not listed is not let in, and the error names the setting", async (t) => {
     const gateway = await node.startGateway({ MILLET_NODE_CLIENT_ORIGINS: "https://play.example" });
     t.after(() => gateway.stop());
-    await rejects(tab(t, "stranger", gateway.url), /node\.client_origins/);
+    const outcome = () => tab(t, "stranger", gateway.url, { timeout: 1500 }).then(() => "let in", String);
+    await until(async () => (await outcome()).includes("node.client_origins"));
   });
 });
