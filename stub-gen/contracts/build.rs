@@ -23,13 +23,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     let imports = [Path::new("proto/imports.proto")];
     configure().out_dir(folder("alone")?).compile(&imports, &["proto"])?;
     configure().imported_services(false).out_dir(folder("own")?).compile(&imports, &["proto"])?;
-    configure().hosting(false).out_dir(folder("callers")?).compile(&["proto/marks.proto"], &["proto"])?;
+    configure()
+        .hosting(false)
+        .out_dir(folder("callers")?)
+        .compile(&["proto/marks.proto", "proto/clients.proto"], &["proto"])?;
     for build in ["hero", "guild"] {
         let includes = [PathBuf::from("versions").join(build)];
         configure().out_dir(folder(build)?).compile(&[includes[0].join("service.proto")], &includes)?;
     }
     let arena = Path::new("../tests/proto");
     configure().out_dir(folder("arena")?).compile(&[arena.join("arena.proto")], &[arena])?;
+
+    typescript(&out.join("clients"), &["proto/clients.proto", "tests/generated/channel.rs"])?;
+    typescript(&out.join("folder"), &["folder"])?;
 
     let said = folder("said")?;
     let say = |name: &str, made: Result<(), proto::Error>| {
@@ -51,6 +57,15 @@ fn main() -> Result<(), Box<dyn Error>> {
     say("not included", call("calls/first.proto", &["calls/hidden"]))?;
     say("missing", call("calls/fourth.proto", &["calls"]))?;
     Ok(())
+}
+
+/// Writes down the TypeScript of `paths`, and its warnings.
+fn typescript(to: &Path, paths: &[&str]) -> Result<(), Box<dyn Error>> {
+    paths.iter().for_each(|path| println!("cargo:rerun-if-changed={path}"));
+    let module = millet_stub_gen::typescript::generate(paths, &[""; 0])?;
+    fs::write(to.with_extension("ts"), module.code)?;
+    let warnings: String = module.warnings.into_iter().map(|line| line + "\n").collect();
+    Ok(fs::write(to.with_extension("warnings.txt"), warnings)?)
 }
 
 /// The contracts of a folder, in order of their names.

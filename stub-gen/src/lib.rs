@@ -3,7 +3,7 @@
 //!
 //! Both fronts fill one description ([`ir::Interface`]), which [`emit`] turns into tokens. Generated code
 //! names one root, `::millet::rt`, and calls ordinary functions there; this crate knows nothing of what
-//! runs.
+//! runs. [`event`] is the attribute for events, and [`typescript`] (feature `proto`) describes both fronts to clients.
 
 pub mod emit;
 pub mod event;
@@ -11,3 +11,5 @@ pub mod grain;
 pub mod ir;
 #[cfg(feature = "proto")]
 pub mod proto;
+#[cfg(feature = "proto")]
+pub mod typescript;

@@ -17,8 +17,8 @@ mod comments;
 mod names;
 mod packages;
 mod refusal;
-mod services;
-mod sources;
+pub(crate) mod services;
+pub(crate) mod sources;
 mod stand_ins;
 
 use std::{
@@ -33,7 +33,7 @@ use services::Wishes;
 pub struct Error(String);
 
 impl Error {
-    fn new(why: impl fmt::Display) -> Self {
+    pub(crate) fn new(why: impl fmt::Display) -> Self {
         Self(why.to_string())
     }
 }

@@ -12,41 +12,41 @@ use crate::ir::{self, ClientMark, KeyKind};
 
 /// What the builder was told.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Wishes {
+pub(crate) struct Wishes {
     /// Streaming methods are left out.
-    pub(super) skip_streaming: bool,
+    pub(crate) skip_streaming: bool,
     /// Services of imported files: all, none, or as deprecated ones.
-    pub(super) imported: Option<bool>,
+    pub(crate) imported: Option<bool>,
 }
 
 /// A service that becomes a grain interface.
-pub(super) struct Service {
+pub(crate) struct Service {
     /// `game.Lobby`
-    pub(super) name: String,
-    pub(super) package: String,
-    pub(super) keys: KeyKind,
+    pub(crate) name: String,
+    pub(crate) package: String,
+    pub(crate) keys: KeyKind,
     /// In order of declaration.
-    pub(super) methods: Vec<Method>,
+    pub(crate) methods: Vec<Method>,
     /// Why nobody should use it.
-    pub(super) deprecated: Option<String>,
+    pub(crate) deprecated: Option<String>,
     /// Its documentation, line by line.
-    pub(super) docs: Vec<String>,
+    pub(crate) docs: Vec<String>,
 }
 
 /// A method of it.
-pub(super) struct Method {
-    pub(super) name: String,
+pub(crate) struct Method {
+    pub(crate) name: String,
     /// Whether callers outside a secured cluster may call it.
-    pub(super) outside: bool,
-    pub(super) client: Option<ClientMark>,
-    pub(super) docs: Vec<String>,
+    pub(crate) outside: bool,
+    pub(crate) client: Option<ClientMark>,
+    pub(crate) docs: Vec<String>,
 }
 
 /// Chooses among the services of a contract. `before` are those that an earlier call was asked for.
 ///
 /// # Errors
 /// All that is wrong with the services that were asked for.
-pub(super) fn choose(
+pub(crate) fn choose(
     contract: &Contract,
     wishes: Wishes,
     before: &BTreeSet<String>,
@@ -78,7 +78,7 @@ pub(super) fn choose(
 ///
 /// # Errors
 /// Their names cannot be those of events.
-pub(super) fn events(contract: &Contract) -> Result<Vec<MessageDescriptor>, Error> {
+pub(crate) fn events(contract: &Contract) -> Result<Vec<MessageDescriptor>, Error> {
     let Some(option) = contract.pool.get_extension_by_name("millet.event") else { return Ok(Vec::new()) };
     let is_event = |m: &MessageDescriptor| m.options().get_extension(&option).as_bool() == Some(true);
     let events: Vec<_> = contract.pool.all_messages().filter(is_event).collect();
@@ -149,7 +149,7 @@ fn key_kind(pool: &DescriptorPool, service: &ServiceDescriptor) -> KeyKind {
 }
 
 /// The comment before an element, line by line.
-fn comment(file: &FileDescriptor, path: &[i32]) -> Vec<String> {
+pub(crate) fn comment(file: &FileDescriptor, path: &[i32]) -> Vec<String> {
     let info = file.file_descriptor_proto().source_code_info.as_ref();
     let place = info.and_then(|i| i.location.iter().find(|l| l.path == path));
     let text = place.and_then(|l| l.leading_comments.as_deref()).unwrap_or_default();

@@ -15,40 +15,40 @@ use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, In
 use super::{Error, refusal};
 
 /// The file that services import for `option (millet.key) = INT;` and `option (millet.outside) = true;`.
-pub(super) const OPTIONS: (&str, &str) =
+pub(crate) const OPTIONS: (&str, &str) =
     ("millet/options.proto", include_str!("../../proto/millet/options.proto"));
 
 /// What a call of `compile` is about: its files and everything that they import.
-pub(super) struct Contract {
-    pub(super) pool: DescriptorPool,
+pub(crate) struct Contract {
+    pub(crate) pool: DescriptorPool,
     /// With comments.
-    pub(super) set: FileDescriptorSet,
+    pub(crate) set: FileDescriptorSet,
     /// What travels in the binary: with custom options, without comments.
-    pub(super) encoded: Vec<u8>,
+    pub(crate) encoded: Vec<u8>,
     /// Names of the files that `compile` was given, as imports have them.
-    pub(super) named: BTreeSet<String>,
-    pub(super) opened: Opened,
+    pub(crate) named: BTreeSet<String>,
+    pub(crate) opened: Opened,
 }
 
 /// The files that were read, by the name that imports have for them.
 #[derive(Default)]
-pub(super) struct Opened(BTreeMap<String, (PathBuf, String)>);
+pub(crate) struct Opened(BTreeMap<String, (PathBuf, String)>);
 
 impl Opened {
     /// The file as the reader of an error finds it.
-    pub(super) fn shown(&self, name: &str) -> String {
+    pub(crate) fn shown(&self, name: &str) -> String {
         self.path(name).map_or_else(|| name.to_owned(), |path| path.display().to_string())
     }
 
-    pub(super) fn path(&self, name: &str) -> Option<&Path> {
+    pub(crate) fn path(&self, name: &str) -> Option<&Path> {
         self.0.get(name).map(|(path, _)| path.as_path())
     }
 
-    pub(super) fn text(&self, name: &str) -> &str {
+    pub(crate) fn text(&self, name: &str) -> &str {
         self.0.get(name).map_or("", |(_, text)| text)
     }
 
-    pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.0.values().map(|(path, _)| path.as_path())
     }
 }
@@ -57,7 +57,7 @@ impl Opened {
 ///
 /// # Errors
 /// A file is missing, or is no valid contract.
-pub(super) fn read(files: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Result<Contract, Error> {
+pub(crate) fn read(files: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Result<Contract, Error> {
     let opened = Rc::new(RefCell::new(Opened::default()));
     let mut resolver = ChainFileResolver::new();
     for include in includes {

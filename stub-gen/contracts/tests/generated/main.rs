@@ -1,6 +1,8 @@
 //! What `.proto` files and `#[grain]` generate, compiled as a user's crate does it. Here and not with the
 //! macros: what a procedural macro's own tests depend on is built for the compiler's side, a second time.
 
+mod channel;
+mod clients;
 mod contract;
 mod features;
 mod grain;

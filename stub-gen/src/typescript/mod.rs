@@ -1,0 +1,99 @@
+//! Typed routes and events for `@millet/client`, from `.proto` and `.rs` files: `milletctl sdk typescript`.
+//!
+//! `protobuf` and `rust` fill one description (`model`) of the JSON that a gateway takes and gives, and `print`
+//! writes it as one module. Rust is read as text and never compiled: `items` finds what a path means, and
+//! `attributes` reads what serde is told.
+
+mod attributes;
+mod items;
+mod model;
+mod print;
+mod protobuf;
+mod rust;
+
+use std::{
+    collections::BTreeSet,
+    fmt, fs,
+    path::{Path, PathBuf},
+};
+
+use crate::proto::Error;
+
+/// A generated TypeScript module.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Module {
+    /// Its source.
+    pub code: String,
+    /// How many methods clients can call.
+    pub routes: usize,
+    /// How many events they can listen for.
+    pub events: usize,
+    /// What could not be seen in the sources, a line each.
+    pub warnings: Vec<String>,
+}
+
+/// Describes the routes and events of `paths`, which are `.proto` files, `.rs` files or folders with such files.
+/// Imports are looked up in `includes`, then in the folders from the given path down to the importing file.
+///
+/// # Errors
+/// A file cannot be read or breaks a rule of grain interfaces, or two different interfaces have one name.
+pub fn generate(paths: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Result<Module, Error> {
+    let (mut api, mut items, mut seen) = (model::Api::default(), items::Items::default(), BTreeSet::new());
+    for path in paths.iter().map(AsRef::as_ref) {
+        for file in sources(path)? {
+            let canonical = file.canonicalize().map_err(|e| at(&file, e))?;
+            if !seen.insert(canonical.clone()) {
+                continue;
+            }
+            if file.extension().is_some_and(|e| e == "rs") {
+                items.read(&file, &canonical)?;
+                continue;
+            }
+            let below = file.ancestors().take_while(|folder| *folder != path).count();
+            let folders: Vec<&Path> = file.ancestors().skip(1).take(below.max(1)).collect();
+            let folders = includes.iter().map(AsRef::as_ref).chain(folders.into_iter().rev());
+            protobuf::describe(&file, &folders.collect::<Vec<_>>(), &mut api)?;
+        }
+    }
+    rust::describe(&items, &mut api)?;
+    Ok(Module {
+        code: print::module(&api),
+        routes: api.services.values().map(|service| service.routes.len()).sum(),
+        events: api.events.len(),
+        warnings: api.warnings.into_iter().collect(),
+    })
+}
+
+/// The source files that a path stands for, in order of their names. Links to folders are not followed.
+fn sources(path: &Path) -> Result<BTreeSet<PathBuf>, Error> {
+    let is_source =
+        |file: &Path| file.is_file() && file.extension().is_some_and(|e| e == "rs" || e == "proto");
+    if !fs::metadata(path).map_err(|e| at(path, e))?.is_dir() {
+        return match is_source(path) {
+            true => Ok([path.to_owned()].into()),
+            false => Err(at(path, "not a .proto file, a .rs file or a folder")),
+        };
+    }
+    let (mut files, mut folders) = (BTreeSet::new(), vec![path.to_owned()]);
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).map_err(|e| at(&folder, e))? {
+            let entry = entry.map_err(|e| at(&folder, e))?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_built = name == "target" && folder.join("Cargo.toml").exists();
+            if is_built || name == "node_modules" || name.starts_with('.') {
+                continue;
+            }
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                folders.push(entry.path());
+            } else if is_source(&entry.path()) {
+                files.insert(entry.path());
+            }
+        }
+    }
+    Ok(files)
+}
+
+fn at(path: &Path, why: impl fmt::Display) -> Error {
+    Error::new(format_args!("{}: {why}", path.display()))
+}
