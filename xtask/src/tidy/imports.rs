@@ -18,8 +18,14 @@ const INSIDE: &[&str] = &[
     "millet-stub-gen",
     "millet-macros",
     "millet-gateway",
+    "millet-reminders",
+    "millet-edge",
+    "millet-edge-grains",
     "millet-client",
 ];
+/// What a crate of system grains sees: the public API of grains, and the codec that generated code names.
+const GRAINS: &[&str] = &["millet-core", "millet-runtime", "millet-macros", "millet-client"];
+
 /// What the drivers of the proof share.
 const PROOF: &[&str] = &["millet", "millet-oracle", "millet-testkit", "millet-workload"];
 
@@ -38,8 +44,11 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
     ("millet-macros", &[&["millet-stub-gen"]]),
     ("millet-gateway", &[&["millet-core", "millet-json", "millet-proto", "millet-directory"]]),
     ("millet-client", &[&["millet-core", "millet-json", "millet-proto"]]),
+    ("millet-reminders", &[GRAINS]),
+    ("millet-edge", &[&["millet-core", "millet-directory"]]),
+    ("millet-edge-grains", &[GRAINS, &["millet-edge", "millet-reminders"]]),
     ("millet", &[INSIDE]),
-    ("millet-ctl", &[&["millet-core", "millet-proto", "millet-client"]]),
+    ("millet-ctl", &[&["millet-core", "millet-proto", "millet-client", "millet-stub-gen"]]),
     ("millet-testkit", &[INSIDE, &["millet"]]),
     ("millet-oracle", &[]),
     ("millet-workload", &[INSIDE, &["millet", "millet-oracle"]]),
@@ -48,6 +57,7 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
     ("millet-contracts", &[&["millet", "millet-stub-gen"]]),
     ("millet-torture", &[INSIDE, PROOF]),
     ("hello", &[&["millet", "millet-stub-gen"]]),
+    ("chat", &[&["millet"]]),
     ("realm", &[&["millet", "millet-stub-gen"]]),
     (
         "millet-benches",

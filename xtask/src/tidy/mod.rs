@@ -82,6 +82,7 @@ fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if name == "target"
+            || name == "node_modules"
             || (name.starts_with('.') && !matches!(name.as_str(), ".ci" | ".cargo" | ".github"))
         {
             continue;

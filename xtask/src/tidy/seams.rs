@@ -13,6 +13,8 @@ const INSIDE: &[&str] = &[
     "runtime",
     "stub-gen",
     "gateway",
+    "reminders",
+    "edge",
     "client",
     "server",
 ];

@@ -1,0 +1,63 @@
+//! The grains behind players' connections, written on the public API, and what a user's grains do with them.
+//!
+//! - `user`: `millet.User`, the session and the stream of one user. `jobs`: its work off the turn.
+//! - `room`: `millet.Room`, the stream of one room.
+//! - `outlet`: what both do with their stream.
+//! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`.
+//!
+//! The rules are in the pure parts of `millet-edge`.
+
+mod handles;
+mod jobs;
+mod outlet;
+mod room;
+mod user;
+
+use std::{sync::Arc, time::Duration};
+
+use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context};
+use millet_edge::{budget::Budget, protocol::Request};
+use millet_runtime::Detached;
+
+pub use handles::{Client, ClientCtx, RoomHandle, UserHandle};
+pub use room::{Room, RoomOptions, RoomStatus};
+pub use user::{User, UserStatus};
+
+/// Shards of `millet.User`, and of `millet.Room`: so many workers can share each.
+const SHARDS: u32 = 64;
+/// Before a call that has failed is repeated.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The resource that [`User`] and [`Room`] need.
+pub struct Shared {
+    /// How long a session outlives its connection.
+    pub grace: Duration,
+    /// For the tails of streams.
+    pub streams: Arc<Budget>,
+}
+
+/// Asks a gateway. `None`: its node session has ended.
+async fn ask_gateway<R: Request>(
+    out: &Detached,
+    gateway: SessionId,
+    request: &R,
+    within: Duration,
+) -> Result<Option<R::Reply>, PlatformError> {
+    let to = (GrainId::of_gateway(gateway), R::METHOD);
+    match R::reply(out.call(to, request.encode(), no_context(), within).await) {
+        Ok(reply) => Ok(Some(reply)),
+        // The wait also spaces repeated calls.
+        Err(error) => {
+            tokio::time::timeout(RETRY, out.session_ended(gateway)).await.map(|()| None).map_err(|_| error)
+        }
+    }
+}
+
+/// What generated code names; users' code finds it in `millet`, which depends on this crate.
+mod rt {
+    pub(crate) use ::serde;
+    pub(crate) use bytes::Bytes;
+    pub(crate) use millet_client::codec;
+    pub(crate) use millet_core::*;
+    pub(crate) use millet_runtime::{slot::*, *};
+}

@@ -1,0 +1,111 @@
+//! Drives the [`Owner`] of a stream inside its grain: appends off the turn, the window, trimming.
+
+use std::time::Duration;
+
+use millet_core::{BootTime, Epoch, SessionId};
+use millet_edge::{
+    budget::Share,
+    limits,
+    protocol::{StreamName, ToStream},
+    stream::{Appended, Image, Message, Owner},
+};
+use millet_runtime::{Ctx, Grain, Persistent};
+
+use crate::{Shared, ask_gateway};
+
+/// Between two trims of a tail that gets no messages.
+const TRIM: Duration = Duration::from_secs(5);
+
+/// A grain that owns a stream.
+pub(crate) trait HasOutlet: Grain {
+    fn outlet(&mut self) -> &mut Outlet;
+}
+
+pub(crate) struct Outlet {
+    name: StreamName,
+    pub(crate) owner: Owner,
+    share: Share,
+    /// Messages gather for this long before they are sent.
+    pub(crate) window: Duration,
+    is_gathering: bool,
+    is_trim_due: bool,
+}
+
+impl Outlet {
+    /// Without a stream until [`Outlet::open`].
+    pub(crate) fn new(name: StreamName, shared: &Shared) -> Self {
+        let (owner, share) = (Owner::new(Epoch::default(), &mut None, BootTime(0)), shared.streams.share());
+        Self { name, owner, share, window: Duration::ZERO, is_gathering: false, is_trim_due: false }
+    }
+
+    /// Continues the stored stream, which is removed from the store first (E11), or begins a new one.
+    pub(crate) async fn open<G: HasOutlet>(
+        &mut self,
+        ctx: &Ctx<G>,
+        stored: &mut Persistent<Option<Image>>,
+        history: u32,
+    ) -> Result<(), String> {
+        let mut image = Option::clone(stored);
+        self.owner = Owner::new(ctx.epoch(), &mut image, now(ctx));
+        self.owner.tail.history = history;
+        if stored.is_some() && image.is_none() {
+            stored.clear(ctx).await.map_err(|e| e.to_string())?;
+        }
+        self.trim(ctx);
+        self.send(ctx);
+        Ok(())
+    }
+
+    pub(crate) fn publish<G: HasOutlet>(&mut self, ctx: &Ctx<G>, message: Message) {
+        self.owner.publish(message, now(ctx));
+        if !self.window.is_zero() && !self.is_gathering {
+            let timer = ctx.timer(self.window, None, |grain, ctx| {
+                grain.outlet().is_gathering = false;
+                Box::pin(async { grain.outlet().send(ctx) })
+            });
+            self.is_gathering = timer.is_set();
+        }
+        self.send(ctx);
+        self.trim(ctx);
+    }
+
+    pub(crate) fn attach<G: HasOutlet>(&mut self, ctx: &Ctx<G>, gateway: SessionId) {
+        self.owner.attach(gateway);
+        self.send(ctx);
+    }
+
+    fn send<G: HasOutlet>(&mut self, ctx: &Ctx<G>) {
+        if self.is_gathering {
+            return;
+        }
+        for (gateway, append) in self.owner.appends() {
+            let (out, request) = (ctx.detached(), ToStream { stream: self.name.clone(), append });
+            let call = async move { ask_gateway(&out, gateway, &request, limits::CALL_DEADLINE).await };
+            let is_sent = ctx.spawn(call, move |grain, ctx, answer| {
+                let answer = answer.ok().map(|answer| answer.unwrap_or(Appended::Unwanted));
+                grain.outlet().owner.appended(gateway, answer);
+                grain.outlet().send(ctx);
+            });
+            if !is_sent {
+                self.owner.appended(gateway, None);
+            }
+        }
+    }
+
+    fn trim<G: HasOutlet>(&mut self, ctx: &Ctx<G>) {
+        let tail = &mut self.owner.tail;
+        tail.trim(now(ctx), self.share.hold(tail.bytes()));
+        self.share.hold(tail.bytes());
+        if tail.bytes() > 0 && !self.is_trim_due {
+            let timer = ctx.timer(TRIM, None, |grain, ctx| {
+                grain.outlet().is_trim_due = false;
+                Box::pin(async { grain.outlet().trim(ctx) })
+            });
+            self.is_trim_due = timer.is_set();
+        }
+    }
+}
+
+fn now<G: Grain>(ctx: &Ctx<G>) -> BootTime {
+    ctx.detached().clock().boottime()
+}

@@ -1,0 +1,130 @@
+//! One connection of a bot: the handshake, heartbeats, and packets as values.
+
+use std::{pin::Pin, sync::Arc, time::Duration};
+
+use bytes::BytesMut;
+use futures::{SinkExt as _, StreamExt as _};
+use serde_json::Value;
+use tokio::time::{Sleep, sleep, timeout};
+use tokio_tungstenite::{
+    WebSocketStream, client_async_with_config,
+    tungstenite::{Message, protocol::WebSocketConfig},
+};
+
+use super::Options;
+use crate::{
+    Socket,
+    wire::{self, Data, Id, Kind},
+};
+
+/// tungstenite's default takes 128 KiB for each connection.
+const READ_BYTES: usize = 2048;
+
+/// What a gateway says.
+pub(super) enum Said {
+    Handshake(Value),
+    Answer(Id, Result<Value, Value>),
+    Push(String, Value),
+    Position(Value),
+    Farewell(Value),
+    /// The connection has ended without a farewell, or says what no gateway says.
+    Broken,
+}
+
+pub(super) struct Line {
+    socket: WebSocketStream<Box<dyn Socket>>,
+    pub(super) secret: Value,
+    input: BytesMut,
+    output: Vec<u8>,
+    requests: u32,
+    /// Fires twice for each `patience`, and how often it has since something came.
+    timer: (Pin<Box<Sleep>>, u8),
+    patience: Duration,
+}
+
+impl Line {
+    /// A connection whose handshake is done.
+    pub(super) async fn open(options: Arc<Options>) -> Option<Self> {
+        let patience = options.patience;
+        let opening = async {
+            let config = WebSocketConfig::default().read_buffer_size(READ_BYTES);
+            let socket = (options.dial)().await.ok()?;
+            let (socket, _) = client_async_with_config("ws://gateway/", socket, Some(config)).await.ok()?;
+            let (input, output, timer) = (BytesMut::new(), Vec::new(), (Box::pin(sleep(patience)), 0));
+            let mut line = Self { socket, secret: Value::Null, input, output, requests: 0, timer, patience };
+            wire::put_packet(&mut line.output, Kind::Handshake, &[br#"{"sys":{"millet":{"version":1}}}"#]);
+            let Said::Handshake(answer) = line.next().await else { return None };
+            line.secret = answer.pointer("/sys/millet/secret")?.clone();
+            wire::put_packet(&mut line.output, Kind::Ack, &[]);
+            Some(line)
+        };
+        timeout(patience, opening).await.ok()?
+    }
+
+    /// The request leaves while [`Line::next`] is awaited.
+    pub(super) fn request(&mut self, route: &str, body: &str) -> Id {
+        self.requests = self.requests.wrapping_add(1);
+        Data::Request(self.requests.into(), route.as_bytes()).put(&mut self.output, body);
+        self.requests.into()
+    }
+
+    /// Cancel safety: nothing is lost.
+    pub(super) async fn next(&mut self) -> Said {
+        loop {
+            match wire::take_packet(&mut self.input, usize::MAX) {
+                Ok(Some((Kind::Heartbeat, body))) if body == wire::PING => {
+                    wire::put_packet(&mut self.output, Kind::Heartbeat, &[])
+                }
+                Ok(Some((Kind::Heartbeat, _))) => {}
+                Ok(Some((kind, body))) => return read(kind, &body).unwrap_or(Said::Broken),
+                Ok(None) if self.exchange().await => {}
+                Ok(None) | Err(_) => return Said::Broken,
+            }
+        }
+    }
+
+    /// Writes, and waits for bytes or the timer. False if the connection is dead.
+    async fn exchange(&mut self) -> bool {
+        let Self { socket, output, timer: (timer, silences), .. } = self;
+        let reading = std::future::poll_fn(|cx| {
+            // A write that fails shows in the read, after what the gateway has still said.
+            if !output.is_empty() && socket.poll_ready_unpin(cx).is_ready() {
+                let _failed = socket.start_send_unpin(Message::binary(std::mem::take(output)));
+            }
+            let _unfinished = socket.poll_flush_unpin(cx);
+            socket.poll_next_unpin(cx)
+        });
+        tokio::select! {
+            biased;
+            message = reading => {
+                let Some(Ok(Message::Binary(bytes))) = message else { return false };
+                self.input.extend_from_slice(&bytes);
+                *silences = 0;
+            }
+            () = &mut *timer => {
+                timer.set(sleep(self.patience / 2));
+                *silences += 1;
+                if *silences == 2 {
+                    wire::put_packet(output, Kind::Heartbeat, &[wire::PING]);
+                }
+            }
+        }
+        *silences < 4
+    }
+}
+
+fn read(kind: Kind, packet: &[u8]) -> Option<Said> {
+    let json = |body| serde_json::from_slice(body).ok();
+    Some(match kind {
+        Kind::Handshake => Said::Handshake(json(packet)?),
+        Kind::Position => Said::Position(json(packet)?),
+        Kind::Kick => Said::Farewell(json(packet)?),
+        Kind::Data => match Data::read(packet).ok()? {
+            (Data::Response(id), body) => Said::Answer(id, Ok(json(body)?)),
+            (Data::Failure(id), body) => Said::Answer(id, Err(json(body)?)),
+            (Data::Push(name), body) => Said::Push(str::from_utf8(name).ok()?.into(), json(body)?),
+            (Data::Request(..) | Data::Notify(_), _) => return None,
+        },
+        Kind::Ack | Kind::Heartbeat => return None,
+    })
+}

@@ -1,0 +1,123 @@
+//! A client in Rust, for tests and load. It logs in, resumes and moves as the SDK does (docs/clients/protocol.md).
+//!
+//! It drops no duplicates, so a test sees what the gateway has sent. `line` is one connection, `driver` the session.
+
+mod driver;
+mod line;
+
+use std::{io, time::Duration};
+
+use millet_core::{BoxFuture, Ran};
+use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
+
+use self::driver::{Call, Driver};
+use crate::Socket;
+
+/// A call ends after this time at the latest.
+const CALL: Duration = Duration::from_secs(30);
+/// Requests on the wire: fewer than a gateway reads, so that it always reads a ping.
+const IN_FLIGHT: usize = 32;
+
+/// Opens a connection to some gateway.
+pub type Dial = Box<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn Socket>>> + Send + Sync>;
+
+/// How a [`Bot`] connects.
+pub struct Options {
+    /// Called for each new connection. The bot speaks WebSocket on it.
+    pub dial: Dial,
+    /// Without one, log in by calling an open method.
+    pub token: Option<String>,
+    /// How long a handshake or a ping may take. After as long a silence, the bot pings.
+    pub patience: Duration,
+    /// For the waits between tries.
+    pub seed: u64,
+}
+
+/// What happens to a [`Bot`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Heard {
+    /// A login or a resume was answered, also after a move.
+    Online {
+        /// The session's number.
+        session: u64,
+        /// It was a resume.
+        resumed: bool,
+    },
+    /// The session's connection has broken; the bot resumes.
+    Lost,
+    /// A message of a stream.
+    Event {
+        /// The room's name; empty for the user's own stream.
+        stream: String,
+        /// The event's name.
+        name: String,
+        /// Its body.
+        body: Value,
+    },
+    /// Messages of a stream are missing here.
+    Gap {
+        /// As for an event.
+        stream: String,
+    },
+    /// The session is over, and the bot with it.
+    Offline {
+        /// The name of the [`Reason`](crate::Reason).
+        error: String,
+    },
+}
+
+/// Why a call has no result.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Failure {
+    /// The error's name.
+    pub error: String,
+    /// The same for people.
+    pub message: String,
+    /// Whether the method has run.
+    pub ran: Ran,
+}
+
+impl Failure {
+    fn new(error: &str, message: &str, ran: Ran) -> Self {
+        Self { error: error.into(), message: message.into(), ran }
+    }
+
+    fn offline() -> Self {
+        Self::new("offline", "the session is over", Ran::No)
+    }
+}
+
+/// One client. Dropping the last clone closes its connection without a logout.
+#[derive(Clone)]
+pub struct Bot(mpsc::Sender<Call>);
+
+impl Bot {
+    /// A bot, and the future that the caller spawns for it.
+    pub fn new(
+        options: Options,
+        heard: impl FnMut(Heard) + Send + 'static,
+    ) -> (Self, BoxFuture<'static, ()>) {
+        let (bot, calls) = mpsc::channel(IN_FLIGHT);
+        (Self(bot), Box::pin(Driver::new(options, calls, Box::new(heard)).run()))
+    }
+
+    /// Calls a route. The call waits while the bot reconnects, and ends within 30 s.
+    ///
+    /// # Errors
+    /// The gateway's; `lost` if the connection broke, `timeout`, or `offline`.
+    ///
+    /// Cancel safety: the call may run or not.
+    pub async fn call(&self, route: &str, args: Value) -> Result<Value, Failure> {
+        let (reply, answer) = oneshot::channel();
+        let call = async {
+            self.0
+                .send(Call { route: route.into(), body: args.to_string(), reply })
+                .await
+                .map_err(|_| Failure::offline())?;
+            answer.await.unwrap_or_else(|_| Err(Failure::new("lost", "the connection broke", Ran::Unknown)))
+        };
+        let late = |_| Err(Failure::new("timeout", "no answer came", Ran::Unknown));
+        tokio::time::timeout(CALL, call).await.unwrap_or_else(late)
+    }
+}

@@ -1,0 +1,69 @@
+//! A sum of bytes that many buffers of one node share (C5).
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
+
+/// So many bytes may be held in all.
+#[derive(Debug)]
+pub struct Budget {
+    limit: usize,
+    used: AtomicUsize,
+}
+
+/// How much of a [`Budget`] is used.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pressure {
+    /// Up to three quarters.
+    Low,
+    /// More.
+    High,
+    /// More than all.
+    Over,
+}
+
+impl Budget {
+    /// Of `limit` bytes, all free.
+    pub fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self { limit, used: AtomicUsize::new(0) })
+    }
+
+    /// The bytes held now.
+    pub fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    /// A part of it, empty so far.
+    pub fn share(self: &Arc<Self>) -> Share {
+        Share { budget: self.clone(), bytes: 0 }
+    }
+}
+
+/// What one holder counts against a [`Budget`], until it is dropped.
+#[derive(Debug)]
+pub struct Share {
+    budget: Arc<Budget>,
+    bytes: usize,
+}
+
+impl Share {
+    /// Notes what the holder has now, and tells how the whole stands.
+    pub fn hold(&mut self, bytes: usize) -> Pressure {
+        let before = std::mem::replace(&mut self.bytes, bytes);
+        if bytes != before {
+            self.budget.used.fetch_add(bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
+        match self.budget.used() {
+            used if used > self.budget.limit => Pressure::Over,
+            used if used > self.budget.limit / 4 * 3 => Pressure::High,
+            _ => Pressure::Low,
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.hold(0);
+    }
+}

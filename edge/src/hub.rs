@@ -1,0 +1,74 @@
+//! A member's place in a gateway's copy of a stream. Pure.
+//!
+//! A member has no queue (E16). Catching up and hearing live messages are the same read from its place (E13).
+
+use millet_core::control::{Rule, off};
+
+use crate::stream::{Position, Tail};
+
+/// Where a member goes on.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum Place {
+    /// After this position.
+    At(Position),
+    /// Up to so many messages before this position, as far as they are kept.
+    Before(Position, u32),
+    /// At the copy's end, but not before this position.
+    Newest(Position),
+}
+
+/// Why messages are missing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Gap {
+    /// The stream's owner has crashed; its last messages may be lost.
+    NewStream,
+    /// The messages after the member's place are no longer kept.
+    FellBehind,
+}
+
+impl Place {
+    /// For a client that shows a position. It gets nothing from before the place that it was given (E27).
+    #[must_use]
+    pub fn resumed(self, shown: Position) -> Self {
+        let earliest = match self {
+            Self::At(since) | Self::Newest(since) => since,
+            Self::Before(since, count) => back(since, count),
+        };
+        Self::At(shown.max(earliest))
+    }
+
+    /// Finds the place in the copy. The member gets the gap, if any, and then what follows the position. `None`: the
+    /// copy does not reach the place yet.
+    pub fn seek(&mut self, copy: &Tail) -> Option<(Position, Option<Gap>)> {
+        let (base, head) = (copy.base(), copy.head());
+        let at = match *self {
+            Self::At(at) => at,
+            Self::Newest(earliest) => head.max(earliest),
+            Self::Before(since, _) if since > head => return None,
+            Self::Before(since, count) => back(since, count).max(base).min(since),
+        };
+        let found = match at.stream == head.stream {
+            true if at < base => Some((head, Some(Gap::FellBehind))),
+            true if at > head => off(Rule::E13Place).then_some((head, None)),
+            true => Some((at, None)),
+            false if at > head && !off(Rule::E14) => None,
+            false => Some((base, Some(Gap::NewStream))),
+        };
+        *self = Self::At(found.map_or(at, |(at, _)| at));
+        found
+    }
+
+    /// The member has got so many messages since [`Place::seek`].
+    pub fn advance(&mut self, messages: u64) {
+        if let Self::At(at) = self {
+            at.offset += messages;
+            if off(Rule::E13Step) {
+                *self = Self::Newest(*at);
+            }
+        }
+    }
+}
+
+fn back(from: Position, count: u32) -> Position {
+    Position { offset: from.offset.saturating_sub(count.into()), ..from }
+}

@@ -1,0 +1,33 @@
+//! The client edge: where players connect, over WebSocket or TCP.
+//!
+//! A connection is a socket on a gateway. What must outlive the socket is a grain (`millet-edge-grains`). The rules
+//! that comments cite by number have their controls in `testkit/model`.
+//!
+//! Pure:
+//! - [`wire`]: packets, and their framing on a socket.
+//! - [`link`]: one connection at its gateway: handshake, login, calls, limits.
+//! - [`login`]: one user's session, as the grain `millet.User` keeps it.
+//! - [`stream`]: numbered messages, at their owner and in a gateway's copy.
+//! - [`hub`]: a member's place in such a copy.
+//! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call.
+//!
+//! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
+
+pub mod bot;
+pub mod budget;
+pub mod hub;
+pub mod limits;
+pub mod link;
+pub mod listen;
+pub mod login;
+pub mod protocol;
+mod reason;
+pub mod routes;
+pub mod stream;
+pub mod wire;
+
+pub use reason::{Farewell, Reason};
+
+/// A connection's bytes, with or without TLS.
+pub trait Socket: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin {}
+impl<T: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin> Socket for T {}

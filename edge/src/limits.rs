@@ -1,0 +1,55 @@
+//! The fixed bounds of the client edge, each with what a client sees when it bites (docs/clients/protocol.md).
+
+use std::time::Duration;
+
+/// The body of a packet from a client: `packet_too_large`. nano has the same limit.
+pub const PACKET_BYTES: usize = 64 * 1024;
+/// An event as JSON: `TooLarge` for the grain that sends it. With its name it fits into such a packet.
+pub const EVENT_BYTES: usize = 63 * 1024;
+/// An answer as JSON: `answer_too_large`.
+pub const ANSWER_BYTES: usize = 1024 * 1024;
+/// The HTTP request that opens a WebSocket, cookies included: `bad_handshake`.
+pub const UPGRADE_BYTES: usize = 16 * 1024;
+/// A user's id: `bad_user`. OpenID Connect allows as much for `sub`.
+pub const USER_BYTES: usize = 255;
+/// A room's name: `BadKey`. The positions in all rooms of a session must fit into one packet.
+pub const ROOM_BYTES: usize = 64;
+/// Rooms of one session (E32).
+pub const ROOMS: usize = 512;
+/// The reason of a kick; it is stored.
+pub const KICK_BYTES: usize = 1024;
+/// Secrets that a resume may show: its connection's, and those of resumes whose answers were lost.
+pub const SECRETS: usize = 16;
+
+/// A client's call, and JOINED and LEFT. A takeover may have to wait this long (E2).
+pub const CALL_DEADLINE: Duration = Duration::from_secs(5);
+/// A call that has waited in its connection for longer is not made: `busy`.
+pub const CALL_WAIT: Duration = Duration::from_secs(10);
+/// Calls of one connection without an answer, and the bytes of those that wait. Then reading stops: `too_many_calls`.
+pub const CALLS: usize = 64;
+/// See [`CALLS`].
+pub const CALL_BYTES: usize = 128 * 1024;
+/// Grains that one connection calls at the same time.
+pub const CALLS_AT_ONCE: usize = 8;
+/// What is gathered for one write. While more waits for the socket, nothing is read and no call starts.
+pub const WRITE_BYTES: usize = 32 * 1024;
+/// A client may use its rate this far ahead. Then reading stops: `flood`.
+pub const BURST: Duration = Duration::from_secs(2);
+
+/// From the connection to the end of its handshake: `timeout`.
+pub const HANDSHAKE: Duration = Duration::from_secs(10);
+/// From there to a login: `timeout`.
+pub const ANONYMOUS: Duration = Duration::from_secs(60);
+/// From a login to its answer: `busy`. Longer than a failover and a takeover together.
+pub const LOGIN: Duration = Duration::from_secs(15);
+/// Logins of one user that wait for their turn, and ends that are not confirmed (E4).
+pub const LOGINS: usize = 8;
+/// Bad tokens and refused resumes from one address in a second: `address_limit`.
+pub const FAILURES_PER_SECOND: u32 = 100;
+
+/// A stream keeps this many bytes of its newest messages for this long, for clients that resume. Older ones are a gap.
+pub const TAIL: (usize, Duration) = (16 * 1024, Duration::from_secs(60));
+/// For a short time it keeps more, so that a burst is no gap for a client that reads.
+pub const BURST_TAIL: (usize, Duration) = (1024 * 1024, Duration::from_secs(10));
+/// Gateways attach to their streams, and a reminder wakes a user's grain, at least this often (E12, E22).
+pub const REFRESH: Duration = Duration::from_secs(5 * 60);

@@ -1,0 +1,214 @@
+//! A client's calls: one at a time for each grain (E7), and none forgotten while it may still start a turn (E2).
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use bytes::Bytes;
+use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId, Outcome, Ran};
+use serde_json::json;
+
+use super::{Link, Now};
+use crate::{Reason, limits, protocol::context, routes::Route, wire::Id};
+
+/// A call that leaves the gateway. The driver reports its end with [`Link::answered`].
+pub(crate) struct Outgoing {
+    pub(crate) number: u64,
+    pub(crate) target: GrainId,
+    pub(crate) method: MethodId,
+    pub(crate) args: Bytes,
+    pub(crate) deadline: BootTime,
+    pub(crate) context: Vec<(String, String)>,
+}
+
+struct Call {
+    /// The client's id for it; a notify has none.
+    id: Option<Id>,
+    number: u64,
+    route: Arc<Route>,
+    target: GrainId,
+    args: Bytes,
+    /// For leaving while it waits, for its turn afterwards.
+    deadline: BootTime,
+    /// The user whom its method has named.
+    named: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Calls {
+    count: u64,
+    waiting: VecDeque<Call>,
+    running: Vec<Call>,
+    /// Calls whose outcome is unknown may start a turn until their deadline.
+    unknown: Vec<(GrainId, BootTime)>,
+}
+
+impl Calls {
+    pub(super) fn may_start_turns(&self) -> bool {
+        !self.running.is_empty() || !self.unknown.is_empty()
+    }
+
+    pub(super) fn are_answered(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.waiting.iter().chain(&self.running).map(|call| call.args.len()).sum()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting.len() + self.running.len() + self.unknown.len() >= limits::CALLS
+            || self.bytes() >= limits::CALL_BYTES
+    }
+
+    /// Forgets calls that can no longer start, and tells when the next one cannot.
+    pub(super) fn expire(&mut self, now: BootTime) -> BootTime {
+        let next = self.unknown.iter().map(|(_, deadline)| *deadline).min();
+        self.unknown.retain(|(_, deadline)| *deadline > now);
+        if !self.may_start_turns() && self.waiting.is_empty() {
+            // An idle connection keeps no buffers.
+            *self = Self { count: self.count, ..Self::default() };
+        }
+        next.unwrap_or(BootTime::NEVER)
+    }
+
+    /// Notes whom the method of an open call has named.
+    pub(super) fn name(&mut self, number: u64, user: String) {
+        if let Some(call) =
+            self.running.iter_mut().find(|call| call.number == number && call.route.mark == ClientMark::Open)
+        {
+            call.named = Some(user);
+        }
+    }
+
+    /// The oldest call whose grain has none under way.
+    fn next(&mut self) -> Option<Call> {
+        let busy = || {
+            self.running.iter().map(|call| &call.target).chain(self.unknown.iter().map(|(grain, _)| grain))
+        };
+        let at = self.waiting.iter().position(|call| busy().all(|grain| *grain != call.target));
+        self.waiting.remove(at.filter(|_| self.running.len() < limits::CALLS_AT_ONCE)?)
+    }
+}
+
+impl Link {
+    /// The next call that may leave.
+    pub(crate) fn next_call(&mut self, now: Now) -> Option<Outgoing> {
+        if !self.admission.may_pass(now.is_valid) || self.out.len() >= limits::WRITE_BYTES {
+            return None;
+        }
+        let mut call = self.calls.next()?;
+        while call.deadline <= now.boot {
+            self.refuse(call.id, Reason::Busy);
+            call = self.calls.next()?;
+        }
+        call.deadline = now.boot.after(limits::CALL_DEADLINE);
+        let outgoing = Outgoing {
+            number: call.number,
+            target: call.target.clone(),
+            method: call.route.method,
+            args: call.args.clone(),
+            deadline: call.deadline,
+            context: self.context(&call),
+        };
+        self.calls.running.push(call);
+        self.policy.figures.calls.fetch_add(1, Relaxed);
+        Some(outgoing)
+    }
+
+    /// A call has ended.
+    pub(crate) fn answered(&mut self, number: u64, outcome: Outcome, now: Now) {
+        let Some(at) = self.calls.running.iter().position(|call| call.number == number) else { return };
+        let Call { id, route, target, deadline, named, .. } = self.calls.running.remove(at);
+        match outcome.map(|result| route.codec.result(&result)) {
+            Ok(Ok(json)) if json.len() > limits::ANSWER_BYTES => self.too_large(id),
+            Ok(Ok(json)) => match named {
+                Some(user) => self.login_by_method(id, user.into(), json, now),
+                None => self.answer(id, &json),
+            },
+            Ok(Err(kind)) => self.fail_with(id, &kind),
+            Err(CallError::App(error)) => {
+                let details = route.codec.error(&error);
+                if details.to_string().len() > limits::ANSWER_BYTES {
+                    return self.too_large(id);
+                }
+                let message =
+                    details.as_str().or(details["message"].as_str()).unwrap_or("the grain has refused");
+                self.fail(
+                    id,
+                    json!({ "code": 500, "error": "refused", "message": message, "details": details }),
+                    "yes",
+                );
+            }
+            Err(CallError::Platform(error)) => {
+                if error.ran() == Ran::Unknown {
+                    self.calls.unknown.push((target, deadline));
+                }
+                tracing::debug!(connection = %self.id, %error, "a client's call failed");
+                self.fail_with(id, error.kind());
+            }
+        }
+    }
+
+    pub(super) fn request(&mut self, id: Option<Id>, route: &str, body: &str, now: Now) {
+        let user = self.session.and(self.user.clone());
+        let allowed =
+            if user.is_some() { Ok(()) } else { self.policy.anonymous_call(self.address, now.boot) };
+        let (route, key) = match allowed.and_then(|()| self.policy.routes.find(route, user.as_deref())) {
+            Ok(found) => found,
+            Err(reason) => return self.refuse(id, reason),
+        };
+        match route.grain(key).and_then(|target| Ok((target, route.codec.arguments(body)?))) {
+            Ok((target, args)) => {
+                self.calls.count += 1;
+                let (number, deadline) = (self.calls.count, now.boot.after(limits::CALL_WAIT));
+                self.calls.waiting.push_back(Call { id, number, route, target, args, deadline, named: None });
+            }
+            Err(kind) => self.fail_with(id, &kind),
+        }
+    }
+
+    /// Our own clients know from the farewell that these have not run, and send them again.
+    pub(super) fn refuse_waiting(&mut self, reason: Reason) {
+        for call in std::mem::take(&mut self.calls.waiting) {
+            if !self.is_ours || call.id.is_none() {
+                self.fail(call.id, reason.json(), "no");
+            }
+        }
+    }
+
+    /// The gateway alone writes it (E29).
+    fn context(&self, call: &Call) -> Vec<(String, String)> {
+        let session = self.user.as_ref().zip(self.session);
+        let entries = [
+            (context::CONNECTION, Some(self.id.to_string())),
+            (context::USER, session.map(|(user, _)| user.to_string())),
+            (context::SESSION, session.map(|(_, number)| number.to_string())),
+            (context::CALL, (call.route.mark == ClientMark::Open).then(|| call.number.to_string())),
+        ];
+        entries.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    }
+
+    fn too_large(&mut self, id: Option<Id>) {
+        self.policy.count(Reason::AnswerTooLarge);
+        self.fail(id, Reason::AnswerTooLarge.json(), "yes");
+    }
+
+    /// The texts of most errors name other grains, methods and nodes. Clients do not see those (E28).
+    fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
+        let (ran, message) = match kind.ran() {
+            Ran::No if kind.is_retryable() => ("no", "the call has not run; try again"),
+            Ran::No => ("no", "the call has not run"),
+            Ran::Yes => ("yes", "the call has failed while it ran"),
+            Ran::Unknown => ("unknown", "the call may have run; read back before repeating it"),
+        };
+        let is_the_clients = matches!(kind, ErrorKind::BadArgument { .. } | ErrorKind::BadKey { .. });
+        let message = if is_the_clients { kind.to_string() } else { message.to_owned() };
+        self.fail(id, json!({ "code": 500, "error": kind.name(), "message": message }), ran);
+    }
+}

@@ -1,0 +1,373 @@
+//! One connection at its gateway. Pure: packets, orders and the time come in; packets, calls and a login go out.
+//!
+//! - `admission`: its stage, which decides C1.
+//! - `session`: handshake, login, tokens, and the orders of the user's grain.
+//! - `calls`: the client's calls, in order for each grain.
+//! - `streams`: its places in the streams that it hears.
+//! - `policy`: what all connections of a gateway share.
+
+mod admission;
+mod calls;
+mod policy;
+mod session;
+mod streams;
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use millet_core::BootTime;
+use serde_json::Value;
+
+pub use self::{
+    admission::Admission,
+    policy::{Figures, Settings, Token, Tokens},
+};
+use self::{calls::Calls, policy::Rate, session::Pending, streams::Streams};
+pub(crate) use self::{calls::Outgoing, policy::Policy};
+use crate::{
+    Farewell, Reason, limits,
+    protocol::{ConnectionId, Stage},
+    wire::{self, Data, Id, Kind},
+};
+
+/// Heartbeats are answered, and limits are named, at most this often.
+const REPEAT: Duration = Duration::from_millis(500);
+
+/// The moment at which a link is driven.
+#[derive(Clone, Copy)]
+pub(crate) struct Now {
+    pub(crate) boot: BootTime,
+    /// For tokens only.
+    pub(crate) wall_ms: u64,
+    /// The gateway's node session is valid at `boot` (E6).
+    pub(crate) is_valid: bool,
+}
+
+/// How far pomelo's handshake is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Handshake {
+    Expected,
+    Unanswered,
+    Answered,
+    Done,
+}
+
+/// One connection.
+pub(crate) struct Link {
+    policy: Arc<Policy>,
+    pub(crate) id: ConnectionId,
+    address: IpAddr,
+    /// It counts among its address's connections without a login.
+    is_stranger: bool,
+    secret: [u8; 16],
+    handshake: Handshake,
+    /// The client has offered our extension.
+    pub(crate) is_ours: bool,
+    admission: Admission,
+    /// The user whom its login names, and the session's number once that is answered.
+    user: Option<Arc<str>>,
+    session: Option<u64>,
+    pending: Option<Box<Pending>>,
+    calls: Calls,
+    streams: Streams,
+    /// Then it ends, for this reason.
+    deadline: (BootTime, Reason),
+    /// The handshake will be refused.
+    unwelcome: Option<Reason>,
+    /// The client sends nothing more.
+    is_input_over: bool,
+    /// Why it has ended, until the client is told; and whether it has logged out.
+    farewell: Option<Box<Farewell>>,
+    pub(crate) is_final: bool,
+    rate: Rate,
+    heard: BootTime,
+    /// When the next heartbeat is due, and when the last one went.
+    beat: (BootTime, BootTime),
+    noticed: BootTime,
+    /// Packets that may leave without a valid node session, and all others.
+    control: Vec<u8>,
+    out: Vec<u8>,
+}
+
+impl Link {
+    /// A new connection. One that is `unwelcome` is told so once it has shown its transport.
+    pub(crate) fn new(
+        policy: Arc<Policy>,
+        (id, address): (ConnectionId, IpAddr),
+        secret: u128,
+        unwelcome: Option<Reason>,
+        now: BootTime,
+    ) -> Self {
+        let is_stranger = policy.enter(address);
+        let unwelcome = unwelcome.or((!is_stranger).then_some(Reason::AddressLimit));
+        let wait = if unwelcome.is_some() { limits::BURST } else { limits::HANDSHAKE };
+        Self {
+            policy,
+            id,
+            address,
+            is_stranger,
+            secret: secret.to_be_bytes(),
+            handshake: Handshake::Expected,
+            is_ours: false,
+            admission: Admission::default(),
+            user: None,
+            session: None,
+            pending: None,
+            calls: Calls::default(),
+            streams: Streams::default(),
+            deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
+            unwelcome,
+            is_input_over: false,
+            farewell: None,
+            is_final: false,
+            rate: Rate::default(),
+            heard: now,
+            beat: (BootTime::NEVER, BootTime(0)),
+            noticed: BootTime(0),
+            control: Vec::new(),
+            out: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_welcome(&self) -> bool {
+        self.unwelcome.is_none()
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        self.admission.stage(self.calls.may_start_turns())
+    }
+
+    /// The user whom its login names, answered or not.
+    pub(crate) fn user(&self) -> Option<&Arc<str>> {
+        self.user.as_ref()
+    }
+
+    /// Whether the driver may read the next packet. A client that is held back is told why.
+    pub(crate) fn takes_input(&mut self, now: Now) -> bool {
+        if self.is_input_over || self.admission.is_closing() {
+            return false;
+        }
+        let limit = match () {
+            () if self.out.len() + self.control.len() >= limits::WRITE_BYTES => None,
+            () if self.calls.is_full() => Some(Reason::TooManyCalls),
+            () if self.rate.free_at() > now.boot => Some(Reason::Flood),
+            () => return true,
+        };
+        // Its heartbeats wait unread.
+        self.heard = now.boot;
+        if let Some(limit) = limit.filter(|_| self.handshake == Handshake::Done && now.boot >= self.noticed) {
+            self.noticed = now.boot.after(REPEAT);
+            self.policy.count(limit);
+            self.push("millet.limit", &limit.json());
+        }
+        false
+    }
+
+    /// Counts bytes against the client's rate: a KiB is as much as a packet.
+    pub(crate) fn charge(&mut self, bytes: usize, now: Now) {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        self.rate.take(self.policy.packet_cost() * bytes / 1024, now.boot);
+    }
+
+    /// Takes a packet of the client.
+    pub(crate) fn packet(&mut self, kind: Kind, body: &[u8], now: Now) {
+        self.heard = now.boot;
+        self.rate.take(self.policy.packet_cost(), now.boot);
+        let taken = match (kind, self.handshake) {
+            (Kind::Handshake, Handshake::Expected) => self.greet(body, now),
+            (Kind::Ack, Handshake::Answered) => {
+                self.handshake = Handshake::Done;
+                self.beat.0 =
+                    if self.is_ours { now.boot.after(self.policy.settings.heartbeat) } else { now.boot };
+                Ok(())
+            }
+            (Kind::Heartbeat, _) => {
+                self.heartbeat(body);
+                Ok(())
+            }
+            (Kind::Data, Handshake::Done) => self.data(body, now),
+            (Kind::Data | Kind::Ack, Handshake::Expected | Handshake::Unanswered | Handshake::Answered) => {
+                Err(Reason::EarlyData)
+            }
+            (Kind::Handshake | Kind::Ack | Kind::Kick | Kind::Position, _) => Err(Reason::BadPacket),
+        };
+        if let Err(reason) = taken {
+            self.close(reason.into());
+        }
+    }
+
+    /// No more packets come. After [`Reason::Closed`], the calls that were read are still made, for a while.
+    pub(crate) fn input_ended(&mut self, reason: Reason, now: Now) {
+        self.is_input_over = true;
+        match reason {
+            Reason::Closed => {
+                self.deadline = self.deadline.min((now.boot.after(limits::CALL_DEADLINE), reason))
+            }
+            _ => self.close(reason.into()),
+        }
+    }
+
+    /// Ends the connection: nothing more is read, and no call leaves. The farewell follows the last answer (E2, E24).
+    pub(crate) fn close(&mut self, farewell: Farewell) {
+        if !self.admission.end() {
+            return;
+        }
+        self.policy.count(farewell.reason);
+        self.policy.figures.session_ended(self.session.is_some());
+        self.abandon_login(farewell.reason);
+        self.refuse_waiting(farewell.reason);
+        self.streams.clear();
+        self.farewell = Some(Box::new(farewell));
+    }
+
+    /// Asks our own clients to move to another gateway. Others are closed if this one `is_leaving`.
+    pub(crate) fn ask_to_move(&mut self, is_leaving: bool) {
+        match self.is_ours && matches!(self.handshake, Handshake::Answered | Handshake::Done) {
+            _ if self.admission.is_closing() || self.control.len() >= limits::WRITE_BYTES => {}
+            // It would resume on two connections at once. The gateway asks again.
+            true if self.pending.is_some() || self.handshake == Handshake::Answered => {}
+            true => Data::Push(b"millet.move").put(&mut self.control, "{}"),
+            false if is_leaving => self.close(Reason::Leaving.into()),
+            false => {}
+        }
+    }
+
+    /// Does what is due, and tells when something will be again.
+    pub(crate) fn tick(&mut self, now: Now) -> BootTime {
+        let heartbeat = self.policy.settings.heartbeat;
+        let silent = match self.handshake {
+            Handshake::Unanswered | Handshake::Expected => BootTime::NEVER,
+            Handshake::Answered | Handshake::Done => self.heard.after(2 * heartbeat + REPEAT),
+        };
+        let (end, reason) = self.deadline.min((silent, Reason::Heartbeat));
+        if self.is_input_over && !self.calls.has_waiting() {
+            self.close(if self.is_final { Reason::LoggedOut } else { Reason::Closed }.into());
+        } else if now.boot >= end {
+            self.close(reason.into());
+        }
+        let calls = self.calls.expire(now.boot);
+        if self.admission.is_closing() {
+            self.say_farewell();
+            return calls;
+        }
+        if now.boot >= self.beat.0 {
+            let (body, next) = if self.is_ours {
+                (wire::PING, now.boot.after(heartbeat))
+            } else {
+                (&[][..], BootTime::NEVER)
+            };
+            wire::put_packet(&mut self.control, Kind::Heartbeat, &[body]);
+            self.beat = (next, now.boot);
+        }
+        let rate = Some(self.rate.free_at()).filter(|free| *free > now.boot).unwrap_or(BootTime::NEVER);
+        end.min(calls).min(self.beat.0).min(rate)
+    }
+
+    /// The packets for the next write, and whether they need a valid node session.
+    pub(crate) fn output(&mut self, now: Now) -> (Vec<u8>, bool) {
+        let mut packets = std::mem::take(&mut self.control);
+        let is_guarded = now.is_valid && !self.out.is_empty();
+        match (is_guarded, packets.is_empty()) {
+            (true, true) => packets = std::mem::take(&mut self.out),
+            (true, false) => packets.extend(std::mem::take(&mut self.out)),
+            (false, _) => {}
+        }
+        (packets, is_guarded)
+    }
+
+    /// Whether [`Link::output`] has given the last packet.
+    pub(crate) fn has_said_all(&self) -> bool {
+        self.admission.is_closing()
+            && self.farewell.is_none()
+            && self.out.is_empty()
+            && self.control.is_empty()
+    }
+
+    /// The memory that its buffers take.
+    pub(crate) fn bytes(&self) -> usize {
+        self.out.capacity() + self.control.capacity() + self.calls.bytes()
+    }
+
+    fn heartbeat(&mut self, body: &[u8]) {
+        match (self.handshake, self.is_ours) {
+            (Handshake::Done, true) if body == wire::PING => {
+                wire::put_packet(&mut self.control, Kind::Heartbeat, &[])
+            }
+            // Some clients answer each heartbeat at once.
+            (Handshake::Done, false) => self.beat.0 = self.beat.0.min(self.beat.1.after(REPEAT)),
+            _ => {}
+        }
+    }
+
+    fn data(&mut self, packet: &[u8], now: Now) -> Result<(), Reason> {
+        let (id, route, body) = match Data::read(packet)? {
+            (Data::Request(id, route), body) => (Some(id), route, body),
+            (Data::Notify(route), body) => (None, route, body),
+            (Data::Response(_) | Data::Failure(_) | Data::Push(_), _) => return Err(Reason::BadPacket),
+        };
+        let route = wire::read_text(route).ok_or(Reason::BadPacket)?;
+        match (&*route, wire::read_text(body)) {
+            (_, None) => self.refuse(id, Reason::BadPacket),
+            ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
+            ("millet.renew", Some(body)) => self.renew(id, &body, now),
+            ("millet.logout", Some(_)) => {
+                self.answer(id, "{}");
+                // The calls before it are still made.
+                self.is_final = true;
+                self.input_ended(Reason::Closed, now);
+            }
+            (route, Some(body)) => self.request(id, route, &body, now),
+        }
+        Ok(())
+    }
+
+    fn say_farewell(&mut self) {
+        let Some(farewell) = self.farewell.take_if(|_| self.calls.are_answered()) else { return };
+        let kind = if self.handshake == Handshake::Unanswered { Kind::Handshake } else { Kind::Kick };
+        let to = if self.out.is_empty() { &mut self.control } else { &mut self.out };
+        wire::put_packet(to, kind, &[wire::escape(&farewell.json().to_string()).as_bytes()]);
+    }
+
+    fn push(&mut self, route: &str, body: &Value) {
+        Data::Push(route.as_bytes()).put(&mut self.out, &wire::escape(&body.to_string()));
+    }
+
+    fn answer(&mut self, id: Option<Id>, json: &str) {
+        if let Some(id) = id {
+            self.put(Data::Response(id), &wire::escape(json));
+        }
+    }
+
+    /// Adds a result or an event.
+    fn put(&mut self, data: Data<'_>, json: &str) {
+        data.put(&mut self.out, &if self.is_ours { json.into() } else { wire::as_object(json) });
+    }
+
+    fn fail(&mut self, id: Option<Id>, mut error: Value, ran: &str) {
+        error["ran"] = ran.into();
+        let data = match id {
+            Some(id) if self.is_ours => Data::Failure(id),
+            Some(id) => Data::Response(id),
+            None => Data::Push(b"millet.error"),
+        };
+        data.put(&mut self.out, &wire::escape(&error.to_string()));
+    }
+
+    /// Refuses one request; the connection goes on.
+    fn refuse(&mut self, id: Option<Id>, reason: Reason) {
+        self.policy.count(reason);
+        self.fail(id, reason.json(), "no");
+    }
+
+    fn leave_strangers(&mut self) {
+        if std::mem::take(&mut self.is_stranger) {
+            self.policy.leave(self.address);
+        }
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.leave_strangers();
+        self.policy.figures.session_ended(self.session.is_some() && !self.admission.is_closing());
+    }
+}

@@ -1,0 +1,204 @@
+//! What all connections of a gateway share: settings, routes, limits by address, counters.
+
+use std::{
+    hash::BuildHasher as _,
+    net::IpAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use millet_core::{BootTime, map::Seeded};
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::{Reason, limits, routes::Routes};
+
+/// Addresses are hashed onto so many counters, so strangers cannot make the table grow.
+const ADDRESSES: usize = 4096;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A gateway's settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The origins of pages that may connect; `*` stands for all.
+    pub origins: Vec<String>,
+    /// Between two heartbeats, in whole seconds.
+    pub heartbeat: Duration,
+    /// Connections at a time.
+    pub connections: usize,
+    /// What one connection may send.
+    pub packets_per_second: u32,
+    /// Connections of one address without a login, and their requests in a second.
+    pub pending_per_address: u32,
+}
+
+/// Checks the tokens of clients (E30).
+pub trait Tokens: Send + Sync {
+    /// What a valid token says.
+    ///
+    /// # Errors
+    /// Why it does not count.
+    fn check(&self, token: &str) -> Result<Token, Reason>;
+}
+
+/// What a valid token says.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Token {
+    /// The whole `sub`.
+    pub user: String,
+    /// `iat`, since 1970; 0 if it has none.
+    pub issued_ms: u64,
+    /// `exp`, since 1970.
+    pub expires_ms: u64,
+}
+
+/// What a gateway has done so far.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Figures {
+    /// Connections that are logged in now.
+    pub sessions: u64,
+    /// Logins that have succeeded.
+    pub logins: u64,
+    /// Resumes that have succeeded.
+    pub resumes: u64,
+    /// Calls of clients that have left the gateway.
+    pub calls: u64,
+    /// Messages of streams that were taken for a write, for each member.
+    pub messages: u64,
+    /// Gaps in streams, for each member.
+    pub gaps: u64,
+    /// Refusals and ends of connections.
+    pub refusals: Vec<(Reason, u64)>,
+}
+
+#[derive(Default)]
+pub(super) struct Counters {
+    pub(super) sessions: AtomicU64,
+    pub(super) logins: AtomicU64,
+    pub(super) resumes: AtomicU64,
+    pub(super) calls: AtomicU64,
+    pub(super) messages: AtomicU64,
+    pub(super) gaps: AtomicU64,
+}
+
+impl Counters {
+    pub(super) fn session_ended(&self, was_open: bool) {
+        self.sessions.fetch_sub(was_open.into(), Relaxed);
+    }
+}
+
+/// A rate with a burst: each use moves a point in time ahead by its cost.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Rate(BootTime);
+
+impl Rate {
+    pub(super) fn take(&mut self, cost: Duration, now: BootTime) {
+        self.0 = self.0.max(now).after(cost);
+    }
+
+    /// From then on it may be used again.
+    pub(super) fn free_at(self) -> BootTime {
+        BootTime(0).after(self.0.since(BootTime(0)).saturating_sub(limits::BURST))
+    }
+}
+
+/// What one address does before its logins (E32).
+#[derive(Default)]
+struct Strangers {
+    connections: u32,
+    requests: Rate,
+    failures: Rate,
+}
+
+pub(crate) struct Policy {
+    pub(crate) settings: Settings,
+    pub(super) routes: Routes,
+    tokens: Option<Arc<dyn Tokens>>,
+    hasher: Seeded,
+    addresses: Vec<Mutex<Strangers>>,
+    pub(super) figures: Counters,
+    refusals: Vec<AtomicU64>,
+}
+
+impl Policy {
+    pub(crate) fn new(settings: Settings, routes: Routes, tokens: Option<Arc<dyn Tokens>>) -> Self {
+        let addresses = (0..ADDRESSES).map(|_| Mutex::default()).collect();
+        let refusals = Reason::ALL.iter().map(|_| AtomicU64::new(0)).collect();
+        Self {
+            settings,
+            routes,
+            tokens,
+            hasher: Seeded::default(),
+            addresses,
+            figures: Counters::default(),
+            refusals,
+        }
+    }
+
+    pub(crate) fn figures(&self) -> Figures {
+        let Counters { sessions, logins, resumes, calls, messages, gaps } = &self.figures;
+        let [sessions, logins, resumes, calls, messages, gaps] =
+            [sessions, logins, resumes, calls, messages, gaps].map(|counter| counter.load(Relaxed));
+        let refusals =
+            Reason::ALL.iter().zip(&self.refusals).map(|(why, n)| (*why, n.load(Relaxed))).collect();
+        Figures { sessions, logins, resumes, calls, messages, gaps, refusals }
+    }
+
+    pub(crate) fn count(&self, reason: Reason) {
+        self.refusals[reason as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn packet_cost(&self) -> Duration {
+        SECOND / self.settings.packets_per_second.max(1)
+    }
+
+    /// Counts a connection without a login. False if its address has too many.
+    pub(super) fn enter(&self, address: IpAddr) -> bool {
+        let mut strangers = self.strangers(address);
+        let has_room = strangers.connections < self.settings.pending_per_address;
+        strangers.connections += u32::from(has_room);
+        has_room
+    }
+
+    pub(super) fn leave(&self, address: IpAddr) {
+        self.strangers(address).connections -= 1;
+    }
+
+    /// Counts a call before a login.
+    pub(super) fn anonymous_call(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
+        let requests = &mut self.strangers(address).requests;
+        if requests.free_at() > now {
+            return Err(Reason::AddressLimit);
+        }
+        requests.take(SECOND / self.settings.pending_per_address.max(1), now);
+        Ok(())
+    }
+
+    /// Whether the address may show another token or secret.
+    pub(super) fn may_try(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
+        if self.strangers(address).failures.free_at() > now { Err(Reason::AddressLimit) } else { Ok(()) }
+    }
+
+    /// A token or a secret did not count.
+    pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
+        self.strangers(address).failures.take(SECOND / limits::FAILURES_PER_SECOND, now);
+    }
+
+    pub(super) fn token(&self, token: &str, address: IpAddr, now: BootTime) -> Result<Token, Reason> {
+        self.may_try(address, now)?;
+        let checked = self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check(token));
+        checked.inspect_err(|_| self.failed(address, now))
+    }
+
+    fn strangers(&self, address: IpAddr) -> MutexGuard<'_, Strangers> {
+        // One household has a whole /64.
+        let network = match address.to_canonical() {
+            IpAddr::V4(v4) => u128::from(v4.to_bits()) << 64,
+            IpAddr::V6(v6) => v6.to_bits() >> 64,
+        };
+        self.addresses[self.hasher.hash_one(network) as usize % ADDRESSES].lock()
+    }
+}

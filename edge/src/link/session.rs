@@ -1,0 +1,268 @@
+//! A connection's handshake and its one login: by a token, by an open method, or as a resume.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use millet_core::BootTime;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Handshake, Link, Now, Token};
+use crate::{
+    Farewell, Reason, limits,
+    login::{Login, SecretHash},
+    protocol::{Order, Stage},
+    stream::Position,
+    wire::{self, Id, Kind},
+};
+
+/// The clocks of a token's issuer and of the gateway may differ by this much.
+const LEEWAY: Duration = Duration::from_secs(30);
+
+/// A login whose answer the client has not got.
+pub(super) struct Pending {
+    /// Until the driver has taken it.
+    login: Option<Login>,
+    is_resume: bool,
+    asked: Asked,
+    expires_ms: Option<u64>,
+    /// The positions that a resume shows.
+    shown: BTreeMap<String, Position>,
+}
+
+/// What the client waits for.
+enum Asked {
+    Handshake,
+    Request(Option<Id>),
+    /// The answer of an open method.
+    Method(Option<Id>, String),
+}
+
+/// The body of `millet.login` and `millet.renew`.
+#[derive(Deserialize)]
+struct Credentials {
+    token: Option<String>,
+    resume: Option<Resume>,
+}
+
+#[derive(Deserialize)]
+struct Resume {
+    user: String,
+    secrets: Vec<String>,
+    #[serde(default)]
+    positions: BTreeMap<String, (String, u64)>,
+}
+
+impl Link {
+    /// The login that the driver is to bring to the user's grain, once.
+    pub(crate) fn take_login(&mut self) -> Option<Login> {
+        self.pending.as_mut()?.login.take()
+    }
+
+    /// The user's grain has refused the login.
+    pub(crate) fn refused(&mut self, farewell: Farewell, now: Now) {
+        if self.stage() == Stage::Waiting {
+            self.policy.failed(self.address, now.boot);
+            self.close(farewell);
+        }
+    }
+
+    /// Carries out an order. The answer is [`Link::stage`].
+    pub(crate) fn order(&mut self, order: Order) {
+        match order {
+            Order::Ask => {}
+            Order::Admit(admit) => match (self.admission.admit(), self.user.clone()) {
+                (true, Some(user)) => {
+                    self.session = Some(admit.session);
+                    self.policy.figures.sessions.fetch_add(1, Relaxed);
+                    let shown = self.pending.as_mut().map(|pending| std::mem::take(&mut pending.shown));
+                    self.streams.begin(user, admit, &shown.unwrap_or_default());
+                }
+                _ => self.order(Order::Rooms(admit.rooms)),
+            },
+            Order::Rooms(rooms) if !self.admission.is_closing() => self.streams.change(rooms),
+            Order::Rooms(_) => {}
+            Order::End(farewell) => self.close(farewell),
+            Order::Name { call, user } => self.calls.name(call, user),
+        }
+    }
+
+    /// Answers the login, once it is known where each stream begins: the client could not resume before.
+    pub(crate) fn welcome(&mut self, now: Now) {
+        let is_ready = self.session.is_some() && self.admission.may_pass(now.is_valid);
+        let Some(pending) = self.pending.take_if(|_| is_ready && self.streams.have_begun()) else { return };
+        let figures = &self.policy.figures;
+        if pending.is_resume { &figures.resumes } else { &figures.logins }.fetch_add(1, Relaxed);
+        self.leave_strangers();
+        let user = json!({ "user": self.user, "session": self.session });
+        let mut session = user.clone();
+        session["expires_in_ms"] = self.expire_at(pending.expires_ms, now).into();
+        (session["rooms"], session["positions"]) = (self.streams.tell_rooms(), self.streams.positions());
+        match pending.asked {
+            Asked::Handshake => self.answer_handshake(&user, now),
+            Asked::Request(id) => self.answer(id, &session.to_string()),
+            Asked::Method(id, result) => {
+                if self.is_ours {
+                    self.push("millet.session", &session);
+                }
+                self.answer(id, &result);
+            }
+        }
+    }
+
+    pub(super) fn greet(&mut self, body: &[u8], now: Now) -> Result<(), Reason> {
+        self.handshake = Handshake::Unanswered;
+        // A frozen gateway takes nobody: the client may have a connection that works.
+        self.unwelcome.or((!now.is_valid).then_some(Reason::Busy)).map_or(Ok(()), Err)?;
+        // nano's clients may send nothing.
+        let text = wire::read_text(if body.is_empty() { b"{}" } else { body });
+        let hello: Value =
+            text.and_then(|text| serde_json::from_str(&text).ok()).ok_or(Reason::BadHandshake)?;
+        self.is_ours = hello["sys"]["millet"].is_object();
+        match hello["user"]["token"].as_str() {
+            Some(token) => {
+                self.login(Asked::Handshake, Credentials { token: Some(token.into()), resume: None }, now)
+            }
+            None => {
+                self.deadline = (now.boot.after(limits::ANONYMOUS), Reason::Timeout);
+                self.answer_handshake(&json!({}), now);
+                Ok(())
+            }
+        }
+    }
+
+    pub(super) fn login_by_request(&mut self, id: Option<Id>, body: &str, now: Now) {
+        if self.user.is_some() {
+            return self.refuse(id, Reason::OtherUser);
+        }
+        let credentials = serde_json::from_str(body).map_err(|_| Reason::BadPacket);
+        if let Err(reason) = credentials.and_then(|shown| self.login(Asked::Request(id), shown, now)) {
+            self.refuse_login(Asked::Request(id), reason);
+            self.close(reason.into());
+        }
+    }
+
+    /// An open method has named `user` and succeeded (E23).
+    pub(super) fn login_by_method(&mut self, id: Option<Id>, user: Arc<str>, result: String, now: Now) {
+        let begun = match &self.user {
+            Some(same) if *same == user && self.pending.is_none() => return self.answer(id, &result),
+            Some(_) => Err(Reason::OtherUser),
+            None => self.begin(Asked::Method(id, result), user, None, None, now),
+        };
+        if let Err(reason) = begun {
+            self.policy.count(reason);
+            self.fail(id, reason.json(), "yes");
+        }
+    }
+
+    pub(super) fn renew(&mut self, id: Option<Id>, body: &str, now: Now) {
+        if self.session.is_none() || self.pending.is_some() {
+            return self.refuse(id, Reason::NotLoggedIn);
+        }
+        let shown = serde_json::from_str::<Credentials>(body).ok().and_then(|shown| shown.token);
+        match self.policy.token(&shown.unwrap_or_default(), self.address, now.boot) {
+            Ok(token) if self.user.as_deref() == Some(&token.user) => {
+                let left = self.expire_at(Some(token.expires_ms), now);
+                self.answer(id, &json!({ "expires_in_ms": left }).to_string());
+            }
+            Ok(_) => self.refuse(id, Reason::OtherUser),
+            Err(reason) => self.refuse(id, reason),
+        }
+    }
+
+    /// The connection ends before its login was answered.
+    pub(super) fn abandon_login(&mut self, reason: Reason) {
+        if let Some(pending) = self.pending.take() {
+            self.refuse_login(pending.asked, reason);
+        }
+    }
+
+    fn refuse_login(&mut self, asked: Asked, reason: Reason) {
+        match asked {
+            Asked::Method(id, _) => self.fail(id, reason.json(), "yes"),
+            Asked::Request(id) if !self.is_ours => self.fail(id, reason.json(), "no"),
+            // The farewell is the answer.
+            Asked::Request(_) | Asked::Handshake => {}
+        }
+    }
+
+    fn login(
+        &mut self,
+        asked: Asked,
+        Credentials { token, resume }: Credentials,
+        now: Now,
+    ) -> Result<(), Reason> {
+        self.policy.may_try(self.address, now.boot)?;
+        let token = token.map(|token| self.policy.token(&token, self.address, now.boot)).transpose()?;
+        let user = match (&token, &resume) {
+            // Without a secret, it would be a login without any proof.
+            (_, Some(resume)) if !(1..=limits::SECRETS).contains(&resume.secrets.len()) => {
+                return Err(Reason::BadPacket);
+            }
+            (Some(token), Some(resume)) if token.user != resume.user => return Err(Reason::SessionEnded),
+            (Some(Token { user, .. }), _) | (None, Some(Resume { user, .. })) => user.as_str().into(),
+            (None, None) => return Err(Reason::BadToken),
+        };
+        self.begin(asked, user, token, resume, now)
+    }
+
+    fn begin(
+        &mut self,
+        asked: Asked,
+        user: Arc<str>,
+        token: Option<Token>,
+        resume: Option<Resume>,
+        now: Now,
+    ) -> Result<(), Reason> {
+        if !self.policy.routes.fits(&user) {
+            return Err(Reason::BadUser);
+        }
+        let (secrets, positions) =
+            resume.map(|resume| (resume.secrets, resume.positions)).unwrap_or_default();
+        let parse = |(name, (stream, offset)): (String, (String, u64))| {
+            Some((name, Position::parse(&stream, offset)?))
+        };
+        let shown = positions.into_iter().take(2 * limits::ROOMS).map(parse).collect::<Option<_>>();
+        let shown = shown.ok_or(Reason::BadPacket)?;
+        if !self.admission.ask() {
+            return Err(Reason::Closed);
+        }
+        let login = Login {
+            connection: self.id,
+            secret: SecretHash::of(&self.secret()),
+            resumes: secrets.iter().map(|secret| SecretHash::of(secret)).collect(),
+            token_ms: token.as_ref().map(|token| token.issued_ms),
+            hooks: self.policy.routes.hooks.clone(),
+        };
+        let (is_resume, expires_ms) = (!secrets.is_empty(), token.map(|token| token.expires_ms));
+        self.pending = Some(Box::new(Pending { login: Some(login), is_resume, asked, expires_ms, shown }));
+        (self.user, self.deadline) = (Some(user), (now.boot.after(limits::LOGIN), Reason::Busy));
+        Ok(())
+    }
+
+    /// Lets the connection last as long as its token, and tells how many milliseconds that is.
+    fn expire_at(&mut self, expires_ms: Option<u64>, now: Now) -> Option<u64> {
+        let left =
+            |at| (Duration::from_millis(at) + LEEWAY).saturating_sub(Duration::from_millis(now.wall_ms));
+        self.deadline =
+            (expires_ms.map_or(BootTime::NEVER, |at| now.boot.after(left(at))), Reason::TokenExpired);
+        expires_ms.map(|at| at.saturating_sub(now.wall_ms))
+    }
+
+    fn answer_handshake(&mut self, user: &Value, now: Now) {
+        let mut sys = json!({ "heartbeat": self.policy.settings.heartbeat.as_secs() });
+        if self.is_ours {
+            sys["millet"] = json!({ "version": 1, "secret": self.secret() });
+        }
+        let answer = json!({ "code": 200, "sys": sys, "user": user }).to_string();
+        wire::put_packet(&mut self.out, Kind::Handshake, &[wire::escape(&answer).as_bytes()]);
+        (self.handshake, self.heard) = (Handshake::Answered, now.boot);
+    }
+
+    fn secret(&self) -> String {
+        format!("{:032x}", u128::from_be_bytes(self.secret))
+    }
+}

@@ -1,0 +1,250 @@
+//! One connection's task. It never waits for one thing only, so a client that does not read holds up no order (C5).
+
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    net::SocketAddr,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::FutureExt as _;
+use millet_core::{BootTime, BoxFuture, Outcome};
+use tokio::{
+    sync::{OwnedSemaphorePermit, oneshot},
+    time::{Sleep, sleep},
+};
+
+use super::{
+    feeds::{Feeds, Subscription},
+    hub::Hub,
+    inbox::{Inbox, Input},
+    port::Port,
+};
+use crate::{
+    Farewell, Reason, Socket,
+    budget::{Pressure, Share},
+    link::{Link, Now},
+    protocol::{Closed, Order, Stage, StreamName},
+};
+
+/// Rounds before the task lets others run.
+const ROUNDS: usize = 8;
+/// A frozen connection looks this often for a thaw, in case the hub has not seen the freeze.
+const FROZEN_LOOK: Duration = Duration::from_millis(500);
+/// A connection may hold this much even when the gateway's buffers are full.
+const ALWAYS_BYTES: usize = 4 * 1024;
+
+pub(super) struct Connection {
+    hub: Arc<Hub>,
+    inbox: Arc<Inbox>,
+    link: Link,
+    port: Port,
+    calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
+    login: Option<BoxFuture<'static, Farewell>>,
+    report: Report,
+    /// Those that wait for the connection's end.
+    enders: Vec<oneshot::Sender<Stage>>,
+    subscriptions: Vec<Subscription>,
+    /// The stream that is read first changes, so a busy one does not starve the others.
+    first: usize,
+    /// What the timer is set for.
+    armed: BootTime,
+    share: Share,
+    _seat: OwnedSemaphorePermit,
+}
+
+/// Telling the user's grain of the connection's end.
+enum Report {
+    Unneeded,
+    Due,
+    Running(BoxFuture<'static, ()>),
+}
+
+impl Connection {
+    pub(super) fn new(
+        hub: Arc<Hub>,
+        link: Link,
+        (socket, from): (Box<dyn Socket>, SocketAddr),
+        seat: OwnedSemaphorePermit,
+    ) -> Self {
+        let inbox = Arc::new(Inbox::new(from, hub.now().boot));
+        hub.list(link.id, inbox.clone());
+        Self {
+            share: hub.deps.buffers.share(),
+            hub,
+            inbox,
+            link,
+            port: Port::new(socket),
+            calls: Vec::new(),
+            login: None,
+            report: Report::Unneeded,
+            enders: Vec::new(),
+            subscriptions: Vec::new(),
+            first: 0,
+            armed: BootTime::NEVER,
+            _seat: seat,
+        }
+    }
+
+    pub(super) async fn run(mut self: Box<Self>) {
+        let mut timer = pin!(sleep(Duration::MAX));
+        poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
+        self.inbox.waker.register(cx.waker());
+        for _ in 0..ROUNDS {
+            if self.hub.is_over() {
+                return Poll::Ready(());
+            }
+            let now = self.hub.now();
+            self.take_orders();
+            let mut is_busy = self.port.read(cx, &mut self.link, &self.hub, now);
+            is_busy |= self.make_calls(cx, now);
+            self.log_in(cx, now);
+            self.pull(now);
+            let due = self.link.tick(now);
+            is_busy |= self.port.write(cx, &mut self.link, &self.hub, now);
+            is_busy |= self.count_memory();
+            if self.link.stage() == Stage::Ended && self.finish(cx) {
+                return Poll::Ready(());
+            }
+            let thaw = if now.is_valid { BootTime::NEVER } else { now.boot.after(FROZEN_LOOK) };
+            if !is_busy && self.wait(cx, timer.as_mut(), due.min(self.port.deadline).min(thaw), now) {
+                return Poll::Pending;
+            }
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+
+    /// Sets the timer. False if it has fired. A timer that is too early is left as it is: that is cheaper than moving it.
+    fn wait(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>, due: BootTime, now: Now) -> bool {
+        if due < self.armed || timer.is_elapsed() {
+            self.armed = due;
+            timer.set(sleep(due.since(now.boot)));
+        }
+        timer.poll(cx).is_pending()
+    }
+
+    fn take_orders(&mut self) {
+        for input in self.inbox.take() {
+            match input {
+                Input::Order(end @ Order::End(_), reply) => {
+                    self.link.order(end);
+                    self.enders.retain(|ender| !ender.is_closed());
+                    self.enders.push(reply);
+                }
+                Input::Order(order, reply) => {
+                    self.link.order(order);
+                    self.subscribe();
+                    let _gave_up = reply.send(self.link.stage());
+                }
+                Input::Move { is_leaving } => self.link.ask_to_move(is_leaving),
+                Input::Close(reason) => self.link.close(reason.into()),
+            }
+        }
+    }
+
+    /// True if a call has ended.
+    fn make_calls(&mut self, cx: &mut Context<'_>, now: Now) -> bool {
+        while let Some(call) = self.link.next_call(now) {
+            self.calls.push((call.number, self.hub.call(call)));
+        }
+        let before = self.calls.len();
+        self.calls.retain_mut(|(number, call)| {
+            call.poll_unpin(cx).map(|end| self.link.answered(*number, end, now)).is_pending()
+        });
+        self.calls.len() < before
+    }
+
+    fn log_in(&mut self, cx: &mut Context<'_>, now: Now) {
+        if let (Some(login), Some(user)) = (self.link.take_login(), self.link.user()) {
+            self.login =
+                Some(Box::pin(self.hub.clone().log_in(StreamName::User(user.clone()).grain(), login)));
+            self.report = Report::Due;
+        }
+        match (&mut self.login, self.link.stage(), self.link.user()) {
+            (None, ..) => {}
+            (Some(login), Stage::Waiting, _) => {
+                if let Poll::Ready(farewell) = login.poll_unpin(cx) {
+                    self.link.refused(farewell, now);
+                    (self.login, self.report) = (None, Report::Unneeded);
+                }
+            }
+            (Some(_), Stage::Open, Some(user)) => {
+                self.inbox.user.get_or_init(|| user.clone());
+                self.login = None;
+            }
+            (Some(_), ..) => self.login = None,
+        }
+    }
+
+    fn subscribe(&mut self) {
+        let number = self.link.id.number;
+        let Some(names) = self.link.changed_streams() else { return };
+        let mut before: BTreeMap<_, _> = self.subscriptions.drain(..).map(Subscription::unread).collect();
+        let subscribe = |name| Feeds::subscribe(&self.hub, name, number, &self.inbox);
+        self.subscriptions =
+            names.map(|name| before.remove(name).unwrap_or_else(|| subscribe(name))).collect();
+    }
+
+    /// Takes messages only when the socket has taken the last ones: they wait in the copies (E16).
+    fn pull(&mut self, now: Now) {
+        self.subscribe();
+        if self.port.is_writing() || self.port.is_closed() {
+            return;
+        }
+        self.link.tell_rooms(now);
+        let count = self.subscriptions.len();
+        self.first = (self.first + 1) % count.max(1);
+        for index in (self.first..count).chain(0..self.first) {
+            self.subscriptions[index].read(|copy| self.link.pull(index, copy, now));
+        }
+        self.link.welcome(now);
+    }
+
+    /// True if the connection was closed for what it holds.
+    fn count_memory(&mut self) -> bool {
+        let bytes = self.link.bytes() + self.port.bytes();
+        let is_too_much =
+            self.share.hold(bytes) == Pressure::Over && bytes > ALWAYS_BYTES && !self.port.is_closed();
+        match self.link.stage() {
+            _ if !is_too_much => {}
+            // It has had one round to take its farewell.
+            Stage::Closing | Stage::Ended => self.port.close(),
+            Stage::Anonymous | Stage::Waiting | Stage::Open => self.link.close(Reason::Memory.into()),
+        }
+        is_too_much
+    }
+
+    /// Confirms and reports the end. True when nothing is left to do.
+    fn finish(&mut self, cx: &mut Context<'_>) -> bool {
+        self.inbox.end();
+        if let (Report::Due, Some(user)) = (&self.report, self.link.user()) {
+            let closed = Closed { connection: self.link.id, is_final: self.link.is_final };
+            self.report = Report::Running(Box::pin(
+                self.hub.clone().report(StreamName::User(user.clone()).grain(), closed),
+            ));
+        }
+        for ender in self.enders.drain(..) {
+            let _gave_up = ender.send(Stage::Ended);
+        }
+        if let Report::Running(report) = &mut self.report {
+            if report.poll_unpin(cx).is_pending() {
+                return false;
+            }
+            self.report = Report::Unneeded;
+        }
+        self.port.is_closed()
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.hub.unlist(self.link.id);
+    }
+}

@@ -1,0 +1,186 @@
+//! The gateway's copies of streams: who reads each, and attaching to their owners (E12).
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use millet_core::{BootTime, GrainType, Grant, hash, map::HashMap, model::Ownership};
+use millet_directory::View;
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Semaphore;
+
+use super::{hub::Hub, inbox::Inbox};
+use crate::{
+    budget::Share,
+    limits,
+    protocol::{Attach, StreamName, ToStream},
+    stream::{Appended, Replica, Tail},
+};
+
+/// Attaches that are under way at a time.
+const ATTACHES: usize = 4096;
+/// An owner has this long to send its first append before it is asked again.
+const FIRST_APPEND: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// The copies of one node session. A write to a socket does not touch this table.
+pub(super) struct Feeds {
+    all: RwLock<HashMap<StreamName, Arc<Feed>>>,
+    attaches: Semaphore,
+}
+
+/// One stream at the gateway.
+struct Feed {
+    name: StreamName,
+    /// The owner's type and the hash of its name, which give its shard.
+    owner: (GrainType, u64),
+    /// Rises with every append, so that members need not lock a copy that has not changed.
+    version: AtomicU64,
+    state: Mutex<State>,
+}
+
+struct State {
+    replica: Replica,
+    share: Share,
+    members: HashMap<u64, Arc<Inbox>>,
+    /// When the last attach has ended, and whether it was answered; `None` while one is under way.
+    attached: Option<(BootTime, bool)>,
+}
+
+/// A connection's membership in a stream, until it is dropped.
+pub(super) struct Subscription {
+    feed: Arc<Feed>,
+    connection: u64,
+    /// The version that the connection has read to the end.
+    seen: u64,
+}
+
+impl Default for Feeds {
+    fn default() -> Self {
+        Self { all: RwLock::default(), attaches: Semaphore::new(ATTACHES) }
+    }
+}
+
+impl Feeds {
+    pub(super) fn subscribe(
+        hub: &Arc<Hub>,
+        name: &StreamName,
+        connection: u64,
+        inbox: &Arc<Inbox>,
+    ) -> Subscription {
+        let mut is_new = false;
+        let new = || {
+            is_new = true;
+            Arc::new(Feed::new(name.clone(), hub.deps.streams.share()))
+        };
+        let feed = hub.feeds.all.write().entry(name.clone()).or_insert_with(new).clone();
+        feed.state.lock().members.insert(connection, inbox.clone());
+        if is_new {
+            feed.clone().attach(hub);
+        }
+        Subscription { feed, connection, seen: 0 }
+    }
+
+    pub(super) fn append(&self, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
+        let Some(feed) = self.all.read().get(&stream).cloned() else { return Appended::Unwanted };
+        let mut state = feed.state.lock();
+        let appended = state.replica.append(append, now);
+        state.trim(now);
+        feed.version.fetch_add(1, Ordering::SeqCst);
+        let members: Vec<_> = state.members.values().filter_map(|inbox| inbox.waker.take()).collect();
+        drop(state);
+        members.into_iter().for_each(std::task::Waker::wake);
+        appended
+    }
+
+    pub(super) fn members(&self, name: &StreamName) -> u64 {
+        let feed = self.all.read().get(name).cloned();
+        feed.map_or(0, |feed| feed.state.lock().members.len() as u64)
+    }
+
+    pub(super) fn rooms(&self) -> Vec<Arc<str>> {
+        let room =
+            |name: &StreamName| if let StreamName::Room(room) = name { Some(room.clone()) } else { None };
+        self.all.read().keys().filter_map(room).collect()
+    }
+
+    /// Drops copies without members, trims the others, and attaches where that is due.
+    pub(super) fn sweep(hub: &Arc<Hub>, now: BootTime) {
+        hub.feeds.all.write().retain(|_, feed| Arc::strong_count(feed) > 1);
+        let (view, feeds) =
+            (hub.deps.directory.view(), Vec::from_iter(hub.feeds.all.read().values().cloned()));
+        for feed in feeds {
+            let mut state = feed.state.lock();
+            state.trim(now);
+            let is_stale = state.replica.needs_attach(feed.grant(&view));
+            let is_due = |&mut (at, is_answered): &mut (BootTime, bool)| {
+                !is_answered || now.since(at) >= if is_stale { FIRST_APPEND } else { limits::REFRESH }
+            };
+            let attaches = state.attached.take_if(is_due).is_some();
+            drop(state);
+            if attaches {
+                feed.attach(hub);
+            }
+        }
+    }
+}
+
+impl Feed {
+    fn new(name: StreamName, share: Share) -> Self {
+        let grain = name.grain();
+        let state = State { replica: Replica::default(), share, members: HashMap::default(), attached: None };
+        let owner = (grain.ty.clone(), hash::grain_hash(&grain));
+        Self { name, owner, version: AtomicU64::new(0), state: Mutex::new(state) }
+    }
+
+    fn grant(&self, view: &View) -> Option<Grant> {
+        let (ty, hash) = &self.owner;
+        let Ownership::Sharded { shards } = view.type_row(ty)?.ownership else { return None };
+        Some(view.shard_holder(ty, hash::shard_of(*hash, shards.max(1)))?.1)
+    }
+
+    fn attach(self: Arc<Self>, hub: &Arc<Hub>) {
+        let mine = hub.clone();
+        let task = async move {
+            let _place = mine.feeds.attaches.acquire().await;
+            let answer = mine.ask(self.name.grain(), &Attach { gateway: mine.session() }).await;
+            let mut state = self.state.lock();
+            state.attached = Some((mine.now().boot, answer.is_ok()));
+            if answer.is_ok() {
+                state.replica.attached();
+            }
+        };
+        hub.deps.spawner.spawn("attach to a stream", Box::pin(task));
+    }
+}
+
+impl State {
+    fn trim(&mut self, now: BootTime) {
+        if let Some(tail) = &mut self.replica.tail {
+            tail.trim(now, self.share.hold(tail.bytes()));
+            self.share.hold(tail.bytes());
+        }
+    }
+}
+
+impl Subscription {
+    /// For keeping it in a new list of streams, where its place may be another.
+    pub(super) fn unread(mut self) -> (StreamName, Self) {
+        self.seen = 0;
+        (self.feed.name.clone(), self)
+    }
+
+    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now.
+    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail) -> bool) {
+        let version = self.feed.version.load(Ordering::SeqCst);
+        if version != self.seen && self.feed.state.lock().replica.tail.as_ref().is_none_or(pull) {
+            self.seen = version;
+        }
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.feed.state.lock().members.remove(&self.connection);
+    }
+}

@@ -1,0 +1,218 @@
+//! The connections and copies that live under one node session, and end with it (E6).
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use millet_core::{
+    BoxFuture, Chain, Envelope, GrainId, Outcome, PlatformError, RequestId, Sender, SessionId, SessionLease,
+};
+use millet_directory::Owners as _;
+use parking_lot::RwLock;
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+use super::{
+    Deps,
+    feeds::Feeds,
+    inbox::{Inbox, Input},
+};
+use crate::{
+    Farewell, limits,
+    link::{Now, Outgoing, Policy},
+    login::Login,
+    protocol::{Closed, ConnectionId, Request},
+};
+
+/// Logins, and resumes, that the cluster works on at a time. The others wait, so a storm is let in as fast as the
+/// cluster answers, and resumes never wait behind logins.
+const AT_ONCE: (usize, usize) = (128, 512);
+/// A login without an answer is repeated after this time, and gives its place to the next.
+const REPEAT: Duration = Duration::from_secs(1);
+/// After a call that has failed.
+const RETRY: Duration = Duration::from_millis(100);
+/// Tries to report a connection's end. The user's reminder stands behind them.
+const REPORTS: u32 = 8;
+/// The shortest and the longest time between two looks at the view and the copies.
+const LOOK: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+
+pub(super) struct Hub {
+    pub(super) deps: Deps,
+    pub(super) policy: Arc<Policy>,
+    pub(super) feeds: Feeds,
+    lease: Arc<SessionLease>,
+    is_stopped: AtomicBool,
+    numbers: AtomicU64,
+    /// A connection is listed for as long as one of its calls may start (E2).
+    connections: RwLock<BTreeMap<u64, Arc<Inbox>>>,
+    logins: Semaphore,
+    resumes: Semaphore,
+}
+
+impl Hub {
+    pub(super) fn start(deps: Deps, policy: Arc<Policy>, lease: Arc<SessionLease>) -> Arc<Self> {
+        let hub = Arc::new(Self {
+            deps,
+            policy,
+            feeds: Feeds::default(),
+            lease,
+            is_stopped: AtomicBool::new(false),
+            numbers: AtomicU64::new(1),
+            connections: RwLock::default(),
+            logins: Semaphore::new(AT_ONCE.0),
+            resumes: Semaphore::new(AT_ONCE.1),
+        });
+        hub.deps.spawner.spawn("gateway", Box::pin(hub.clone().watch()));
+        hub
+    }
+
+    pub(super) fn session(&self) -> SessionId {
+        self.lease.id()
+    }
+
+    pub(super) fn now(&self) -> Now {
+        let boot = self.deps.clock.boottime();
+        Now { boot, wall_ms: self.deps.clock.wall_ms(), is_valid: self.lease.valid_at(boot) }
+    }
+
+    /// By a fresh look at the clock (R12).
+    pub(super) fn is_valid(&self) -> bool {
+        self.lease.valid_at(self.deps.clock.boottime())
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.lease.is_dead() || self.is_stopped.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn stop(&self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        self.wake_all();
+    }
+
+    pub(super) fn next_id(&self) -> ConnectionId {
+        ConnectionId { gateway: self.session(), number: self.numbers.fetch_add(1, Ordering::Relaxed) }
+    }
+
+    pub(super) fn list(&self, id: ConnectionId, inbox: Arc<Inbox>) {
+        self.connections.write().insert(id.number, inbox);
+    }
+
+    pub(super) fn unlist(&self, id: ConnectionId) {
+        self.connections.write().remove(&id.number);
+    }
+
+    pub(super) fn inbox(&self, number: u64) -> Option<Arc<Inbox>> {
+        self.connections.read().get(&number).cloned()
+    }
+
+    pub(super) fn inboxes(&self) -> Vec<Arc<Inbox>> {
+        self.connections.read().values().cloned().collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.connections.read().is_empty()
+    }
+
+    /// Sends a call with the node session as its sender: it does not leave under a later one (E6).
+    pub(super) fn call(&self, call: Outgoing) -> BoxFuture<'static, Outcome> {
+        self.deps.directory.call(Envelope {
+            target: call.target,
+            method: call.method,
+            args: call.args,
+            request: RequestId(self.deps.entropy.next_u128()),
+            deadline: call.deadline,
+            chain: Chain(None),
+            sender: Some(Sender { session: self.session(), epoch: None }),
+            grant: None,
+            one_way: false,
+            context: Arc::new(call.context),
+        })
+    }
+
+    pub(super) async fn ask<R: Request>(
+        &self,
+        target: GrainId,
+        request: &R,
+    ) -> Result<R::Reply, PlatformError> {
+        let deadline = self.deps.clock.boottime().after(limits::CALL_DEADLINE);
+        let call = Outgoing {
+            number: 0,
+            target,
+            method: R::METHOD,
+            args: request.encode(),
+            deadline,
+            context: Vec::new(),
+        };
+        R::reply(self.call(call).await)
+    }
+
+    /// Repeats a login until it is refused. The connection drops this when it is admitted.
+    pub(super) async fn log_in(self: Arc<Self>, user: GrainId, login: Login) -> Farewell {
+        let place = if login.resumes.is_empty() { &self.logins } else { &self.resumes }.acquire().await;
+        let mut asking = std::pin::pin!(async {
+            let mut pause = RETRY;
+            loop {
+                match self.ask(user.clone(), &login).await {
+                    Ok(Some(farewell)) => return farewell,
+                    Ok(None) => {}
+                    Err(error) if error.kind().is_retryable() => tracing::debug!(%error, "a login waits"),
+                    Err(error) => tracing::warn!(%error, "a login waits"),
+                }
+                sleep(pause).await;
+                pause = (pause * 2).min(REPEAT);
+            }
+        });
+        let early = timeout(REPEAT, &mut asking).await;
+        drop(place);
+        match early {
+            Ok(farewell) => farewell,
+            Err(_) => asking.await,
+        }
+    }
+
+    /// Tells a user's grain that its connection has ended.
+    pub(super) async fn report(self: Arc<Self>, user: GrainId, closed: Closed) {
+        for tries in 0..REPORTS {
+            if self.ask(user.clone(), &closed).await.is_ok() {
+                return;
+            }
+            sleep(RETRY * (1 << tries)).await;
+        }
+        tracing::warn!(%user, "the end of a connection was not reported; the user's reminder will find it");
+    }
+
+    /// Follows the node session and the view until the session ends.
+    async fn watch(self: Arc<Self>) {
+        let mut changes = self.deps.directory.changes();
+        let (mut freezes, mut asked) = (self.deps.directory.session_figures().freezes, self.now().boot);
+        while !self.is_over() {
+            let now = self.now();
+            if now.is_valid {
+                let before = std::mem::replace(&mut freezes, self.deps.directory.session_figures().freezes);
+                if before != freezes {
+                    self.wake_all();
+                }
+                Feeds::sweep(&self, now.boot);
+            } else if now.boot.since(asked.max(self.lease.valid_until())) >= self.lease.ttl() / 2 {
+                // It may be cut off, and not hear of its end. Clients stay if no other gateway takes them.
+                asked = now.boot;
+                self.inboxes().iter().for_each(|inbox| inbox.tell(Input::Move { is_leaving: false }));
+            }
+            // A sweep over many copies takes a tenth of one thread at most.
+            sleep((self.now().boot.since(now.boot) * 10).clamp(LOOK.0, LOOK.1)).await;
+            let _quiet = timeout(LOOK.1, changes.changed()).await;
+        }
+        self.wake_all();
+    }
+
+    fn wake_all(&self) {
+        self.inboxes().iter().for_each(|inbox| inbox.waker.wake());
+    }
+}

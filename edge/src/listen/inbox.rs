@@ -1,0 +1,78 @@
+//! How other tasks reach a connection: they wake it, or leave it an order.
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
+
+use futures::task::AtomicWaker;
+use millet_core::BootTime;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use crate::{
+    Reason,
+    protocol::{Order, Stage},
+};
+
+/// Orders that wait for one connection, whose task never waits for anything else. Senders of more repeat them.
+const ORDERS: usize = 1024;
+
+pub(super) enum Input {
+    Order(Order, oneshot::Sender<Stage>),
+    Move { is_leaving: bool },
+    Close(Reason),
+}
+
+pub(super) struct Inbox {
+    pub(super) waker: AtomicWaker,
+    /// `None` once the connection has ended.
+    inputs: Mutex<Option<Vec<Input>>>,
+    /// For operators: who is logged in, from where, since when.
+    pub(super) user: OnceLock<Arc<str>>,
+    pub(super) from: SocketAddr,
+    pub(super) since: BootTime,
+}
+
+impl Inbox {
+    pub(super) fn new(from: SocketAddr, since: BootTime) -> Self {
+        Self {
+            waker: AtomicWaker::new(),
+            inputs: Mutex::new(Some(Vec::new())),
+            user: OnceLock::new(),
+            from,
+            since,
+        }
+    }
+
+    pub(super) fn tell(&self, input: Input) {
+        match &mut *self.inputs.lock() {
+            Some(inputs) if inputs.len() < ORDERS => inputs.push(input),
+            Some(_) => {}
+            None => input.too_late(),
+        }
+        self.waker.wake();
+    }
+
+    pub(super) fn take(&self) -> Vec<Input> {
+        self.inputs.lock().as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.inputs.lock().is_none()
+    }
+
+    /// None of the connection's calls can start any more.
+    pub(super) fn end(&self) {
+        let inputs = self.inputs.lock().take();
+        inputs.into_iter().flatten().for_each(Input::too_late);
+    }
+}
+
+impl Input {
+    fn too_late(self) {
+        if let Self::Order(_, reply) = self {
+            let _gave_up = reply.send(Stage::Ended);
+        }
+    }
+}

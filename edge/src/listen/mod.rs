@@ -1,0 +1,162 @@
+//! The gateway: drives a [`Link`] for each socket, and answers at its address `millet.Gateway/{node session}`.
+//!
+//! - `hub`: everything that lives under one node session (E6).
+//! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
+//! - `feeds`: the copies of streams.
+//! - `address`: the calls that grains and operators make to a gateway (E26).
+
+mod address;
+mod connection;
+mod feeds;
+mod hub;
+mod inbox;
+mod port;
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use millet_core::{
+    Clock,
+    world::{Entropy, Spawner},
+};
+use millet_directory::{Directory, Residents};
+use parking_lot::RwLock;
+use tokio::{sync::Semaphore, time::sleep};
+
+use self::{connection::Connection, hub::Hub, inbox::Input};
+pub use crate::link::{Figures, Settings};
+use crate::{
+    Reason, Socket,
+    budget::Budget,
+    link::{Link, Policy, Tokens},
+    routes::Routes,
+};
+
+/// Connections that are being told why they are not taken. More are closed without a word.
+const UNWELCOME: usize = 256;
+/// A leaving gateway asks this often, and at least so many clients each time (E25).
+const MOVES: (Duration, usize) = (Duration::from_millis(20), 4);
+/// It asks those that have stayed again after this time.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
+
+/// What a gateway works with.
+#[derive(Clone)]
+pub struct Deps {
+    /// Finds grains, and knows the node's session.
+    pub directory: Arc<Directory>,
+    /// Time.
+    pub clock: Arc<dyn Clock>,
+    /// Secrets and request ids.
+    pub entropy: Arc<dyn Entropy>,
+    /// Where connections run: not on the threads that carry votes and keepalives.
+    pub spawner: Arc<dyn Spawner>,
+    /// Checks clients' tokens; without it none counts.
+    pub tokens: Option<Arc<dyn Tokens>>,
+    /// For what waits in connections.
+    pub buffers: Arc<Budget>,
+    /// For the copies of streams.
+    pub streams: Arc<Budget>,
+}
+
+/// A node's gateway.
+pub struct Gateway {
+    deps: Deps,
+    policy: Arc<Policy>,
+    /// Of the last node session that had a connection.
+    hub: RwLock<Option<Arc<Hub>>>,
+    seats: Arc<Semaphore>,
+    unwelcome: Arc<Semaphore>,
+    is_stopped: AtomicBool,
+}
+
+impl Gateway {
+    /// A gateway without connections.
+    pub fn new(deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
+        Arc::new(Self {
+            seats: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
+            unwelcome: Arc::new(Semaphore::new(UNWELCOME)),
+            policy: Arc::new(Policy::new(settings, routes, deps.tokens.clone())),
+            deps,
+            hub: RwLock::default(),
+            is_stopped: AtomicBool::new(false),
+        })
+    }
+
+    /// Serves a connection on a task of its own. Without a node session it is closed.
+    pub fn accept(&self, socket: Box<dyn Socket>, from: SocketAddr) {
+        let Some(hub) = self.current_hub() else { return self.policy.count(Reason::Busy) };
+        let seat = self.seats.clone().try_acquire_owned().ok();
+        let (secret, now) = (self.deps.entropy.next_u128(), self.deps.clock.boottime());
+        let unwelcome = seat.is_none().then_some(Reason::Full);
+        let link = Link::new(self.policy.clone(), (hub.next_id(), from.ip()), secret, unwelcome, now);
+        match seat.filter(|_| link.is_welcome()).or_else(|| self.unwelcome.clone().try_acquire_owned().ok()) {
+            Some(seat) => {
+                let connection = Box::new(Connection::new(hub, link, (socket, from), seat));
+                self.deps.spawner.spawn("client connection", Box::pin(connection.run()));
+            }
+            None => self.policy.count(unwelcome.unwrap_or(Reason::AddressLimit)),
+        }
+    }
+
+    /// `residents`, with calls to this gateway's address taken out.
+    pub fn in_front_of(self: &Arc<Self>, residents: Arc<dyn Residents>) -> Arc<dyn Residents> {
+        Arc::new(address::WithGateway { gateway: self.clone(), residents })
+    }
+
+    /// Moves the clients to other gateways, and closes those that are left after three quarters of the time. The
+    /// listener is closed before; the node session stays until this returns (E25).
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn leave(&self, within: Duration) {
+        let Some(hub) = self.hub.read().clone() else { return };
+        if self.deps.directory.view().sessions().nth(1).is_some() {
+            let _late = tokio::time::timeout(within * 3 / 4, move_clients(&hub, within / 2)).await;
+        }
+        hub.inboxes().iter().for_each(|inbox| inbox.tell(Input::Close(Reason::Leaving)));
+        let _late = tokio::time::timeout(within / 4, until_empty(&hub)).await;
+    }
+
+    /// Closes every connection without a word.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        let hub = self.hub.write().clone();
+        hub.iter().for_each(|hub| hub.stop());
+    }
+
+    /// What it has done so far.
+    pub fn figures(&self) -> Figures {
+        self.policy.figures()
+    }
+
+    fn current_hub(&self) -> Option<Arc<Hub>> {
+        let mut hub = self.hub.write();
+        let lease = self.deps.directory.session().filter(|_| !self.is_stopped.load(Ordering::SeqCst))?;
+        hub.take_if(|hub| hub.session() != lease.id());
+        Some(hub.get_or_insert_with(|| Hub::start(self.deps.clone(), self.policy.clone(), lease)).clone())
+    }
+}
+
+/// Asks every client to move within `spread`, until none is left.
+async fn move_clients(hub: &Hub, spread: Duration) {
+    let steps = usize::try_from(spread.as_millis() / MOVES.0.as_millis()).unwrap_or(usize::MAX).max(1);
+    while !hub.is_empty() {
+        let inboxes = hub.inboxes();
+        for batch in inboxes.chunks(inboxes.len().div_ceil(steps).max(MOVES.1)) {
+            batch.iter().for_each(|inbox| inbox.tell(Input::Move { is_leaving: true }));
+            sleep(MOVES.0).await;
+        }
+        let _stayed = tokio::time::timeout(ASK_AGAIN, until_empty(hub)).await;
+    }
+}
+
+async fn until_empty(hub: &Hub) {
+    while !hub.is_empty() {
+        sleep(MOVES.0).await;
+    }
+}

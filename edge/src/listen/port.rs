@@ -1,0 +1,162 @@
+//! A client's socket: reads, writes that may take a while, and an orderly end.
+
+use std::{
+    mem::MaybeUninit,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use millet_core::BootTime;
+use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
+
+use super::hub::Hub;
+use crate::{
+    Reason, Socket,
+    link::{Link, Now},
+    wire::Framing,
+};
+
+/// Bytes of one read.
+const READ_BYTES: usize = 8 * 1024;
+/// A socket that is closed with unread input resets, which may take the farewell with it. So input is read and dropped
+/// until the client closes, for this long and so many reads at most.
+const LINGER: (Duration, u8) = (Duration::from_secs(2), 128);
+
+pub(super) struct Port {
+    /// `None` once it is closed.
+    socket: Option<Box<dyn Socket>>,
+    framing: Framing,
+    /// The write under way, how far it is, and whether it needs a valid node session.
+    unsent: Vec<u8>,
+    sent: usize,
+    is_guarded: bool,
+    /// The reads that are left, once `unsent` is the last write.
+    lingering: Option<u8>,
+    /// The socket is closed then: it has taken nothing for long, or has lingered enough.
+    pub(super) deadline: BootTime,
+}
+
+impl Port {
+    pub(super) fn new(socket: Box<dyn Socket>) -> Self {
+        let (socket, framing) = (Some(socket), Framing::default());
+        Self {
+            socket,
+            framing,
+            unsent: Vec::new(),
+            sent: 0,
+            is_guarded: false,
+            lingering: None,
+            deadline: BootTime::NEVER,
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.socket.is_none()
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.unsent.capacity() + self.framing.bytes()
+    }
+
+    /// Closes the socket at once.
+    pub(super) fn close(&mut self) {
+        (self.socket, self.unsent, self.deadline) = (None, Vec::new(), BootTime::NEVER);
+        self.framing.receive(&[], &[]);
+    }
+
+    /// Gives the link the packets that it takes, with one read at most. True if there may be more.
+    pub(super) fn read(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
+        let mut has_read = false;
+        while link.takes_input(now) {
+            match (self.framing.packet(), &mut self.socket) {
+                (Ok(Some((kind, body))), _) => link.packet(kind, &body, now),
+                (Err(reason), _) => link.input_ended(reason, now),
+                (Ok(None), Some(socket)) if !has_read => {
+                    let receive = |bytes: &[u8]| {
+                        link.charge(bytes.len(), now);
+                        self.framing.receive(bytes, &hub.policy.settings.origins);
+                    };
+                    has_read = read(socket, cx, receive).is_ready();
+                    if !has_read {
+                        break;
+                    }
+                }
+                (Ok(None), _) => break,
+            }
+        }
+        has_read
+    }
+
+    /// Writes what the link has to say. True if something has gone.
+    pub(super) fn write(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
+        let Some(socket) = &mut self.socket else { return !link.output(now).0.is_empty() };
+        if self.unsent.is_empty() && self.lingering.is_none() {
+            let (packets, is_guarded) = link.output(now);
+            (self.unsent, self.sent, self.is_guarded) =
+                (self.framing.wrap(packets, link.is_ours), 0, is_guarded);
+            if link.has_said_all() {
+                self.framing.close(&mut self.unsent);
+                self.lingering = Some(LINGER.1);
+            }
+        }
+        if self.unsent.is_empty() {
+            return self.linger(cx, now);
+        }
+        if self.is_guarded && !hub.is_valid() {
+            self.deadline = BootTime::NEVER;
+            // The driver sets its timer for a thaw when it sees the freeze itself.
+            return now.is_valid;
+        }
+        let written = match &self.unsent[self.sent..] {
+            [] => Poll::Ready(Ok(0)),
+            rest => Pin::new(&mut *socket).poll_write(cx, rest),
+        };
+        if let Poll::Ready(Ok(bytes @ 1..)) = written {
+            (self.sent, self.deadline) = (self.sent + bytes, BootTime::NEVER);
+        }
+        let is_whole = self.sent == self.unsent.len();
+        match if is_whole { Pin::new(socket).poll_flush(cx).map_ok(|()| 0) } else { written } {
+            Poll::Ready(Ok(_)) if is_whole => (self.unsent, self.deadline) = (Vec::new(), BootTime::NEVER),
+            Poll::Ready(Ok(1..)) => {}
+            Poll::Ready(Ok(0) | Err(_)) => self.close(),
+            Poll::Pending if now.boot >= self.deadline => {
+                link.close(Reason::TooSlow.into());
+                self.close();
+            }
+            Poll::Pending => {
+                self.deadline = self.deadline.min(now.boot.after(2 * hub.policy.settings.heartbeat));
+                return false;
+            }
+        }
+        true
+    }
+
+    fn linger(&mut self, cx: &mut Context<'_>, now: Now) -> bool {
+        let (Some(socket), Some(reads)) = (&mut self.socket, &mut self.lingering) else { return false };
+        if self.deadline == BootTime::NEVER {
+            self.deadline = now.boot.after(LINGER.0);
+            // Closing does the same later.
+            let _unfinished = Pin::new(&mut *socket).poll_shutdown(cx);
+        }
+        match read(socket, cx, <[u8]>::len) {
+            Poll::Pending if now.boot < self.deadline => return false,
+            Poll::Ready(1..) if *reads > 0 => *reads -= 1,
+            Poll::Pending | Poll::Ready(_) => self.close(),
+        }
+        true
+    }
+}
+
+/// Shows `take` the next bytes; none at the socket's end, or after an error.
+fn read<T>(socket: &mut Box<dyn Socket>, cx: &mut Context<'_>, take: impl FnOnce(&[u8]) -> T) -> Poll<T> {
+    let mut room = [MaybeUninit::uninit(); READ_BYTES];
+    let mut bytes = ReadBuf::uninit(&mut room);
+    Pin::new(socket)
+        .poll_read(cx, &mut bytes)
+        .map(|read| take(if read.is_ok() { bytes.filled() } else { &[] }))
+}

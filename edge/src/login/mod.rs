@@ -1,0 +1,368 @@
+//! One user's session: which connection is the current one (C1), and when the user's grains hear JOINED and LEFT (C4).
+//! Pure.
+//!
+//! The driver's contract, after every input to [`Session`]:
+//! 1. Store what [`Session::unsaved`] gives, and go on only when it is stored (E3, E20).
+//! 2. Start those of [`Session::jobs`] that do not run, and stop those that are no longer listed.
+//! 3. Report each job's end with [`Session::done`]. A job that is still listed afterwards starts again.
+
+mod record;
+
+use std::collections::VecDeque;
+
+use millet_core::control::{Rule, off};
+
+pub use self::record::{Current, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash};
+use crate::{
+    Farewell, Reason, limits,
+    protocol::{Admit, ConnectionId, Stage},
+    stream::Position,
+};
+
+/// Work that the driver does off the turn (E23).
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Job {
+    /// Ask the gateway how the connection stands.
+    Ask(ConnectionId),
+    /// Tell the gateway to end it.
+    End(ConnectionId, Farewell),
+    /// Bring the gateway [`Session::admit`], which has this version of the rooms.
+    Admit(ConnectionId, u64),
+    /// Wait for the end of its gateway's node session.
+    Watch(ConnectionId),
+    /// Wait as long as a resume waits for the old gateway.
+    Patience(ConnectionId),
+    /// Wait for the grace period.
+    Grace(ConnectionId),
+    /// Set the reminder of this session.
+    Remind(u64),
+    /// Call JOINED for this session.
+    Joined(u64),
+    /// Wait until no JOINED or LEFT that was sent so far can start.
+    Settle,
+    /// Call LEFT for this session.
+    Left(u64),
+}
+
+/// How a job has ended.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub enum Done {
+    /// The connection stands so. The end of its gateway's node session counts as [`Stage::Ended`].
+    Stage(Stage),
+    /// The call was answered, or the time has passed.
+    Yes,
+    /// No answer came.
+    Silence,
+}
+
+/// How far the first of the waiting logins is.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+enum Step {
+    /// Its gateway is asked whether it still waits (E5).
+    Asking,
+    /// The older connections are being ended (E1).
+    Ending,
+    /// A resume has waited long enough for that (E4).
+    Impatient,
+}
+
+/// How far JOINED is in this activation.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+enum Announcing {
+    No,
+    Reminder,
+    Joined,
+}
+
+/// One user's session, at the activation of `millet.User`.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Session {
+    record: Record,
+    is_unsaved: bool,
+    /// Each with the position of the user's stream when it came.
+    waiting: VecDeque<(Login, Position)>,
+    step: Step,
+    /// What is known of the current connection.
+    stage: Option<Stage>,
+    /// The version of the rooms that its gateway has.
+    synced: Option<u64>,
+    is_grace_over: bool,
+    announcing: Announcing,
+    /// A JOINED or LEFT may be under way whose end is unknown (E21).
+    is_unsure: bool,
+}
+
+impl Session {
+    /// Goes on from what is stored.
+    pub fn new(mut record: Record) -> Self {
+        record.is_announced |= off(Rule::E21Again);
+        let mut session = Self {
+            is_unsure: record.presence != Presence::Out,
+            record,
+            is_unsaved: false,
+            waiting: VecDeque::new(),
+            step: Step::Asking,
+            stage: None,
+            synced: None,
+            is_grace_over: false,
+            announcing: Announcing::No,
+        };
+        session.advance();
+        session
+    }
+
+    /// The record as it is now.
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+
+    /// The current connection, unless it is known to have ended.
+    pub fn connection(&self) -> Option<ConnectionId> {
+        self.current().filter(|_| self.stage != Some(Stage::Ended))
+    }
+
+    /// The record, if it must be stored before anything else happens.
+    pub fn unsaved(&mut self) -> Option<Record> {
+        let mut record = std::mem::take(&mut self.is_unsaved).then(|| self.record.clone())?;
+        record.current.take_if(|_| off(Rule::E3));
+        match record.presence {
+            Presence::Here if off(Rule::E20Here) => None,
+            Presence::Leaving if off(Rule::E20Leaving) => None,
+            Presence::Out | Presence::Here | Presence::Leaving => Some(record),
+        }
+    }
+
+    /// Takes a login, or says why not. `head` is the position of the user's stream.
+    pub fn login(&mut self, login: Login, head: Position) -> Option<Farewell> {
+        if self.current() == Some(login.connection) {
+            return None;
+        }
+        let refusal = self.record.refusal(&login);
+        let is_new = self.waiting.iter().all(|(other, _)| other.connection != login.connection);
+        // One that finds no room is repeated by its gateway.
+        if refusal.is_none() && is_new && self.waiting.len() < limits::LOGINS {
+            self.waiting.push_back((login, head));
+            self.advance();
+        }
+        refusal
+    }
+
+    /// A gateway reports the end of a connection. `is_final`: the client has logged out.
+    pub fn closed(&mut self, connection: ConnectionId, is_final: bool) {
+        self.is_grace_over |= is_final && self.current() == Some(connection);
+        self.learn(connection, Stage::Ended);
+        self.advance();
+    }
+
+    /// Ends the session, and refuses tokens that were issued up to `now_ms`. False if there was no session.
+    pub fn kick(&mut self, reason: String, now_ms: u64) -> bool {
+        self.record.unconfirmed.extend(self.connection());
+        let (current, before) = (self.record.current.take(), self.record.kick.take());
+        let secret = current.map(|current| current.secret).or(before.as_ref().and_then(|kick| kick.secret));
+        let at_ms = before.map_or(now_ms, |kick| kick.at_ms.max(now_ms));
+        self.record.kick = Some(Kick { reason, at_ms, session: self.record.session, secret });
+        self.is_unsaved = true;
+        self.advance();
+        current.is_some()
+    }
+
+    /// The reminder has fired: the connection is looked at again (E22).
+    pub fn check(&mut self) {
+        self.stage.take_if(|stage| *stage == Stage::Open);
+    }
+
+    /// Adds a room to the session, if there is one. False if it has as many as it may.
+    pub fn join(&mut self, membership: Membership) -> bool {
+        let rooms = &mut self.record.rooms;
+        if self.record.current.is_none() || rooms.list.iter().any(|other| other.room == membership.room) {
+            return true;
+        }
+        if rooms.list.len() >= limits::ROOMS {
+            return false;
+        }
+        rooms.version += 1;
+        rooms.list.push(Membership { joined: rooms.version, ..membership });
+        self.is_unsaved = true;
+        true
+    }
+
+    /// Takes a room from the session.
+    pub fn leave(&mut self, room: &str) {
+        let rooms = &mut self.record.rooms;
+        if let Some(at) = rooms.list.iter().position(|membership| *membership.room == *room) {
+            rooms.list.remove(at);
+            rooms.version += 1;
+            self.is_unsaved = true;
+        }
+    }
+
+    /// What [`Job::Admit`] brings to the gateway.
+    pub fn admit(&self) -> Option<Admit> {
+        let Current { since, inherited, .. } = self.record.current?;
+        Some(Admit { session: self.record.session, since, inherited, rooms: self.record.rooms.clone() })
+    }
+
+    /// The work that should be under way now.
+    pub fn jobs(&self) -> Vec<Job> {
+        let Record { session, presence, .. } = self.record;
+        let kick = self.record.kick.as_ref().filter(|kick| kick.session == session);
+        let end = |old: &ConnectionId| Job::End(*old, kick.map_or(Reason::Moved.into(), Kick::farewell));
+        let mut jobs: Vec<Job> = self.record.unconfirmed.iter().map(end).collect();
+        jobs.extend(self.connection().map(Job::Watch));
+        jobs.extend(self.current().and_then(|current| self.job_for(current)));
+        jobs.extend(self.newcomer().and_then(|login| match self.step {
+            Step::Asking => Some(Job::Ask(login.connection)),
+            Step::Ending if !login.resumes.is_empty() => Some(Job::Patience(login.connection)),
+            Step::Ending | Step::Impatient => None,
+        }));
+        let is_unsure = self.is_unsure && !off(Rule::E21Certain);
+        jobs.extend(match self.announcing {
+            Announcing::Reminder => Some(Job::Remind(session)),
+            Announcing::Joined => Some(Job::Joined(session)),
+            Announcing::No if is_unsure => self.connection().is_none().then_some(Job::Settle),
+            Announcing::No => (presence == Presence::Leaving).then_some(Job::Left(session)),
+        });
+        jobs
+    }
+
+    /// A job has ended.
+    pub fn done(&mut self, job: &Job, done: Done) {
+        match (job, done) {
+            (Job::Ask(asked), _) if self.newcomer().is_some_and(|login| login.connection == *asked) => {
+                match done == Done::Stage(Stage::Waiting) || off(Rule::E5) {
+                    true => self.step = Step::Ending,
+                    false => drop(self.next_login()),
+                }
+            }
+            (Job::Ask(of) | Job::End(of, _) | Job::Watch(of), Done::Stage(stage)) => self.learn(*of, stage),
+            (Job::Admit(of, version), Done::Stage(stage)) => {
+                self.synced = Some(*version);
+                self.learn(*of, stage);
+            }
+            (Job::End(of, _), _) if off(Rule::E1Proof) => self.learn(*of, Stage::Ended),
+            (Job::Patience(_), _) => self.step = Step::Impatient,
+            (Job::Grace(_), _) => self.is_grace_over = true,
+            (Job::Settle, _) => self.is_unsure = false,
+            (Job::Remind(_), Done::Yes) => self.announcing = Announcing::Joined,
+            (Job::Joined(_), Done::Yes) => {
+                (self.announcing, self.record.is_announced) = (Announcing::No, true)
+            }
+            (Job::Left(_), Done::Yes) => {
+                let (session, kick) = (self.record.session, self.record.kick.take());
+                (self.record, self.is_unsaved) = (Record { session, kick, ..Record::default() }, true);
+            }
+            (Job::Joined(_) | Job::Left(_), _) => self.is_unsure = true,
+            (Job::Ask(_) | Job::End(..) | Job::Admit(..) | Job::Watch(_) | Job::Remind(_), _) => {}
+        }
+        self.advance();
+    }
+
+    fn current(&self) -> Option<ConnectionId> {
+        self.record.current.map(|current| current.connection)
+    }
+
+    /// The login whose turn it is. While a session ends, logins wait for LEFT (E20).
+    fn newcomer(&self) -> Option<&Login> {
+        let may_begin = self.record.presence == Presence::Out || self.record.current.is_some();
+        self.waiting.front().map(|(login, _)| login).filter(|_| may_begin)
+    }
+
+    fn next_login(&mut self) -> Option<(Login, Position)> {
+        self.step = Step::Asking;
+        let first = self.waiting.pop_front();
+        self.waiting.shrink_to_fit();
+        first
+    }
+
+    fn job_for(&self, current: ConnectionId) -> Option<Job> {
+        let version = self.record.rooms.version;
+        match (self.stage, self.newcomer().filter(|_| self.step != Step::Asking)) {
+            (Some(Stage::Ended), _) => (!self.is_grace_over).then_some(Job::Grace(current)),
+            (_, Some(login)) if login.resumes.is_empty() => Some(Job::End(current, Reason::Replaced.into())),
+            (_, Some(_)) => Some(Job::End(current, Reason::Moved.into())),
+            (None, None) => Some(Job::Ask(current)),
+            (Some(Stage::Anonymous | Stage::Closing), None) => Some(Job::End(current, Reason::Closed.into())),
+            (Some(Stage::Waiting | Stage::Open), None) => (self.record.is_announced
+                && self.synced != Some(version))
+            .then_some(Job::Admit(current, version)),
+        }
+    }
+
+    fn learn(&mut self, connection: ConnectionId, stage: Stage) {
+        if self.current() == Some(connection) {
+            self.stage = self.stage.max(Some(stage));
+            // No connection is opened before JOINED was answered.
+            self.record.is_announced |= stage == Stage::Open;
+        } else if stage == Stage::Ended {
+            // Not worth a save: the next activation would only ask again.
+            self.record.unconfirmed.retain(|other| *other != connection);
+        }
+    }
+
+    /// Takes every step that needs no answer from outside.
+    fn advance(&mut self) {
+        while let Some((login, _)) = self.waiting.front() {
+            if self.record.refusal(login).is_some() {
+                // Its gateway hears why when it repeats the login.
+                self.next_login();
+            } else if self.may_take_over() {
+                self.take_over();
+            } else {
+                break;
+            }
+        }
+        if self.record.presence != Presence::Here {
+            return;
+        }
+        if self.is_grace_over && self.waiting.is_empty() {
+            self.is_unsaved |= self.record.current.take().is_some();
+        }
+        let is_over = self.record.current.is_none();
+        match (self.announcing, self.record.is_announced) {
+            // Also before LEFT, so that no grain hears of a user's going without having heard of the coming.
+            (Announcing::No, false) if is_over || self.stage == Some(Stage::Waiting) => {
+                self.announcing = if off(Rule::E22) { Announcing::Joined } else { Announcing::Reminder };
+            }
+            (Announcing::No, true) if is_over && self.record.unconfirmed.is_empty() => {
+                (self.record.presence, self.is_unsaved) = (Presence::Leaving, true);
+            }
+            (Announcing::No | Announcing::Reminder | Announcing::Joined, _) => {}
+        }
+    }
+
+    fn may_take_over(&self) -> bool {
+        let Some(login) = self.newcomer() else { return false };
+        let (has_ended, unconfirmed) = (self.connection().is_none(), self.record.unconfirmed.len());
+        match self.step {
+            Step::Asking => false,
+            Step::Ending if login.resumes.is_empty() => has_ended && unconfirmed == 0 || off(Rule::E1First),
+            Step::Ending => has_ended,
+            Step::Impatient => has_ended || unconfirmed < limits::LOGINS,
+        }
+    }
+
+    /// Makes the first of the waiting logins the current connection.
+    fn take_over(&mut self) {
+        let Some((login, head)) = self.next_login() else { return };
+        let Login { connection, secret, resumes, token_ms, hooks } = login;
+        self.record.unconfirmed.extend(self.connection().filter(|_| !off(Rule::E4Unconfirmed)));
+        let record = &mut self.record;
+        if record.presence == Presence::Out {
+            (record.presence, record.session, record.is_announced) =
+                (Presence::Here, record.session + 1, false);
+        }
+        record.current = Some(match record.current {
+            Some(old) if !resumes.is_empty() => Current { connection, secret, ..old },
+            Some(_) | None => Current {
+                connection,
+                secret,
+                has_token: token_ms.is_some(),
+                since: head,
+                inherited: record.rooms.version,
+            },
+        });
+        record.hooks = hooks;
+        (self.stage, self.synced) = (Some(Stage::Waiting), None);
+        (self.is_grace_over, self.is_unsaved) = (false, true);
+    }
+}

@@ -1,0 +1,165 @@
+//! What `millet.User` stores, and which logins that allows.
+
+use std::sync::Arc;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use millet_core::{
+    GrainType, KeyKind,
+    control::{Rule, off},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{Farewell, Reason, protocol::ConnectionId, stream::Position};
+
+/// The first half of a secret's SHA-256. Only the client and its gateway ever see the secret itself (E31).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct SecretHash(pub [u32; 4]);
+
+impl SecretHash {
+    /// Hashes a secret.
+    pub fn of(secret: &str) -> Self {
+        let hash = digest(&SHA256, secret.as_bytes());
+        let (words, _) = hash.as_ref().as_chunks();
+        Self(std::array::from_fn(|at| u32::from_be_bytes(words[at])))
+    }
+}
+
+/// A login or a resume. The gateway repeats it until it has an answer.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Login {
+    /// The new connection.
+    pub connection: ConnectionId,
+    /// The new connection's secret.
+    pub secret: SecretHash,
+    /// The secrets that a resume shows; none for a login.
+    pub resumes: Vec<SecretHash>,
+    /// When the client's token was issued, if it has shown a valid one; 0 if that does not say.
+    pub token_ms: Option<u64>,
+    /// The methods that hear of the user's coming and going.
+    pub hooks: Vec<Hook>,
+}
+
+/// A method marked JOINED or LEFT. Gateways name them, since the node that keeps a user need not know the user's grains.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Hook {
+    /// The type of the grain; the user's id is its key.
+    pub ty: GrainType,
+    /// The kind of that key.
+    pub keys: KeyKind,
+    /// The method's name.
+    pub method: Arc<str>,
+    /// LEFT, else JOINED.
+    pub is_left: bool,
+    /// Its arguments are protobuf, else MessagePack.
+    pub is_protobuf: bool,
+}
+
+/// The three stored steps of a session (E20).
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub enum Presence {
+    /// LEFT was answered, or the user has never come.
+    #[default]
+    Out,
+    /// JOINED may have been called.
+    Here,
+    /// LEFT may have been called.
+    Leaving,
+}
+
+/// The login record of one user.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The number of the current or last session.
+    pub session: u64,
+    /// How far that session is.
+    pub presence: Presence,
+    /// JOINED was answered. This alone is not worth a save; it is stored with the next change.
+    pub is_announced: bool,
+    /// The session's connection, also during the grace period.
+    pub current: Option<Current>,
+    /// Older connections whose end is not confirmed (E4).
+    pub unconfirmed: Vec<ConnectionId>,
+    /// The session's rooms. They are stored, so they outlive a node that is both the user's and the gateway (E27).
+    pub rooms: Rooms,
+    /// As the last login named them.
+    pub hooks: Vec<Hook>,
+    /// The last kick.
+    pub kick: Option<Kick>,
+}
+
+/// The current connection.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Current {
+    /// Its id.
+    pub connection: ConnectionId,
+    pub(super) secret: SecretHash,
+    /// The client came with a token, so a resume needs one too.
+    pub(super) has_token: bool,
+    pub(super) since: Position,
+    pub(super) inherited: u64,
+}
+
+/// The rooms of a session.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct Rooms {
+    /// Rises with every change.
+    pub version: u64,
+    /// In the order in which they were joined.
+    pub list: Vec<Membership>,
+}
+
+/// A session in one room.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Membership {
+    /// The room's name.
+    pub room: Arc<str>,
+    /// The room's position at the join.
+    pub since: Position,
+    /// The member also gets so many messages from before.
+    pub history: u32,
+    /// The version of [`Rooms`] that the join made.
+    pub joined: u64,
+}
+
+/// A kick.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Kick {
+    /// What the client is told.
+    pub reason: String,
+    pub(super) at_ms: u64,
+    pub(super) session: u64,
+    /// Of the connection that it ended: a client that has missed the farewell hears it when it resumes.
+    pub(super) secret: Option<SecretHash>,
+}
+
+impl Kick {
+    pub(super) fn farewell(&self) -> Farewell {
+        Farewell { reason: Reason::Kicked, text: Some(self.reason.clone()) }
+    }
+}
+
+impl Record {
+    /// Why a login does not count (E4, E30).
+    pub(super) fn refusal(&self, login: &Login) -> Option<Farewell> {
+        if let Some(kick) = &self.kick {
+            if kick.secret.is_some_and(|secret| secret == login.secret || login.resumes.contains(&secret)) {
+                return Some(kick.farewell());
+            }
+            if login.token_ms.is_some_and(|issued| issued <= kick.at_ms) {
+                return Some(Reason::TokenRevoked.into());
+            }
+        }
+        let has_token = login.token_ms.is_some();
+        let reason = match self.current {
+            _ if login.resumes.is_empty() => None,
+            Some(current) if login.resumes.contains(&current.secret) || off(Rule::E4Current) => {
+                (current.has_token && !has_token).then_some(Reason::BadToken)
+            }
+            Some(_) if has_token => Some(Reason::OldSecret),
+            // Strangers do not learn whether the user is here.
+            Some(_) | None => Some(Reason::SessionEnded),
+        };
+        reason.map(Farewell::from)
+    }
+}

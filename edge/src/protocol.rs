@@ -1,0 +1,287 @@
+//! What gateways and the grains of users and rooms ask each other.
+//!
+//! Each request is a Rust-first call with one argument, `request`: MessagePack with named fields. A field that is added
+//! needs a default, since two builds run side by side in an upgrade.
+
+use std::{fmt, sync::Arc};
+
+use bytes::Bytes;
+use millet_core::{
+    CallError, ErrorKind, GrainId, GrainType, Key, MethodId, Outcome, PlatformError, SessionId,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::{
+    Farewell, limits,
+    login::{Login, Rooms},
+    stream::{Append, Appended, Position},
+};
+
+/// The room that every session is in.
+pub const EVERYBODY: &str = "everybody";
+
+/// The entries that a gateway writes into a call's request context (E29).
+pub mod context {
+    /// The user's id, after a login.
+    pub const USER: &str = "millet.user";
+    /// The number of the user's session.
+    pub const SESSION: &str = "millet.session";
+    /// The [`ConnectionId`](super::ConnectionId).
+    pub const CONNECTION: &str = "millet.connection";
+    /// The call's number on its connection, for methods that may log a user in.
+    pub const CALL: &str = "millet.call";
+}
+
+/// One connection. A gateway uses each id for one login at most.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub struct ConnectionId {
+    /// The node session that it lives under (E6).
+    pub gateway: SessionId,
+    /// Counted by that gateway.
+    pub number: u64,
+}
+
+impl ConnectionId {
+    /// Reads what `Display` has written.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (gateway, number) = text.split_once('.')?;
+        Some(Self { gateway: SessionId(gateway.parse().ok()?), number: number.parse().ok()? })
+    }
+}
+
+impl fmt::Display for ConnectionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.gateway.0, self.number)
+    }
+}
+
+/// Whose stream.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub enum StreamName {
+    /// What is pushed to one user.
+    User(Arc<str>),
+    /// What is published in a room.
+    Room(Arc<str>),
+}
+
+impl StreamName {
+    /// The key of the grain that owns it.
+    ///
+    /// # Errors
+    /// `BadKey`: the name is empty, too long or has control characters.
+    pub fn key(&self) -> Result<Key, ErrorKind> {
+        // A client shows room names as JSON, in which these take more.
+        let escapes = |name: &str| name.matches(['"', '\\']).count();
+        let (what, name, bytes, limit) = match self {
+            Self::User(id) => ("a user's id", id, id.len(), limits::USER_BYTES),
+            Self::Room(name) => ("a room's name", name, name.len() + escapes(name), limits::ROOM_BYTES),
+        };
+        if bytes > limit {
+            return Err(ErrorKind::BadKey {
+                why: format!("{what} of {bytes} bytes is over the limit of {limit}"),
+            });
+        }
+        Key::text(name)
+    }
+
+    /// The grain that owns it.
+    pub fn grain(&self) -> GrainId {
+        let (ty, name) = match self {
+            Self::User(id) => ("millet.User", id),
+            Self::Room(name) => ("millet.Room", name),
+        };
+        GrainId::new(GrainType::new(ty).expect("both names are valid"), Key::Text((**name).into()))
+    }
+
+    /// What clients call it: the user's own stream has the empty name.
+    pub fn for_client(&self) -> &str {
+        match self {
+            Self::User(_) => "",
+            Self::Room(name) => name,
+        }
+    }
+}
+
+/// One kind of request.
+pub trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The method that takes it.
+    const METHOD: MethodId;
+    /// What that answers.
+    type Reply: Serialize + DeserializeOwned + Send + 'static;
+
+    /// The arguments of the call.
+    fn encode(&self) -> Bytes {
+        encode(&Arguments { request: self })
+    }
+
+    /// Reads the arguments of the call.
+    ///
+    /// # Errors
+    /// `BadArgument`.
+    fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
+        let read = rmp_serde::from_slice(args).map(|Arguments { request }| request);
+        read.map_err(|e| ErrorKind::BadArgument { why: e.to_string() })
+    }
+
+    /// Reads how the call ended.
+    ///
+    /// # Errors
+    /// The call's, or `Unknown` for a reply that cannot be read.
+    fn reply(outcome: Outcome) -> Result<Self::Reply, PlatformError> {
+        let unreadable = |why: String| ErrorKind::Unknown { why }.into();
+        match outcome {
+            Ok(bytes) => rmp_serde::from_slice(&bytes).map_err(|e| unreadable(e.to_string())),
+            Err(CallError::App(error)) => Err(unreadable(error.to_string())),
+            Err(CallError::Platform(error)) => Err(error),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Arguments<R> {
+    request: R,
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+    rmp_serde::to_vec_named(value).expect("requests and replies are plain data").into()
+}
+
+macro_rules! requests {
+    ($($request:ty: $method:literal -> $reply:ty;)+) => {
+        $(impl Request for $request {
+            const METHOD: MethodId = MethodId::of($method);
+            type Reply = $reply;
+        })+
+    };
+}
+
+requests! {
+    // To grains. A login is answered at once only if it is refused; else an `Order::Admit` follows (E23).
+    Login: "login" -> Option<Farewell>;
+    Closed: "closed" -> ();
+    Attach: "attach" -> ();
+    // To gateways.
+    ToConnection: "connection" -> Stage;
+    ToStream: "append" -> Appended;
+    Count: "count" -> u64;
+    ListClients: "clients" -> Vec<ClientRow>;
+    ListRooms: "rooms" -> Vec<(Arc<str>, u64)>;
+}
+
+/// A connection has ended, and none of its calls can start any more.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Closed {
+    /// The connection.
+    pub connection: ConnectionId,
+    /// The client has logged out: there is no grace period.
+    pub is_final: bool,
+}
+
+/// A gateway wants a stream.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Attach {
+    /// Its node session.
+    pub gateway: SessionId,
+}
+
+/// An order for one connection of a gateway.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ToConnection {
+    /// [`ConnectionId::number`].
+    pub number: u64,
+    /// What to do.
+    pub order: Order,
+}
+
+/// What a connection can be told. Each may come late or twice.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Only answer (E5).
+    Ask,
+    /// The login has succeeded.
+    Admit(Admit),
+    /// The session's rooms have changed.
+    Rooms(Rooms),
+    /// End it. The answer comes when none of its calls can start any more (E2).
+    End(Farewell),
+    /// Log `user` in if the call with this number succeeds.
+    Name {
+        /// See [`context::CALL`].
+        call: u64,
+        /// The user's id.
+        user: String,
+    },
+}
+
+/// The answer to a login.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Admit {
+    /// The session's number.
+    pub session: u64,
+    /// Where the user's stream begins for this client.
+    pub since: Position,
+    /// The client hears rooms that were joined up to this version from now on: they were an earlier client's.
+    pub inherited: u64,
+    /// The session's rooms.
+    pub rooms: Rooms,
+}
+
+/// How a connection stands at its gateway.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
+pub enum Stage {
+    /// No login has begun.
+    #[default]
+    Anonymous,
+    /// It waits for the answer to its login.
+    Waiting,
+    /// Its user is logged in.
+    Open,
+    /// Nothing is read from it, but calls may be under way.
+    Closing,
+    /// None of its calls can start any more.
+    Ended,
+}
+
+/// An append for one stream of a gateway.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ToStream {
+    /// The stream.
+    pub stream: StreamName,
+    /// The messages.
+    pub append: Append,
+}
+
+/// Asks a gateway how many members a room has there.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Count {
+    /// The room's name.
+    pub room: Arc<str>,
+}
+
+/// A part of a sorted list.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Page {
+    /// It begins after this name.
+    pub after: Arc<str>,
+    /// It has at most so many rows.
+    pub limit: u16,
+}
+
+/// Asks a gateway for its logged-in connections, by user.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListClients(pub Page);
+
+/// Asks a gateway for its rooms and their numbers of members, by name.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ListRooms(pub Page);
+
+/// One logged-in connection.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ClientRow {
+    /// The user's id.
+    pub user: Arc<str>,
+    /// Where it comes from.
+    pub address: String,
+    /// How long it has lasted.
+    pub connected_ms: u64,
+}

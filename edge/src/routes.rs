@@ -1,0 +1,109 @@
+//! What clients may call: the methods that are marked for them, and nothing else (E28).
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use millet_core::{AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo};
+use serde_json::Value;
+
+use crate::{Reason, login::Hook, protocol::StreamName};
+
+/// Converts between clients' JSON and what one method takes and gives.
+pub trait Codec: Send + Sync {
+    /// Encodes the arguments.
+    ///
+    /// # Errors
+    /// `BadArgument` that names the field.
+    fn arguments(&self, json: &str) -> Result<Bytes, ErrorKind>;
+
+    /// A result as JSON.
+    ///
+    /// # Errors
+    /// `Unknown`: it is not what the interface says.
+    fn result(&self, result: &[u8]) -> Result<String, ErrorKind>;
+
+    /// The method's own error as JSON.
+    fn error(&self, error: &AppError) -> Value;
+}
+
+/// One method that clients may call.
+pub(crate) struct Route {
+    ty: GrainType,
+    keys: KeyKind,
+    pub(crate) method: MethodId,
+    pub(crate) mark: ClientMark,
+    pub(crate) codec: Box<dyn Codec>,
+}
+
+impl Route {
+    pub(crate) fn grain(&self, key: &str) -> Result<GrainId, ErrorKind> {
+        Ok(GrainId::new(self.ty.clone(), Key::parse(self.keys, key)?))
+    }
+}
+
+/// The routes of a gateway.
+#[derive(Default)]
+pub struct Routes {
+    /// By interface, then by method.
+    routes: BTreeMap<&'static str, BTreeMap<&'static str, Arc<Route>>>,
+    pub(crate) hooks: Vec<Hook>,
+    /// A type whose key is the user's id has integer keys.
+    has_numbered_users: bool,
+}
+
+/// The key of an open method's grain where the client names none. It is valid as an integer and as text.
+const OPEN_KEY: &str = "0";
+
+impl Routes {
+    /// Adds a marked method.
+    ///
+    /// # Errors
+    /// The service's name is no valid one.
+    pub fn add(
+        &mut self,
+        service: &ServiceInfo,
+        (name, mark): (&'static str, ClientMark),
+        codec: Box<dyn Codec>,
+    ) -> Result<(), ErrorKind> {
+        let (ty, keys) = (GrainType::of_service(service.name)?, service.keys);
+        self.has_numbered_users |=
+            keys == KeyKind::Int && !matches!(mark, ClientMark::Any | ClientMark::Open);
+        match mark {
+            ClientMark::Own | ClientMark::Any | ClientMark::Open => {
+                let route = Route { ty, keys, method: MethodId::of(name), mark, codec };
+                self.routes.entry(service.name).or_default().insert(name, Arc::new(route));
+            }
+            ClientMark::Joined | ClientMark::Left => {
+                let (is_left, is_protobuf) = (mark == ClientMark::Left, service.descriptors.is_some());
+                self.hooks.push(Hook { ty, keys, method: name.into(), is_left, is_protobuf });
+            }
+        }
+        Ok(())
+    }
+
+    /// The method and the key that `Interface.Method` or `Interface/key.Method` means for this user.
+    pub(crate) fn find<'a>(
+        &self,
+        route: &'a str,
+        user: Option<&'a str>,
+    ) -> Result<(Arc<Route>, &'a str), Reason> {
+        let (grain, method) = route.rsplit_once('.').ok_or(Reason::UnknownRoute)?;
+        let (interface, key) = grain.split_once('/').map_or((grain, None), |(name, key)| (name, Some(key)));
+        let route =
+            self.routes.get(interface).and_then(|methods| methods.get(method)).ok_or(Reason::UnknownRoute)?;
+        let key = match (route.mark, user) {
+            (ClientMark::Open, _) => key.unwrap_or(OPEN_KEY),
+            (_, None) => return Err(Reason::NotLoggedIn),
+            (ClientMark::Any, Some(user)) => key.unwrap_or(user),
+            (_, Some(user)) if key.is_none_or(|key| key == user) => user,
+            (_, Some(_)) => return Err(Reason::OtherKey),
+        };
+        Ok((route.clone(), key))
+    }
+
+    /// Whether an id is a valid key of all grains that a user has (E29, E30).
+    pub(crate) fn fits(&self, user: &Arc<str>) -> bool {
+        StreamName::User(user.clone()).key().is_ok()
+            && (!self.has_numbered_users || Key::parse(KeyKind::Int, user).is_ok())
+    }
+}

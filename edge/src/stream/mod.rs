@@ -1,0 +1,113 @@
+//! Numbered messages on their way from a user's or a room's grain to the gateways (C2). Pure.
+//!
+//! The [`Owner`] treats gateways as a Raft leader treats its followers: it sends each what follows the offset that it has
+//! confirmed. A gateway's [`Replica`] begins with all that the owner has kept, so a client that resumes is answered
+//! from the copy alone.
+
+mod owner;
+mod replica;
+mod tail;
+
+use std::sync::Arc;
+
+use millet_core::{Epoch, ErrorKind, Grant};
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    owner::{Image, Owner},
+    replica::Replica,
+    tail::Tail,
+};
+use crate::{limits, wire};
+
+/// A point in a stream: after `offset` messages. Later streams sort after earlier ones (E14).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct Position {
+    /// The epoch of the activation that began the stream (E10).
+    pub stream: Epoch,
+    /// How many messages came before.
+    pub offset: u64,
+}
+
+impl Position {
+    /// As a client shows it: the stream's id as it was told, and the offset.
+    pub fn parse(stream: &str, offset: u64) -> Option<Self> {
+        let (generation, rest) = stream.split_once('.')?;
+        let (index, activation) = rest.split_once('.')?;
+        let grant = Grant { generation: generation.parse().ok()?, index: index.parse().ok()? };
+        Some(Self { stream: Epoch { grant, activation: activation.parse().ok()? }, offset })
+    }
+}
+
+/// An event as clients get it: its name and its JSON. Clones share the bytes.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub struct Message(Arc<str>, Arc<str>);
+
+impl Message {
+    /// The event `name` with a body that the caller knows to be JSON.
+    ///
+    /// # Errors
+    /// `BadArgument` for a name that is empty, over 255 bytes or begins with `millet.`; `TooLarge` for the body.
+    pub fn new(name: &str, json: &str) -> Result<Self, ErrorKind> {
+        if !(1..=wire::ROUTE_BYTES).contains(&name.len()) || name.starts_with(wire::OWN_ROUTES) {
+            let why = "an event's name has 1 to 255 bytes and does not begin with \"millet.\"".into();
+            return Err(ErrorKind::BadArgument { why });
+        }
+        let json = wire::escape(json);
+        if json.len() > limits::EVENT_BYTES {
+            let what = format!("the event {name} of {} bytes", json.len());
+            return Err(ErrorKind::TooLarge { what, limit: limits::EVENT_BYTES });
+        }
+        Ok(Self(name.into(), json.into()))
+    }
+
+    /// As [`Message::new`], for any text.
+    ///
+    /// # Errors
+    /// Also `BadArgument` if it is no JSON.
+    pub fn checked(name: &str, json: &str) -> Result<Self, ErrorKind> {
+        let read = serde_json::from_str::<serde::de::IgnoredAny>(json);
+        read.map_err(|e| ErrorKind::BadArgument { why: format!("an event's body is no JSON: {e}") })?;
+        Self::new(name, json)
+    }
+
+    /// The name that clients listen for.
+    pub fn name(&self) -> &str {
+        &self.0
+    }
+
+    /// The body.
+    pub fn json(&self) -> &str {
+        &self.1
+    }
+
+    /// The memory that it takes in a tail.
+    fn bytes(&self) -> usize {
+        const OVERHEAD: usize = 96;
+        self.0.len() + self.1.len() + OVERHEAD
+    }
+}
+
+/// Messages for a gateway's copy. An empty one asks how far the copy is.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub struct Append {
+    /// The sending activation (E9).
+    pub epoch: Epoch,
+    /// The position before the first message.
+    pub after: Position,
+    /// The owner has nothing older: a copy that does not reach `after` begins anew (E15).
+    pub is_oldest: bool,
+    /// How many messages are kept whatever their age.
+    pub history: u32,
+    /// In their order.
+    pub messages: Vec<Message>,
+}
+
+/// A gateway's answer to an [`Append`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+pub enum Appended {
+    /// Where its copy ends, if it has one.
+    At(Option<Position>),
+    /// It has no members of this stream, or knows a newer owner.
+    Unwanted,
+}

@@ -1,0 +1,125 @@
+//! A stream at the activation that numbers its messages: the tail, and how far each gateway is.
+
+use millet_core::{
+    BootTime, Epoch, SessionId,
+    control::{Rule, off},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Append, Appended, Message, Position, Tail};
+
+/// A stream at its grain. After each change the driver sends [`Owner::appends`], and reports how each has ended.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Owner {
+    epoch: Epoch,
+    /// The driver trims it.
+    pub tail: Tail,
+    /// Sorted by gateway.
+    followers: Vec<Follower>,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct Follower {
+    gateway: SessionId,
+    confirmed: Option<u64>,
+    /// An append is under way (E8).
+    is_busy: bool,
+    /// It gets an append even if nothing is new: its copy may not be what it has confirmed.
+    is_asking: bool,
+}
+
+/// What an activation that ends in order stores for the next one (E11).
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Image {
+    base: Position,
+    messages: Vec<Message>,
+    followers: Vec<(SessionId, Option<u64>)>,
+}
+
+impl Owner {
+    /// Continues the stream in `stored`, or begins a new one (E10). The driver saves `stored` as it is left here before
+    /// anything is sent (E11).
+    pub fn new(epoch: Epoch, stored: &mut Option<Image>, now: BootTime) -> Self {
+        let image = if off(Rule::E11) { stored.clone() } else { stored.take() };
+        let Some(Image { base, messages, followers }) = image else {
+            let stream = if off(Rule::E10) { Epoch::default() } else { epoch };
+            return Self { epoch, tail: Tail::new(Position { stream, offset: 0 }), followers: Vec::new() };
+        };
+        let mut tail = Tail::new(base);
+        messages.into_iter().for_each(|message| tail.push(message, now));
+        let follower =
+            |(gateway, confirmed)| Follower { gateway, confirmed, is_busy: false, is_asking: true };
+        Self { epoch, tail, followers: followers.into_iter().map(follower).collect() }
+    }
+
+    /// What the next activation needs to continue the stream. Nothing may be published afterwards.
+    pub fn image(&self) -> Image {
+        let followers = self.followers.iter().map(|f| (f.gateway, f.confirmed)).collect();
+        Image { base: self.tail.base(), messages: self.tail.after(0).cloned().collect(), followers }
+    }
+
+    /// Gives a message the next offset.
+    pub fn publish(&mut self, message: Message, now: BootTime) {
+        self.tail.push(message, now);
+    }
+
+    /// A gateway wants the stream, for the first time or again.
+    pub fn attach(&mut self, gateway: SessionId) {
+        match self.find(gateway) {
+            Ok(at) => self.followers[at].is_asking = true,
+            Err(at) => self
+                .followers
+                .insert(at, Follower { gateway, confirmed: None, is_busy: false, is_asking: true }),
+        }
+    }
+
+    /// The gateways that follow the stream.
+    pub fn followers(&self) -> impl Iterator<Item = SessionId> {
+        self.followers.iter().map(|follower| follower.gateway)
+    }
+
+    /// What is to be sent now: to each gateway that is behind and has no append under way.
+    pub fn appends(&mut self) -> Vec<(SessionId, Append)> {
+        let (base, head) = (self.tail.base(), self.tail.head().offset);
+        let oldest = if off(Rule::E15) { head } else { base.offset };
+        let due =
+            self.followers.iter_mut().filter(|f| !f.is_busy && (f.is_asking || f.confirmed != Some(head)));
+        let append = |follower: &mut Follower| {
+            (follower.is_busy, follower.is_asking) = (true, false);
+            let offset = follower.confirmed.filter(|has| *has >= base.offset).unwrap_or(oldest);
+            if off(Rule::E8) {
+                follower.confirmed = Some(head);
+            }
+            let append = Append {
+                epoch: self.epoch,
+                after: Position { offset, ..base },
+                is_oldest: offset == oldest,
+                history: self.tail.history,
+                messages: self.tail.after(offset).cloned().collect(),
+            };
+            (follower.gateway, append)
+        };
+        due.map(append).collect()
+    }
+
+    /// The append to `gateway` has ended, with this answer or without one.
+    pub fn appended(&mut self, gateway: SessionId, answer: Option<Appended>) {
+        let Ok(at) = self.find(gateway) else { return };
+        let (follower, head) = (&mut self.followers[at], self.tail.head());
+        follower.is_busy = false;
+        match answer {
+            Some(Appended::At(end)) => {
+                follower.confirmed =
+                    end.filter(|end| end.stream == head.stream).map(|end| end.offset.min(head.offset));
+            }
+            // It has attached again since it said so.
+            Some(Appended::Unwanted) if follower.is_asking => {}
+            Some(Appended::Unwanted) => drop(self.followers.remove(at)),
+            None => follower.is_asking |= !off(Rule::E8),
+        }
+    }
+
+    fn find(&self, gateway: SessionId) -> Result<usize, usize> {
+        self.followers.binary_search_by_key(&gateway, |follower| follower.gateway)
+    }
+}

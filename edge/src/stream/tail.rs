@@ -1,0 +1,103 @@
+//! The newest messages of a stream, bounded in bytes and age (E16).
+
+use std::collections::VecDeque;
+
+use millet_core::BootTime;
+
+use super::{Message, Position};
+use crate::{budget::Pressure, limits};
+
+/// The newest messages of a stream, each with the time at which this node got it.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct Tail {
+    base: Position,
+    kept: VecDeque<(BootTime, Message)>,
+    bytes: usize,
+    /// So many messages stay whatever their age, for members that come late.
+    pub history: u32,
+}
+
+impl Tail {
+    pub(super) fn new(base: Position) -> Self {
+        Self { base, kept: VecDeque::new(), bytes: 0, history: 0 }
+    }
+
+    /// The position before the oldest message that is kept.
+    pub fn base(&self) -> Position {
+        self.base
+    }
+
+    /// The position after the newest message.
+    pub fn head(&self) -> Position {
+        Position { offset: self.base.offset + self.kept.len() as u64, ..self.base }
+    }
+
+    /// The memory that its messages take.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The messages that are kept and follow `offset`.
+    pub fn after(&self, offset: u64) -> impl Iterator<Item = &Message> {
+        let skipped = usize::try_from(offset.saturating_sub(self.base.offset)).unwrap_or(usize::MAX);
+        self.kept.range(skipped.min(self.kept.len())..).map(|(_, message)| message)
+    }
+
+    pub(super) fn push(&mut self, message: Message, now: BootTime) {
+        self.bytes += message.bytes();
+        self.kept.push_back((now, message));
+    }
+
+    /// Drops what is too old or too much. The fuller the node's budget is, the sooner messages are too old.
+    pub fn trim(&mut self, now: BootTime, pressure: Pressure) {
+        while let Some((since, _)) = self.kept.front() {
+            let age = now.since(*since);
+            let within =
+                |age| [limits::TAIL, limits::BURST_TAIL].iter().any(|(b, a)| self.bytes <= *b && age < *a);
+            let is_history = self.kept.len() <= self.history as usize && self.bytes <= limits::TAIL.0;
+            let stays = match pressure {
+                Pressure::Low => within(age) || is_history,
+                Pressure::High => within(age * 10),
+                Pressure::Over => age.is_zero() && self.kept.len() == 1,
+            };
+            if stays {
+                break;
+            }
+            self.drop_oldest();
+        }
+        if self.kept.capacity() > 4 * self.kept.len() {
+            self.kept.shrink_to(2 * self.kept.len());
+        }
+    }
+
+    /// Drops the oldest message, if there is one.
+    pub fn drop_oldest(&mut self) {
+        if let Some((_, message)) = self.kept.pop_front() {
+            self.bytes -= message.bytes();
+            self.base.offset += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn e16_a_tail_is_bounded_by_bytes_age_and_the_nodes_sum() {
+        let mut tail = Tail { history: 3, ..Tail::new(Position::default()) };
+        let kibibyte = Message::new("e", &"1".repeat(927)).unwrap();
+        (0..2_000).for_each(|_| tail.push(kibibyte.clone(), BootTime(0)));
+        let kept = |seconds, pressure| {
+            let mut tail = tail.clone();
+            tail.trim(BootTime(0).after(Duration::from_secs(seconds)), pressure);
+            assert_eq!(tail.head().offset, 2_000);
+            tail.after(0).count()
+        };
+        assert_eq!([9, 10, 59, 60].map(|s| kept(s, Pressure::Low)), [1024, 16, 16, 3]);
+        assert_eq!([0, 1, 6].map(|s| kept(s, Pressure::High)), [1024, 16, 0]);
+        assert_eq!([0, 1].map(|s| kept(s, Pressure::Over)), [1, 0]);
+    }
+}

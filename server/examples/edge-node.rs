@@ -1,0 +1,22 @@
+//! A node for the tests of clients in other languages. It reads its settings from the environment, makes the cluster
+//! with `--init`, prints its addresses as one line of JSON when it is ready, and leaves on SIGTERM.
+
+#[path = "../tests/edge/grains.rs"]
+mod grains;
+
+use millet::{Node, config::Config};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    tracing_subscriber::fmt().with_env_filter("warn,openraft=off").with_writer(std::io::stderr).init();
+    let init = std::env::args().any(|argument| argument == "--init");
+    let node =
+        Node::builder().config(Config::from_env()?).grain::<grains::Player>().init(init).start().await?;
+    let at = node.addresses();
+    println!(
+        "{}",
+        serde_json::json!({ "client": node.client_address(), "peer": at.peer, "api": at.api, "admin": at.admin })
+    );
+    node.until_signal().await?;
+    Ok(())
+}
