@@ -28,7 +28,10 @@ const ONE_VERSION: &[&str] = &["tonic", "prost", "hyper", "tokio"];
 /// Packages that exist in more than one version, and through whom. Two of each at most.
 const TWICE: &[(&str, &str)] = &[
     ("base64", "pem, below rcgen, is ahead"),
+    ("block-buffer", "as digest"),
     ("cpufeatures", "hash crates of two generations below the Raft library and rand"),
+    ("crypto-common", "as digest"),
+    ("digest", "sha2 below the Raft library, sha1 below tungstenite"),
     ("embedded-io", "postcard keeps both for its two features"),
     ("fastrand", "test tools"),
     ("foldhash", "hashbrown of two generations"),
