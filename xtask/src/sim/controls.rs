@@ -33,7 +33,7 @@ enum Show {
     Any,
     /// Faults of this kind.
     Only(&'static str),
-    /// Players, under faults of this kind.
+    /// Players, in runs with this aim.
     Players(&'static str),
     /// Runs aimed at it.
     Aim(&'static str),
@@ -60,8 +60,8 @@ impl Control {
     fn campaign(&self, binary: &Path, jobs: usize, is_off: bool) -> Campaign {
         let (only, aim) = match self.show {
             Show::Any => (None, None),
-            Show::Only(kind) | Show::Players(kind) => (Some(kind.to_owned()), None),
-            Show::Aim(aim) => (None, Some(aim.to_owned())),
+            Show::Only(kind) => (Some(kind.to_owned()), None),
+            Show::Aim(aim) | Show::Players(aim) => (None, Some(aim.to_owned())),
         };
         let (off, without) = match self.off {
             _ if !is_off => (None, None),
@@ -93,7 +93,8 @@ const CONTROLS: &[Control] = &[
     Control::rule("R17", Show::Aim("watch"), "R17", "a watch without revision, that goes back"),
     Control::rule("R12", Show::Aim("exit"), "I1d ", "the deadline in a global"),
     Control::rule("Exit", Show::Aim("exit"), "I1d ", "no exit check"),
-    Control::rule("E10", Show::Players("node_crash"), "C2 ", "a stream that keeps its id over a crash"),
+    Control::rule("E3", Show::Players("failover"), "C1 ", "the current connection in memory only"),
+    Control::rule("E10", Show::Players("failover"), "C2 ", "a stream that keeps its id over a crash"),
     Control::part("load", "INVALID I2 ", "nobody calls"),
     Control::part("faults", "I12", "no fault begins"),
     Control::part("read_back", "INVALID I2 ", "nothing is read once more at the end"),
