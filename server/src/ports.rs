@@ -5,9 +5,17 @@
 
 use crate::{config::NodeSettings, world::os};
 
-/// Who comes to a listener.
+/// One of a node's ports.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
+pub(crate) enum PortId {
+    Peer,
+    Api,
+    Admin,
+    Client,
+}
+
+/// Who comes to a listener. The client port has settings of its own, and no door.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Door {
     /// Other nodes, which show a certificate.
     Peers,
@@ -15,69 +23,81 @@ pub enum Door {
     Callers,
     /// People, probes and collectors.
     People,
-    /// Players and other clients of a gateway.
-    Clients,
 }
 
 impl Door {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 4] = [Self::Peers, Self::Callers, Self::People, Self::Clients];
+    pub const ALL: [Self; 3] = [Self::Peers, Self::Callers, Self::People];
 
     /// What the log calls its listener.
     pub fn name(self) -> &'static str {
+        self.port().name()
+    }
+
+    pub(crate) fn port(self) -> PortId {
+        PortId::ALL[self as usize]
+    }
+}
+
+impl PortId {
+    /// In the order of their numbers.
+    pub(crate) const ALL: [Self; 4] = [Self::Peer, Self::Api, Self::Admin, Self::Client];
+
+    /// What the log calls its listener.
+    pub(crate) fn name(self) -> &'static str {
         self.row().name
     }
 
     /// The table.
     pub(crate) fn row(self) -> Row {
         match self {
-            Self::Peers => Row {
+            Self::Peer => Row {
                 name: "peer listener",
                 listen: Setting { key: "node.peer_listen", of: |n| &n.peer_listen },
                 advertise: Some(Setting { key: "node.peer_advertise", of: |n| &n.peer_advertise }),
                 opens: Opens::Always,
                 trust: Trust::Certificate,
-                speaks: Speaks::Grpc,
+                speaks: Some(Speaks::Grpc),
                 connections: Connections::Any,
                 is_public: false,
             },
-            Self::Callers => Row {
+            Self::Api => Row {
                 name: "api",
                 listen: Setting { key: "node.api_listen", of: |n| &n.api_listen },
                 advertise: Some(Setting { key: "node.api_advertise", of: |n| &n.api_advertise }),
                 opens: Opens::UnlessEmpty,
                 trust: Trust::Token,
-                speaks: Speaks::Calls,
-                connections: Connections::EighthsOfFiles(2),
+                speaks: Some(Speaks::Calls),
+                connections: Connections::QuarterOfFiles,
                 is_public: true,
             },
-            Self::People => Row {
+            Self::Admin => Row {
                 name: "admin listener",
                 listen: Setting { key: "node.admin_listen", of: |n| &n.admin_listen },
                 advertise: None,
                 opens: Opens::UnlessEmpty,
                 trust: Trust::Token,
-                speaks: Speaks::GrpcAndGet,
+                speaks: Some(Speaks::GrpcAndGet),
                 // Tools, probes and collectors need a few dozen, and each may hold as many answers as it has streams.
                 connections: Connections::ClosingIdlest(256),
                 is_public: false,
             },
-            Self::Clients => Row {
+            Self::Client => Row {
                 name: "client listener",
                 listen: Setting { key: "node.client_listen", of: |n| &n.client_listen },
                 advertise: None,
                 opens: Opens::OnGateways,
                 trust: Trust::Login,
-                speaks: Speaks::Pomelo,
-                connections: Connections::EighthsOfFiles(5),
+                speaks: None,
+                connections: Connections::OtherFiles,
                 is_public: true,
             },
         }
     }
 }
 
-/// One value for each port, by `door as usize`.
-pub(crate) type ByDoor<T> = [T; Door::ALL.len()];
+/// One value for each port, by `id as usize`.
+pub(crate) type ByPort<T> = [T; PortId::ALL.len()];
 
 /// One port.
 pub(crate) struct Row {
@@ -87,13 +107,23 @@ pub(crate) struct Row {
     pub(crate) advertise: Option<Setting>,
     pub(crate) opens: Opens,
     pub(crate) trust: Trust,
-    pub(crate) speaks: Speaks,
+    /// `None`: pomelo's packets, over WebSocket or TCP. `millet-edge` serves them.
+    pub(crate) speaks: Option<Speaks>,
     pub(crate) connections: Connections,
     /// Strangers come here. Their TLS handshakes run on another thread than those of nodes and probes.
     pub(crate) is_public: bool,
 }
 
 impl Row {
+    /// What TLS offers (ALPN).
+    pub(crate) fn alpn(&self) -> &'static [&'static str] {
+        match self.speaks {
+            Some(Speaks::Grpc | Speaks::Calls) => &["h2"],
+            Some(Speaks::GrpcAndGet) => &["h2", "http/1.1"],
+            None => &["http/1.1"],
+        }
+    }
+
     /// Where a node with these settings listens, if it has this port.
     pub(crate) fn address<'a>(&self, node: &'a NodeSettings) -> Option<&'a str> {
         let address = (self.listen.of)(node);
@@ -144,7 +174,6 @@ pub(crate) enum Trust {
 
 /// What a port lets in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Speaks {
     /// gRPC between nodes, so HTTP/2 only.
     Grpc,
@@ -152,19 +181,6 @@ pub enum Speaks {
     Calls,
     /// GET over HTTP/1.1 too.
     GrpcAndGet,
-    /// pomelo's packets, over WebSocket or TCP. `millet-edge` serves them.
-    Pomelo,
-}
-
-impl Speaks {
-    /// What TLS offers (ALPN).
-    pub(crate) fn alpn(self) -> &'static [&'static str] {
-        match self {
-            Self::Grpc | Self::Calls => &["h2"],
-            Self::GrpcAndGet => &["h2", "http/1.1"],
-            Self::Pomelo => &["http/1.1"],
-        }
-    }
 }
 
 /// How many connections a port takes at once.
@@ -172,8 +188,11 @@ impl Speaks {
 pub(crate) enum Connections {
     /// Nodes know each other.
     Any,
-    /// A part of the files that the process may open. The node's log must always find one, or a metadata member ends.
-    EighthsOfFiles(usize),
+    /// Of the files that the process may open.
+    QuarterOfFiles,
+    /// The files that the other ports leave, less an eighth of all. The node's log must always find one, or a metadata
+    /// member ends.
+    OtherFiles,
     /// One more closes the one that has been idle longest: a probe that finds no room would have the node restarted.
     ClosingIdlest(usize),
 }
@@ -183,7 +202,11 @@ impl Connections {
     pub(crate) fn most(self) -> usize {
         match self {
             Self::Any => usize::MAX,
-            Self::EighthsOfFiles(eighths) => (os::file_limit().saturating_mul(eighths) / 8).max(1),
+            Self::QuarterOfFiles => (os::file_limit() / 4).max(1),
+            Self::OtherFiles => {
+                let others = [PortId::Api, PortId::Admin].map(|id| id.row().connections.most());
+                (os::file_limit() / 8 * 7).saturating_sub(others.iter().sum()).max(1)
+            }
             Self::ClosingIdlest(most) => most,
         }
     }
@@ -193,8 +216,8 @@ impl Connections {
 mod tests {
     use super::*;
 
-    fn line(door: Door) -> String {
-        let row = door.row();
+    fn line(id: PortId) -> String {
+        let row = id.row();
         let opens = match row.opens {
             Opens::Always => "always",
             Opens::UnlessEmpty => "unless empty",
@@ -206,24 +229,26 @@ mod tests {
             Trust::Login => "a user's login",
         };
         let speaks = match row.speaks {
-            Speaks::Grpc => "gRPC, lanes",
-            Speaks::Calls => "gRPC",
-            Speaks::GrpcAndGet => "gRPC, GET",
-            Speaks::Pomelo => "pomelo over WebSocket or TCP",
+            Some(Speaks::Grpc) => "gRPC, lanes",
+            Some(Speaks::Calls) => "gRPC",
+            Some(Speaks::GrpcAndGet) => "gRPC, GET",
+            None => "pomelo over WebSocket or TCP",
         };
         let connections = match row.connections {
             Connections::Any => "any number".to_owned(),
-            Connections::EighthsOfFiles(eighths) => format!("{eighths}/8 of the file limit"),
+            Connections::QuarterOfFiles => "2/8 of the file limit".to_owned(),
+            Connections::OtherFiles => "7/8 of the file limit, less those of `api` and `admin`".to_owned(),
             Connections::ClosingIdlest(most) => most.to_string(),
         };
-        let (port, key, alpn) = (label(row.name), row.listen.key, row.speaks.alpn().join(", "));
+        let (port, key, alpn) = (label(row.name), row.listen.key, row.alpn().join(", "));
         format!("| `{port}` | `{key}` | {opens} | {trust} | {speaks} | {alpn} | {connections} |\n")
     }
 
     #[test]
     fn the_pages_table_of_ports_is_this_one() {
-        let table = format!("---|\n{}\n", Door::ALL.map(line).concat());
+        let table = format!("---|\n{}\n", PortId::ALL.map(line).concat());
         assert!(include_str!("../../docs/config.md").contains(&table), "docs/config.md lacks:\n{table}");
-        assert!(Door::ALL.iter().enumerate().all(|(n, door)| *door as usize == n));
+        assert!(PortId::ALL.iter().enumerate().all(|(n, id)| *id as usize == n));
+        assert_eq!(Door::ALL.map(Door::name), ["peer listener", "api", "admin listener"]);
     }
 }

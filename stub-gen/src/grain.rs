@@ -11,7 +11,7 @@ use syn::{
     parse::ParseStream, spanned::Spanned as _,
 };
 
-use crate::ir::{self, Args, ClientMark, Encoding, Host, Interface, KeyKind, Method};
+use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method};
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -42,8 +42,8 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
     let mut block: ItemImpl = syn::parse2(item).map_err(|e| {
         Error::new(e.span(), "#[grain] goes on the `impl Type { … }` block that holds the grain's methods")
     })?;
-    let interface = read(options, &block)?;
-    let code = crate::emit::emit(&interface)?;
+    let (interface, details) = read(options, &block)?;
+    let code = crate::emit::emit_with(&interface, &details)?;
     strip(&mut block);
     Ok(quote!(#block #code))
 }
@@ -105,7 +105,7 @@ fn key_kind(input: ParseStream<'_>) -> syn::Result<KeyKind> {
     }
 }
 
-pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<Interface> {
+pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface, Details)> {
     if let Some((_, path, _)) = &block.trait_ {
         return Err(Error::new(path.span(), "#[grain] goes on `impl Type`, not on the impl of a trait"));
     }
@@ -122,31 +122,32 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<Interface>
             "put #[grain] where the type is defined and name it without a path",
         ));
     };
-    let methods = block.items.iter().map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
+    let marked = block.items.iter().map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
+    let clients = marked.iter().filter_map(|(m, mark)| Some((m.name.clone(), (*mark)?))).collect();
     if !crate::ir::is_type_name(&options.name.value()) {
         let why =
             "a grain type's name is 1 to 128 ASCII letters, digits, `_`, `.` and `-`, such as \"realm.Rank\"";
         return Err(Error::new(options.name.span(), why));
     }
-    Ok(Interface {
+    let interface = Interface {
         name: options.name.value(),
         marker: format_ident!("{ty}Service"),
         module: ir::ident(&ir::snake(&ty.to_string()), ty.span())?,
-        message: format_ident!("{ty}Msg"),
-        reference: format_ident!("{ty}Ref"),
+        stem: ty.clone(),
         host: Host::Type(ty),
         keys: options.keys,
         encoding: Encoding::Named,
-        methods,
+        methods: marked.into_iter().map(|(method, _)| method).collect(),
         vis: options.vis,
         docs: docs(&block.attrs),
-        deprecated: None,
         descriptors: None,
         root: options.root,
-    })
+    };
+    let details = Details { clients, ..Details::of(&interface) };
+    Ok((interface, details))
 }
 
-fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Method> {
+fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark>)> {
     let ImplItem::Fn(f) = item else {
         return Err(Error::new(
             item.span(),
@@ -173,7 +174,7 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Method> {
     let (result, error) = output(&sig.output)?;
     let wire = name.to_string().trim_start_matches("r#").to_owned();
     let is_marked = |mark| f.attrs.iter().any(|a| a.path().is_ident(mark));
-    Ok(Method {
+    let method = Method {
         marker: ir::ident(&ir::camel(&wire), name.span())?,
         name: wire,
         function: name.clone(),
@@ -183,9 +184,9 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Method> {
         shared,
         idempotent: is_marked("idempotent"),
         outside: is_marked("outside"),
-        client: client_mark(f)?,
         docs: docs(&f.attrs),
-    })
+    };
+    Ok((method, client_mark(f)?))
 }
 
 /// Reads `#[client]` or `#[client(…)]`.

@@ -4,19 +4,18 @@
 use std::collections::HashMap;
 
 use proc_macro2::{Ident, Span, TokenStream};
+use quote::format_ident;
 
 /// A grain interface.
 pub struct Interface {
     /// The grain type name, such as `realm.Player`.
     pub name: String,
+    /// What `Player` or `Rank` the other generated names begin with: `PlayerRef`, `PlayerMsg`.
+    pub stem: Ident,
     /// The marker type: `Player` (contract-first), `RankService` (Rust-first).
     pub marker: Ident,
     /// The module that holds one type per method: `player`.
     pub module: Ident,
-    /// The message enum of its mailbox: `PlayerMsg`.
-    pub message: Ident,
-    /// The typed reference: `PlayerRef`.
-    pub reference: Ident,
     /// Who runs the methods.
     pub host: Host,
     /// The kind of key.
@@ -29,12 +28,37 @@ pub struct Interface {
     pub vis: syn::Visibility,
     /// Documentation of the interface, line by line.
     pub docs: Vec<String>,
-    /// Why nobody should use it, for the compiler to say.
-    pub deprecated: Option<String>,
     /// An expression of type `&'static [u8]`: the descriptor set (contract-first).
     pub descriptors: Option<TokenStream>,
     /// The root that generated code names, `::millet`.
     pub root: syn::Path,
+}
+
+/// What the two fronts know of an interface besides. Programs build [`Interface`] and [`Method`] field by field, so those
+/// take no new fields.
+pub(crate) struct Details {
+    /// The message enum of its mailbox: `PlayerMsg`.
+    pub(crate) message: Ident,
+    /// The typed reference: `PlayerRef`.
+    pub(crate) reference: Ident,
+    /// Why nobody should use it, for the compiler to say.
+    pub(crate) deprecated: Option<String>,
+    /// The methods that concern clients, by name.
+    pub(crate) clients: Vec<(String, ClientMark)>,
+}
+
+impl Details {
+    /// With the names that follow from the stem.
+    pub(crate) fn of(interface: &Interface) -> Self {
+        let [message, reference] = ["Msg", "Ref"].map(|end| format_ident!("{}{end}", interface.stem));
+        Self { message, reference, deprecated: None, clients: Vec::new() }
+    }
+
+    /// Whether clients call this method.
+    #[cfg(feature = "proto")]
+    pub(crate) fn is_route(&self, method: &Method) -> bool {
+        self.clients.iter().any(|(name, mark)| *name == method.name && mark.is_route())
+    }
 }
 
 /// Who runs the methods of an interface.
@@ -85,15 +109,13 @@ pub struct Method {
     pub idempotent: bool,
     /// Whether callers outside a secured cluster may call it.
     pub outside: bool,
-    /// What it is to the clients of a gateway.
-    pub client: Option<ClientMark>,
     /// Documentation, line by line.
     pub docs: Vec<String>,
 }
 
 /// What a method is to the clients of a gateway: the same as `millet_core::ClientMark`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ClientMark {
+pub(crate) enum ClientMark {
     /// A user calls it on the grain whose key is the user's id.
     Own,
     /// A user calls it with any key.
@@ -108,7 +130,7 @@ pub enum ClientMark {
 
 impl ClientMark {
     /// Whether clients call the method. Otherwise Millet does.
-    pub fn is_route(self) -> bool {
+    pub(crate) fn is_route(self) -> bool {
         matches!(self, Self::Own | Self::Any | Self::Open)
     }
 }
@@ -289,22 +311,19 @@ mod tests {
             shared: false,
             idempotent: false,
             outside: false,
-            client: None,
             docs: Vec::new(),
         };
         let interface = Interface {
             name: "T".into(),
             marker: Ident::new("T", Span::call_site()),
             module: Ident::new("t", Span::call_site()),
-            message: Ident::new("TMsg", Span::call_site()),
-            reference: Ident::new("TRef", Span::call_site()),
+            stem: Ident::new("T", Span::call_site()),
             host: Host::Nobody,
             keys: KeyKind::Text,
             encoding: Encoding::Named,
             methods: vec![method(&a), method(&b)],
             vis: syn::parse_quote!(pub),
             docs: Vec::new(),
-            deprecated: None,
             descriptors: None,
             root: syn::parse_quote!(::millet),
         };

@@ -28,7 +28,7 @@ use super::{
 };
 pub use crate::ports::Speaks;
 use crate::{
-    ports::{Connections, Door},
+    ports::{Connections, PortId},
     world::{Accepted, Listener, Net},
 };
 
@@ -73,11 +73,13 @@ pub fn admin(pages: &HttpLayer, guard: &Guard, routes: Routes) -> WithPages<Repa
 }
 
 /// The connections that a port takes at once, by the table's row for what it speaks.
-fn seats(speaks: Speaks) -> Arc<Seats> {
-    let row = Door::ALL.into_iter().map(Door::row).find(|row| row.speaks == speaks);
+fn seats(speaks: Option<Speaks>) -> Arc<Seats> {
+    let row = PortId::ALL.into_iter().map(PortId::row).find(|row| row.speaks == speaks);
     match row.map_or(Connections::Any, |row| row.connections) {
         Connections::ClosingIdlest(most) => Seats::giving_way(most),
-        limit @ (Connections::Any | Connections::EighthsOfFiles(_)) => Seats::new(limit.most()),
+        limit @ (Connections::Any | Connections::QuarterOfFiles | Connections::OtherFiles) => {
+            Seats::new(limit.most())
+        }
     }
 }
 
@@ -86,7 +88,8 @@ fn seats(speaks: Speaks) -> Arc<Seats> {
 #[derive(Clone, Debug)]
 pub struct Port {
     name: &'static str,
-    speaks: Speaks,
+    /// `None` for the client port, which only counts connections here.
+    speaks: Option<Speaks>,
     /// The longest that a connection lasts; zero: for ever.
     age: Duration,
     rejects: Arc<Rejects>,
@@ -96,6 +99,14 @@ pub struct Port {
 impl Port {
     /// One that nobody has come to yet.
     pub fn new(name: &'static str, speaks: Speaks) -> Self {
+        Self::speaking(name, Some(speaks))
+    }
+
+    pub(crate) fn of(id: PortId) -> Self {
+        Self::speaking(id.name(), id.row().speaks)
+    }
+
+    fn speaking(name: &'static str, speaks: Option<Speaks>) -> Self {
         Self {
             name,
             speaks,
@@ -130,9 +141,6 @@ impl Port {
     /// Connections that were turned away, by what metrics call the reason.
     pub fn rejected(&self) -> impl Iterator<Item = (&'static str, u64)> {
         // The gateway counts its own refusals.
-        Reject::ALL
-            .iter()
-            .filter(|_| self.speaks != Speaks::Pomelo)
-            .map(|why| (why.name(), self.rejects.count(*why)))
+        Reject::ALL.iter().filter(|_| self.speaks.is_some()).map(|why| (why.name(), self.rejects.count(*why)))
     }
 }

@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 use millet_core::limits;
 use millet_directory::SessionTiming;
 
-use crate::{adapters::admin::Level, ports::Door};
+use crate::{adapters::admin::Level, ports::PortId};
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 
@@ -141,7 +141,7 @@ impl Config {
                 c.quorum_probe_ms, c.election_max_ms
             ));
         }
-        for row in Door::ALL.map(Door::row) {
+        for row in PortId::ALL.map(PortId::row) {
             let (Some(listen), Some(advertise)) = (row.address(n), row.advertise) else { continue };
             let everywhere = listen.starts_with("0.0.0.0:") || listen.starts_with("[::]:");
             if everywhere && row.advertised(n).is_none() {

@@ -243,7 +243,8 @@ settings! {
         /// Milliseconds over which a leaving gateway sends its clients to others; at most half of `drain_limit_ms`
         /// is used.
         client_move_ms: u64 = 10_000_u64;
-        /// Clients' connections that a gateway takes at once; 0: five eighths of the files that the process may open.
+        /// Clients' connections that a gateway takes at once; 0: five eighths of the files that the process may open,
+        /// less 256.
         client_connections: u64 = 0_u64;
         /// Packets that one client may send in a second before reading slows down.
         client_packets_per_second: u64 = 200_u64;

@@ -5,7 +5,7 @@ use std::path::Path;
 use millet_core::Address;
 
 use super::Config;
-use crate::{adapters::admin::Level, ports::Door, world};
+use crate::{adapters::admin::Level, ports::PortId, world};
 
 /// A setting that cannot be meant.
 pub(super) struct Wrong {
@@ -20,7 +20,7 @@ type Checked = Result<(), Wrong>;
 /// Looks at every setting whose type says less than what it may be.
 pub(super) fn check(config: &Config) -> Checked {
     let (n, s) = (&config.node, &config.security);
-    for row in Door::ALL.map(Door::row) {
+    for row in PortId::ALL.map(PortId::row) {
         row.address(n).map_or(Ok(()), |text| bound(row.listen.key, text))?;
         row.advertised(n).map_or(Ok(()), |(key, text)| dialled(key, text))?;
     }

@@ -4,7 +4,6 @@ use std::sync::{Arc, Weak, atomic::AtomicU64, atomic::Ordering};
 
 use millet_core::NodeId;
 use millet_directory::Directory;
-use millet_edge::{budget::Budget, listen::Gateway};
 use millet_raft_meta::Member;
 use millet_runtime::{Runtime, TypeFigures};
 
@@ -14,6 +13,7 @@ use crate::{
         listen::Port,
         peer::{Refusal, Transport},
     },
+    node::Addresses,
     ports::label,
     security::{Expiry, Refusals},
     world::os,
@@ -41,20 +41,24 @@ pub struct Sources {
 /// The ports of a node.
 #[derive(Clone)]
 pub struct Front {
-    /// Those that are bound, each with the certificate that it shows.
-    pub ports: Vec<(Port, Option<Expiry>)>,
+    /// As they are served.
+    pub ports: Vec<Port>,
+    /// Where they are.
+    pub addresses: Addresses,
     /// Whose handshakes were refused there.
     pub refusals: Vec<Arc<Refusals>>,
-    /// What serves the client port, with the buffers of its connections.
-    pub gateway: Option<(Weak<Gateway>, Arc<Budget>)>,
-    /// The messages kept for clients, by a gateway or by the grains of users and rooms.
-    pub streams: Arc<Budget>,
+    /// Of the certificate that is shown there, if there is one.
+    pub expiry: Option<Expiry>,
 }
 
 impl Sources {
     /// The figures now, as text. `ready`: what `/readyz` says.
     pub fn scrape(&self, ready: bool) -> String {
-        let mut out = Exposition::default();
+        self.scrape_onto(Exposition::default(), ready)
+    }
+
+    /// The same, together with what `out` has.
+    pub(crate) fn scrape_onto(&self, mut out: Exposition, ready: bool) -> String {
         let node = self.node.to_string();
         out.labelled(Metric::NodeInfo, &[&node, &self.name, env!("CARGO_PKG_VERSION")], 1);
         out.number(Metric::NodeReady, ready.into());
@@ -78,39 +82,27 @@ impl Sources {
 
 impl Front {
     fn show(&self, out: &mut Exposition) {
-        for (port, expiry) in &self.ports {
-            let name = label(port.name());
-            if let Some(expiry) = expiry {
-                out.labelled(Metric::CertificateValidity, &[name], expiry.left().as_secs());
-                out.labelled(Metric::CertificateEnding, &[name], expiry.ending().is_some().into());
-            }
-            out.labelled(Metric::ConnectionsOpen, &[name], port.open());
-            let handshakes = self.refusals.iter().filter(|all| all.listener() == port.name());
-            for (why, count) in port.rejected().chain(handshakes.flat_map(|all| all.counts())) {
-                out.labelled(Metric::ConnectionsRefused, &[name, why], count);
+        if let Some(expiry) = &self.expiry {
+            let Addresses { peer, api, admin } = self.addresses;
+            let ports = [("peer", peer), ("api", api), ("admin", admin)];
+            for (port, _) in ports.into_iter().filter(|(_, bound)| bound.is_some()) {
+                certificate(out, port, expiry);
             }
         }
-        if let Some((gateway, buffers)) = &self.gateway
-            && let Some(gateway) = gateway.upgrade()
-        {
-            clients(out, &gateway);
-            out.labelled(Metric::ClientBuffers, &["connections"], buffers.used() as u64);
+        for port in &self.ports {
+            out.labelled(Metric::ConnectionsOpen, &[label(port.name())], port.open());
         }
-        out.labelled(Metric::ClientBuffers, &["streams"], self.streams.used() as u64);
+        let rejected = self.ports.iter().flat_map(|port| port.rejected().map(move |why| (port.name(), why)));
+        let refused = self.refusals.iter().flat_map(|all| all.counts().map(move |why| (all.listener(), why)));
+        for (port, (why, count)) in rejected.chain(refused) {
+            out.labelled(Metric::ConnectionsRefused, &[label(port), why], count);
+        }
     }
 }
 
-fn clients(out: &mut Exposition, gateway: &Gateway) {
-    let figures = gateway.figures();
-    out.number(Metric::ClientSessions, figures.sessions);
-    out.labelled(Metric::ClientLogins, &["login"], figures.logins);
-    out.labelled(Metric::ClientLogins, &["resume"], figures.resumes);
-    out.number(Metric::ClientCalls, figures.calls);
-    out.number(Metric::ClientMessages, figures.messages);
-    out.number(Metric::ClientGaps, figures.gaps);
-    for (reason, count) in figures.refusals {
-        out.labelled(Metric::ClientRefusals, &[reason.name()], count);
-    }
+pub(super) fn certificate(out: &mut Exposition, port: &str, expiry: &Expiry) {
+    out.labelled(Metric::CertificateValidity, &[port], expiry.left().as_secs());
+    out.labelled(Metric::CertificateEnding, &[port], expiry.ending().is_some().into());
 }
 
 fn grains(out: &mut Exposition, runtime: &Runtime) {

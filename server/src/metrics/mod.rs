@@ -1,14 +1,16 @@
 //! Every metric of a node, in one list: what it is called, in which unit, and what it says. What is not in
 //! the list is not exported; docs/operate/metrics.md is made from it.
 //!
-//! - `collect`: reads the parts of a node.
+//! - `collect`: reads the parts of a node. `clients`: those of the client edge.
 //! - `text`: writes what was read in Prometheus's text format.
 //! - `page`: the list as a page.
 
+mod clients;
 mod collect;
 mod page;
 mod text;
 
+pub(crate) use clients::{ClientSources, GatewaySources};
 pub use collect::{Front, Sources};
 pub use page::page;
 pub use text::{CONTENT_TYPE, Exposition};

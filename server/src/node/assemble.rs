@@ -36,8 +36,8 @@ use crate::{
         shard_stores::ShardStores,
     },
     config::{Config, SecuritySettings},
-    metrics::{Front, Sources},
-    ports::Door,
+    metrics::{ClientSources, Front, GatewaySources, Sources},
+    ports::{Door, PortId},
     security::{self, Security},
     world::{Listener, Placed, World},
 };
@@ -69,13 +69,13 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         false => Security::open(&world, &config)?,
     };
     let mut ports = Listeners::bind(&world, &security, &config.node, in_memory).await?;
-    let (addresses, client_address) = (ports.addresses(), ports.address(Door::Clients));
+    let (addresses, client_address) = (ports.addresses(), ports.address(PortId::Client));
     // From here on whoever dials a node does it as this node, and finds it where it is now.
     let book = match in_memory {
         true => AddressBook::default(),
         false => AddressBook::new(config.reached_at(addresses.peer)?, &config.node.members),
     };
-    let net = Placed::new(security.net(Door::Peers, &world), book);
+    let net = Placed::new(security.net_at(PortId::Peer, &world), book);
     let world = World { net: Arc::new(net), ..world };
     let own = advertised(&config.node.peer_advertise, addresses.peer);
     let plane = Plane::open(&world, &config, in_memory.then_some(memory), &own).await?;
@@ -93,11 +93,11 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         plane.members().to_vec(),
         security.expiry(&world.clock),
     );
-    if let Some((port, listener)) = ports.take(Door::Peers) {
+    if let Some((port, listener)) = ports.take(PortId::Peer) {
         let routes = plane.serve(admin.add_inspect(Routes::new(transport.service())));
         serve_peers(&world, port, routes, &transport, listener, &stop);
     }
-    if let Some((port, listener)) = ports.take(Door::Callers) {
+    if let Some((port, listener)) = ports.take(PortId::Api) {
         let service = Api::new(
             parts.interfaces.clone(),
             parts.caller.clone(),
@@ -116,23 +116,24 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     } else {
         api.closed.cancel();
     }
-    if let Some((port, listener)) = ports.take(Door::People) {
+    if let Some((port, listener)) = ports.take(PortId::Admin) {
         let (reporter, service) = millet_gateway::health_service();
         health.push(health::Reporter::Grpc(reporter));
         let signs = Arc::<health::Signs>::default();
         health.push(health::Reporter::Http(signs.clone()));
         world.spawner.spawn("pulse", Box::pin(health::pulse(Arc::downgrade(&signs), world.clock.clone())));
         let access = Access::new(port.name(), security.tokens());
-        let sources = parts.sources(&plane, &transport, parts.front(&world, &ports, &security));
+        let sources = parts.sources(&plane, &transport, front(&world, &ports, &security));
+        let clients = parts.client_sources(&world, &ports, &security);
         let guard = Guard { level: config.admin_level(addresses.admin)?, access };
-        let pages = Pages::new(signs, world.clock.clone(), sources, guard.clone());
+        let pages = Pages::new(signs, world.clock.clone(), sources, guard.clone()).with_clients(clients);
         let routes = admin.routes(Routes::new(service)).map_err(StartError::Reflection)?;
         let service = listen::admin(&pages.layer(), &guard, routes);
         let (name, stop) = (port.name(), stop.clone().cancelled_owned());
         let serving = listen::serve(port, service, listener, stop, LISTENER_GRACE);
         world.io.spawn(name, Box::pin(serving));
     }
-    if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(Door::Clients)) {
+    if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(PortId::Client)) {
         clients.serve(&world, port, listener);
     }
     let watching = health::report(parts.health(&plane), world.clock.clone(), health, leaving.clone());
@@ -300,14 +301,15 @@ impl Parts {
         }
     }
 
-    /// What metrics tell of the ports.
-    fn front(&self, world: &World, ports: &Listeners, security: &Security) -> Front {
-        Front {
-            ports: ports.ports().map(|(door, port)| (port, security.expiry_at(door, &world.clock))).collect(),
-            refusals: security.refusals(),
-            gateway: self.clients.as_ref().map(|c| (Arc::downgrade(&c.gateway), c.buffers.clone())),
-            streams: self.streams.clone(),
-        }
+    /// What metrics tell of clients.
+    fn client_sources(&self, world: &World, ports: &Listeners, security: &Security) -> ClientSources {
+        let gateway = self.clients.as_ref().map(|clients| GatewaySources {
+            gateway: Arc::downgrade(&clients.gateway),
+            buffers: clients.buffers.clone(),
+            port: ports.port(PortId::Client),
+            expiry: security.expiry_at(PortId::Client, &world.clock),
+        });
+        ClientSources { gateway, streams: self.streams.clone() }
     }
 
     /// What metrics are read from.
@@ -321,6 +323,16 @@ impl Parts {
             member: plane.member().map(Arc::downgrade),
             front,
         }
+    }
+}
+
+/// What metrics tell of the ports that every node may have.
+fn front(world: &World, ports: &Listeners, security: &Security) -> Front {
+    Front {
+        ports: Door::ALL.map(|door| ports.port(door.port())).into(),
+        addresses: ports.addresses(),
+        refusals: security.refusals(),
+        expiry: security.expiry(&world.clock),
     }
 }
 

@@ -15,7 +15,7 @@ use tonic::transport::server::Connected as _;
 use crate::{
     adapters::listen::Port,
     config::NodeSettings,
-    ports::Door,
+    ports::PortId,
     security::Security,
     world::{Incoming, Listener, World},
 };
@@ -55,7 +55,7 @@ impl Clients {
             origins: node.client_origins.clone(),
             heartbeat: Duration::from_millis(node.client_heartbeat_ms),
             connections: match node.client_connections {
-                0 => Door::Clients.row().connections.most(),
+                0 => PortId::Client.row().connections.most(),
                 most => most.try_into().unwrap_or(usize::MAX),
             },
             packets_per_second: node.client_packets_per_second.try_into().unwrap_or(u32::MAX),
@@ -79,7 +79,7 @@ impl Clients {
                 }
             }
         };
-        world.spawner.spawn(Door::Clients.name(), Box::pin(accepting));
+        world.spawner.spawn(PortId::Client.name(), Box::pin(accepting));
     }
 
     /// Closes the port and sends the clients to other gateways.

@@ -6,17 +6,19 @@ use super::{Addresses, StartError};
 use crate::{
     adapters::listen::{self, Port},
     config::NodeSettings,
-    ports::{ByDoor, Door, Opens},
+    ports::{ByPort, Opens, PortId},
     security::Security,
     world::{Listener, World},
 };
 
 /// The ports that a node has.
-#[derive(Default)]
-pub(super) struct Listeners(ByDoor<Option<Bound>>);
+pub(super) struct Listeners {
+    /// Metrics show those that are not bound too.
+    ports: ByPort<Port>,
+    bound: ByPort<Option<Bound>>,
+}
 
 struct Bound {
-    port: Port,
     address: SocketAddr,
     /// Until it is served.
     listener: Option<Box<dyn Listener>>,
@@ -32,9 +34,9 @@ impl Listeners {
         if !in_memory {
             security.check_peers(node)?;
         }
-        let mut all = Self::default();
-        for door in Door::ALL {
-            let row = door.row();
+        let mut all = Self { ports: PortId::ALL.map(Port::of), bound: ByPort::default() };
+        for id in PortId::ALL {
+            let row = id.row();
             let wanted = match (row.opens, in_memory) {
                 (Opens::Always, true) => Some("127.0.0.1:0"),
                 (Opens::UnlessEmpty, true) => None,
@@ -42,34 +44,29 @@ impl Listeners {
             };
             let Some(wanted) = wanted else { continue };
             let (listener, address) =
-                listen::bind(&*security.net(door, world), row.listen.key, wanted).await?;
-            security.check(door, row.listen.key, address)?;
-            let port = Port::new(door.name(), row.speaks);
-            all.0[door as usize] = Some(Bound { port, address, listener: Some(listener) });
+                listen::bind(&*security.net_at(id, world), row.listen.key, wanted).await?;
+            security.check_at(id, row.listen.key, address)?;
+            all.bound[id as usize] = Some(Bound { address, listener: Some(listener) });
         }
         Ok(all)
     }
 
     /// Hands a listener to what serves it, once.
-    pub(super) fn take(&mut self, door: Door) -> Option<(Port, Box<dyn Listener>)> {
-        let bound = self.0[door as usize].as_mut()?;
-        Some((bound.port.clone(), bound.listener.take()?))
+    pub(super) fn take(&mut self, id: PortId) -> Option<(Port, Box<dyn Listener>)> {
+        let listener = self.bound[id as usize].as_mut()?.listener.take()?;
+        Some((self.port(id), listener))
     }
 
-    pub(super) fn address(&self, door: Door) -> Option<SocketAddr> {
-        self.0[door as usize].as_ref().map(|bound| bound.address)
+    pub(super) fn address(&self, id: PortId) -> Option<SocketAddr> {
+        self.bound[id as usize].as_ref().map(|bound| bound.address)
     }
 
     pub(super) fn addresses(&self) -> Addresses {
-        let [peer, api, admin] = [Door::Peers, Door::Callers, Door::People].map(|door| self.address(door));
+        let [peer, api, admin] = [PortId::Peer, PortId::Api, PortId::Admin].map(|id| self.address(id));
         Addresses { peer, api, admin }
     }
 
-    /// For metrics.
-    pub(super) fn ports(&self) -> impl Iterator<Item = (Door, Port)> {
-        Door::ALL
-            .into_iter()
-            .zip(&self.0)
-            .filter_map(|(door, bound)| Some((door, bound.as_ref()?.port.clone())))
+    pub(super) fn port(&self, id: PortId) -> Port {
+        self.ports[id as usize].clone()
     }
 }

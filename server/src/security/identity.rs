@@ -23,12 +23,12 @@ use rustls::{
 };
 
 use super::{SecurityError, expiry::Validity, reasons, watched::Part};
-use crate::ports::{ByDoor, Door, Trust};
+use crate::ports::{ByPort, PortId, Trust};
 
 /// One reading of authority, certificate and key.
 pub struct Identity {
     /// For those who connect to each port.
-    pub(super) servers: ByDoor<Arc<ServerConfig>>,
+    pub(super) servers: ByPort<Arc<ServerConfig>>,
     /// For connecting to other nodes.
     pub client: Arc<ClientConfig>,
     /// Of the certificate and what signed it.
@@ -97,9 +97,9 @@ impl Identity {
         peers.session_storage = Arc::new(Welcomes);
         peers.send_tls13_tickets = 1;
         let others = for_anybody(&provider, &time, chain.clone(), secret.clone_key()).map_err(pair)?;
-        let servers = Door::ALL.map(|door| match door.row().trust {
-            Trust::Certificate => at(door, peers.clone()),
-            Trust::Token | Trust::Login => at(door, others.clone()),
+        let servers = PortId::ALL.map(|id| match id.row().trust {
+            Trust::Certificate => at(id, peers.clone()),
+            Trust::Token | Trust::Login => at(id, others.clone()),
         });
         let mut client = ClientConfig::builder_with_details(provider, time)
             .with_protocol_versions(&[&TLS13])
@@ -107,7 +107,7 @@ impl Identity {
             .with_root_certificates(roots)
             .with_client_auth_cert(chain, secret)
             .map_err(pair)?;
-        client.alpn_protocols = alpn(Door::Peers);
+        client.alpn_protocols = alpn(PortId::Peer);
         client.resumption = Resumption::disabled();
         Ok(Self { servers, client: Arc::new(client), validity })
     }
@@ -141,7 +141,7 @@ impl Public {
         }
         let server = for_anybody(&provider, &time, chain, private_key(key)?)
             .map_err(|e| key.refuse(format!("does not go with the certificate: {e}")))?;
-        Ok(Self { server: at(Door::Clients, server), validity })
+        Ok(Self { server: at(PortId::Client, server), validity })
     }
 }
 
@@ -163,13 +163,13 @@ fn for_anybody(
     Ok(config)
 }
 
-fn at(door: Door, mut config: ServerConfig) -> Arc<ServerConfig> {
-    config.alpn_protocols = alpn(door);
+fn at(id: PortId, mut config: ServerConfig) -> Arc<ServerConfig> {
+    config.alpn_protocols = alpn(id);
     Arc::new(config)
 }
 
-fn alpn(door: Door) -> Vec<Vec<u8>> {
-    door.row().speaks.alpn().iter().map(|name| name.as_bytes().to_vec()).collect()
+fn alpn(id: PortId) -> Vec<Vec<u8>> {
+    id.row().alpn().iter().map(|name| name.as_bytes().to_vec()).collect()
 }
 
 fn private_key(part: &Part) -> Result<PrivateKeyDer<'static>, SecurityError> {

@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 pub use crate::ports::Door;
 use crate::{
     config::{Config, NodeSettings, SecuritySettings},
-    ports::{ByDoor, Trust},
+    ports::{ByPort, PortId, Trust},
     world::{Net, World},
 };
 use client_tokens::{ClientTokens, keep_apart};
@@ -109,12 +109,12 @@ pub struct Security {
     refused: Refused,
 }
 
-/// Whose handshake was refused, by door.
-struct Refused(ByDoor<Arc<Refusals>>);
+/// Whose handshake was refused, by port.
+struct Refused(ByPort<Arc<Refusals>>);
 
 impl Default for Refused {
     fn default() -> Self {
-        Self(Door::ALL.map(|door| Arc::new(Refusals::new(door.name()))))
+        Self(PortId::ALL.map(|id| Arc::new(Refusals::new(id.name()))))
     }
 }
 
@@ -125,7 +125,7 @@ impl Security {
     /// A file is missing or cannot be used; the certificate is not this node's.
     pub fn open(world: &World, config: &Config) -> Result<Self, SecurityError> {
         let node = &config.node;
-        let addresses = Door::ALL.map(Door::row).map(|row| {
+        let addresses = PortId::ALL.map(PortId::row).map(|row| {
             let (advertised, bound) = (row.advertised(node).map(|(_, addr)| addr), row.address(node));
             // Nodes know each other by one name.
             if row.trust == Trust::Certificate { [advertised.or(bound), None] } else { [advertised, bound] }
@@ -169,7 +169,7 @@ impl Security {
     /// As [`Security::open`].
     pub fn dialler(world: World, settings: &SecuritySettings) -> Result<World, SecurityError> {
         let security = Self::read(&world, settings, &[])?;
-        Ok(World { net: security.net(Door::Peers, &world), ..world })
+        Ok(World { net: security.net_at(PortId::Peer, &world), ..world })
     }
 
     /// `hosts`: where the node is reached; by other nodes at the first one.
@@ -221,9 +221,9 @@ impl Security {
     }
 
     /// The certificate of a port; `None`: it speaks plaintext.
-    fn shown(&self, door: Door) -> Option<Shown> {
+    fn shown(&self, id: PortId) -> Option<Shown> {
         let own = self.identity.clone().map(Shown::Node);
-        match door.row().trust {
+        match id.row().trust {
             Trust::Certificate | Trust::Token => own,
             Trust::Login if self.client_plaintext => None,
             Trust::Login => self.public.clone().map(Shown::Public).or(own),
@@ -232,26 +232,30 @@ impl Security {
 
     /// The world's network as it is behind this door: with TLS where the port has a certificate.
     pub fn net(&self, door: Door, world: &World) -> Arc<dyn Net> {
-        let Some(shown) = self.shown(door) else { return world.net.clone() };
-        let spawner = if door.row().is_public { &world.caller_handshakes } else { &world.handshakes };
-        let refusals = self.refused.0[door as usize].clone();
-        Arc::new(TlsNet::new(world.net.clone(), shown, door, spawner.clone(), refusals))
+        self.net_at(door.port(), world)
+    }
+
+    pub(crate) fn net_at(&self, id: PortId, world: &World) -> Arc<dyn Net> {
+        let Some(shown) = self.shown(id) else { return world.net.clone() };
+        let spawner = if id.row().is_public { &world.caller_handshakes } else { &world.handshakes };
+        let refusals = self.refused.0[id as usize].clone();
+        Arc::new(TlsNet::new(world.net.clone(), shown, id, spawner.clone(), refusals))
     }
 
     /// Whose handshakes were refused, by port; none where a port speaks plaintext.
     pub fn refusals(&self) -> Vec<Arc<Refusals>> {
-        let secured = Door::ALL.into_iter().filter(|door| self.shown(*door).is_some());
-        secured.map(|door| self.refused.0[door as usize].clone()).collect()
+        let secured = PortId::ALL.into_iter().filter(|id| self.shown(*id).is_some());
+        secured.map(|id| self.refused.0[id as usize].clone()).collect()
     }
 
     /// When the node's certificate expires; `None` where it has none.
     pub fn expiry(&self, clock: &Arc<dyn Clock>) -> Option<Expiry> {
-        self.expiry_at(Door::Peers, clock)
+        self.expiry_at(PortId::Peer, clock)
     }
 
     /// The same of the certificate that a port shows.
-    pub(crate) fn expiry_at(&self, door: Door, clock: &Arc<dyn Clock>) -> Option<Expiry> {
-        self.shown(door).map(|shown| Expiry::new(shown, clock.clone()))
+    pub(crate) fn expiry_at(&self, id: PortId, clock: &Arc<dyn Clock>) -> Option<Expiry> {
+        self.shown(id).map(|shown| Expiry::new(shown, clock.clone()))
     }
 
     /// What clients may log in with; `None` where only open methods log them in.
@@ -269,8 +273,17 @@ impl Security {
     /// # Errors
     /// The listener, and what to do.
     pub fn check(&self, door: Door, key: &'static str, addr: SocketAddr) -> Result<(), SecurityError> {
-        let trust = door.row().trust;
-        if self.shown(door).is_some() || (trust == Trust::Login && self.client_plaintext) {
+        self.check_at(door.port(), key, addr)
+    }
+
+    pub(crate) fn check_at(
+        &self,
+        id: PortId,
+        key: &'static str,
+        addr: SocketAddr,
+    ) -> Result<(), SecurityError> {
+        let trust = id.row().trust;
+        if self.shown(id).is_some() || (trust == Trust::Login && self.client_plaintext) {
             return Ok(());
         }
         let is_here = addr.ip().is_loopback();

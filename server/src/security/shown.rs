@@ -5,10 +5,11 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 
 use super::{
-    Current, Door,
+    Current,
     expiry::Validity,
     identity::{Identity, Public},
 };
+use crate::ports::PortId;
 
 /// A port's certificate; it follows its files.
 #[derive(Clone)]
@@ -21,9 +22,9 @@ pub enum Shown {
 
 impl Shown {
     /// For a connection that comes to this port now.
-    pub fn config(&self, door: Door) -> Arc<ServerConfig> {
+    pub fn config(&self, id: PortId) -> Arc<ServerConfig> {
         match self {
-            Self::Node(identity) => identity.get().servers[door as usize].clone(),
+            Self::Node(identity) => identity.get().servers[id as usize].clone(),
             Self::Public(public) => public.get().server.clone(),
         }
     }

@@ -26,11 +26,11 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::{
-    Door,
     reasons::{Refusals, dialled},
     shown::Shown,
     silent::{Listened, Silent, Visitor},
 };
+use crate::ports::PortId;
 use crate::world::{Listener, Net, Stream, os, writes_to_stream};
 
 /// Handshakes under way at one listener. The next connection takes the place of the one that has been silent for the
@@ -51,7 +51,7 @@ const TLS_RECORD: u8 = 0x16;
 pub struct TlsNet {
     inner: Arc<dyn Net>,
     shown: Shown,
-    door: Door,
+    id: PortId,
     spawner: Arc<dyn Spawner>,
     refusals: Arc<Refusals>,
 }
@@ -62,11 +62,11 @@ impl TlsNet {
     pub fn new(
         inner: Arc<dyn Net>,
         shown: Shown,
-        door: Door,
+        id: PortId,
         spawner: Arc<dyn Spawner>,
         refusals: Arc<Refusals>,
     ) -> Self {
-        Self { inner, shown, door, spawner, refusals }
+        Self { inner, shown, id, spawner, refusals }
     }
 
     /// On top of `inner`, with so many handshakes at once.
@@ -74,7 +74,7 @@ impl TlsNet {
         let (ended, done) = mpsc::channel(most + leaving(most));
         let shared = Shared {
             shown: self.shown.clone(),
-            door: self.door,
+            id: self.id,
             refusals: self.refusals.clone(),
             silent: Arc::default(),
         };
@@ -164,7 +164,7 @@ type Accepted = (Box<dyn Stream>, SocketAddr);
 
 struct Shared {
     shown: Shown,
-    door: Door,
+    id: PortId,
     refusals: Arc<Refusals>,
     silent: Arc<Silent>,
 }
@@ -282,7 +282,7 @@ impl Shared {
             say_tls(stream, first).await?;
             return Ok(None);
         }
-        let acceptor = TlsAcceptor::from(self.shown.config(self.door));
+        let acceptor = TlsAcceptor::from(self.shown.config(self.id));
         let mut stream: server::TlsStream<_> =
             acceptor.accept(Begun { first: Bytes::copy_from_slice(&[first]), stream }).await?;
         stream.get_mut().0.stream.is_through();
@@ -393,7 +393,7 @@ mod tests {
         let identity = Identity::new(&papers, Some(&here[0]), "", world.clock.clone()).expect("good");
         let refusals = Arc::new(Refusals::new("test"));
         let identity = Shown::Node(Current::new(identity));
-        let net = TlsNet::new(world.net.clone(), identity, Door::People, world.io.clone(), refusals.clone());
+        let net = TlsNet::new(world.net.clone(), identity, PortId::Admin, world.io.clone(), refusals.clone());
         let inner = world.net.bind("127.0.0.1:0").await.expect("bound");
         let addr = inner.local_addr().expect("bound").to_string();
         let mut listener = net.listener(inner, 2);

@@ -159,14 +159,13 @@ async fn the_client_ports_own_certificate_is_checked_and_follows_its_files() {
 #[tokio::test]
 async fn plaintext_for_clients_beyond_this_machine_must_be_asked_for_and_opens_no_other_port() {
     let (_files, mut config) = with_keys();
-    let mut check = |client_plaintext, door| {
-        config.security.client_plaintext = client_plaintext;
-        let security = Security::open(&World::here(), &config).expect("read");
-        security.check(door, "the key", ([0, 0, 0, 0], 7403).into()).map_err(|e| e.to_string())
-    };
-    assert!(check(false, Door::Clients).is_err_and(|said| said.contains("security.client_cert_file")));
-    assert!(check(true, Door::Clients).is_ok());
-    assert!(check(true, Door::Callers).is_err());
+    config.node.client_listen = "0.0.0.0:0".into();
+    let refusal = start(&config).await.err().expect("it does not start").to_string();
+    assert!(refusal.contains("security.client_cert_file"), "{refusal}");
+    config.security.client_plaintext = true;
+    let security = Security::open(&World::here(), &config).expect("read");
+    assert!(security.check(Door::Callers, "the key", ([0, 0, 0, 0], 7401).into()).is_err());
+    assert!(start(&config).await.is_ok());
 }
 
 #[tokio::test(flavor = "multi_thread")]

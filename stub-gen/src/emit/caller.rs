@@ -4,10 +4,10 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
-use super::{allow, deprecated, docs, method_type};
-use crate::ir::{Args, ClientMark, Encoding, Interface, KeyKind, Method, method_id};
+use super::{Whole, allow, deprecated, docs, method_type};
+use crate::ir::{Args, ClientMark, Encoding, KeyKind, Method, method_id};
 
-pub(super) fn emit(i: &Interface) -> TokenStream {
+pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let (allow, service, module) = (allow(), service(i), module(i));
     let methods = i.methods.iter().map(|m| method(i, m));
     quote! {
@@ -18,7 +18,7 @@ pub(super) fn emit(i: &Interface) -> TokenStream {
     }
 }
 
-fn service(i: &Interface) -> TokenStream {
+fn service(i: &Whole<'_>) -> TokenStream {
     let (root, vis, marker, name, allow) = (&i.root, &i.vis, &i.marker, &i.name, allow());
     let keys = match i.keys {
         KeyKind::Int => quote!(Int),
@@ -52,24 +52,23 @@ fn service(i: &Interface) -> TokenStream {
 }
 
 /// The names of the methods that outside callers may call.
-fn outside(i: &Interface) -> Option<TokenStream> {
+fn outside(i: &Whole<'_>) -> Option<TokenStream> {
     let names: Vec<&str> = i.methods.iter().filter(|m| m.outside).map(|m| m.name.as_str()).collect();
     (!names.is_empty()).then(|| quote!(const OUTSIDE: &'static [&'static str] = &[#(#names),*];))
 }
 
 /// The methods that concern the clients of a gateway, with their marks.
-fn client(i: &Interface) -> Option<TokenStream> {
+fn client(i: &Whole<'_>) -> Option<TokenStream> {
     let root = &i.root;
-    let marks = i.methods.iter().filter_map(|m| {
-        let name = &m.name;
-        let mark = match m.client? {
+    let marks = i.details.clients.iter().map(|(name, mark)| {
+        let mark = match mark {
             ClientMark::Own => quote!(Own),
             ClientMark::Any => quote!(Any),
             ClientMark::Open => quote!(Open),
             ClientMark::Joined => quote!(Joined),
             ClientMark::Left => quote!(Left),
         };
-        Some(quote!((#name, #root::rt::ClientMark::#mark)))
+        quote!((#name, #root::rt::ClientMark::#mark))
     });
     let marks: Vec<TokenStream> = marks.collect();
     (!marks.is_empty())
@@ -77,7 +76,7 @@ fn client(i: &Interface) -> Option<TokenStream> {
 }
 
 /// The argument names of every method: what a caller by name may send.
-fn arguments(i: &Interface) -> Option<TokenStream> {
+fn arguments(i: &Whole<'_>) -> Option<TokenStream> {
     if i.encoding == Encoding::Protobuf {
         return None;
     }
@@ -94,7 +93,7 @@ fn arguments(i: &Interface) -> Option<TokenStream> {
 
 /// One type per method, and for Rust-first interfaces the struct of its arguments. The struct itself stands outside
 /// the module: its fields have the types that the user wrote there, and a method `score` makes a type `Score` in here.
-fn module(i: &Interface) -> TokenStream {
+fn module(i: &Whole<'_>) -> TokenStream {
     let (vis, module, name) = (&i.vis, &i.module, &i.name);
     let items = i.methods.iter().map(|m| {
         let marker = &m.marker;
@@ -134,11 +133,11 @@ fn args_name(m: &Method) -> syn::Ident {
 }
 
 /// What [`args_name`] is called outside its module.
-fn args_struct_name(i: &Interface, m: &Method) -> syn::Ident {
+fn args_struct_name(i: &Whole<'_>, m: &Method) -> syn::Ident {
     format_ident!("__{}{}Args", i.marker, m.marker)
 }
 
-fn args_struct(i: &Interface, m: &Method, fields: &[(syn::Ident, syn::Type)]) -> TokenStream {
+fn args_struct(i: &Whole<'_>, m: &Method, fields: &[(syn::Ident, syn::Type)]) -> TokenStream {
     let (root, vis, name, allow) = (&i.root, &i.vis, args_struct_name(i, m), allow());
     let line = format!(" The arguments of `{}.{}`.", i.name, m.name);
     let serde = format!("{}::rt::serde", quote!(#root).to_string().replace(' ', ""));
@@ -157,7 +156,7 @@ fn split(fields: &[(syn::Ident, syn::Type)]) -> (Vec<&syn::Ident>, Vec<&syn::Typ
     fields.iter().map(|(n, t)| (n, t)).unzip()
 }
 
-fn method(i: &Interface, m: &Method) -> TokenStream {
+fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (root, marker, ty) = (&i.root, &i.marker, method_type(i, m));
     let (name, shared, idempotent) = (&m.name, m.shared, m.idempotent || m.shared);
     let id = method_id(name);
@@ -182,7 +181,7 @@ fn method(i: &Interface, m: &Method) -> TokenStream {
     }
 }
 
-pub(super) fn args_type(i: &Interface, m: &Method) -> TokenStream {
+pub(super) fn args_type(i: &Whole<'_>, m: &Method) -> TokenStream {
     match &m.args {
         Args::Message(ty) => quote!(#ty),
         Args::Fields(_) => {
@@ -197,7 +196,7 @@ pub(super) fn error_type(m: &Method) -> TokenStream {
 }
 
 /// The four functions of `Method`.
-fn codec(i: &Interface, m: &Method) -> TokenStream {
+fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
     let root = &i.root;
     let place = format!("{}.{}", i.name, m.name);
     let (encode_args, decode_args, encode_result, decode_result) = match (i.encoding, &m.error) {
@@ -239,7 +238,7 @@ fn codec(i: &Interface, m: &Method) -> TokenStream {
 
 /// Reads a named-field map: unknown fields are passed over, a missing field takes its type's default or,
 /// where the type has none, is an error that names it. So fields may be added in a rolling upgrade.
-fn decode_fields(i: &Interface, m: &Method, place: &str) -> TokenStream {
+fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
     let Args::Fields(fields) = &m.args else { return quote!() };
     let (root, args) = (&i.root, args_type(i, m));
     let serde = format!("{}::rt::serde", quote!(#root).to_string().replace(' ', ""));

@@ -5,13 +5,13 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::{
-    allow,
+    Whole, allow,
     caller::{args_type, error_type},
     deprecated, docs, method_type,
 };
-use crate::ir::{Args, Host, Interface, Method, method_id};
+use crate::ir::{Args, Host, Method, method_id};
 
-pub(super) fn emit(i: &Interface) -> TokenStream {
+pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let allow = allow();
     let parts = [grain_trait(i), message(i), reference(i)];
     let hosting = [hosted(i), hosted_methods(i), dispatch(i)];
@@ -23,7 +23,7 @@ pub(super) fn emit(i: &Interface) -> TokenStream {
 }
 
 /// What the user implements. The user writes `async fn`; that the future is `Send` is checked there.
-fn grain_trait(i: &Interface) -> TokenStream {
+fn grain_trait(i: &Whole<'_>) -> TokenStream {
     let Host::Trait(name) = &i.host else { return quote!() };
     let (root, vis, marker, deprecated) = (&i.root, &i.vis, &i.marker, deprecated(i));
     let line = format!(" A grain that implements `{}`.", i.name);
@@ -42,14 +42,15 @@ fn grain_trait(i: &Interface) -> TokenStream {
     quote! {
         #[doc = #line]
         #deprecated
+        #[allow(clippy::wrong_self_convention)]
         #vis trait #name: #root::rt::Grain<Service = #marker> { #(#methods)* }
     }
 }
 
 /// One variant per method: its arguments (boxed above 128 bytes, because every queue slot is as large as
 /// the largest variant) and where the answer goes.
-fn message(i: &Interface) -> TokenStream {
-    let (root, vis, name, allow, deprecated) = (&i.root, &i.vis, &i.message, allow(), deprecated(i));
+fn message(i: &Whole<'_>) -> TokenStream {
+    let (root, vis, name, allow, deprecated) = (&i.root, &i.vis, &i.details.message, allow(), deprecated(i));
     let line = format!(" A message to a grain of type `{}`.", i.name);
     let variants = i.methods.iter().map(|m| {
         let (variant, slot, ty) = (&m.marker, slot(i, m), method_type(i, m));
@@ -64,13 +65,13 @@ fn message(i: &Interface) -> TokenStream {
 }
 
 /// `<Slot<{ size > 128 }> as Carry<Args>>`: how a message carries its arguments.
-fn slot(i: &Interface, m: &Method) -> TokenStream {
+fn slot(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (root, args) = (&i.root, args_type(i, m));
     quote!(#root::rt::Slot<{ ::core::mem::size_of::<#args>() > #root::rt::SLOT_BYTES }> as #root::rt::Carry<#args>)
 }
 
-fn hosted(i: &Interface) -> TokenStream {
-    let (root, marker, msg, reference) = (&i.root, &i.marker, &i.message, &i.reference);
+fn hosted(i: &Whole<'_>) -> TokenStream {
+    let (root, marker, msg, reference) = (&i.root, &i.marker, &i.details.message, &i.details.reference);
     let name = &i.name;
     let decode = i.methods.iter().map(|m| {
         let (id, ty, variant, slot) = (method_id(&m.name), method_type(i, m), &m.marker, slot(i, m));
@@ -121,8 +122,8 @@ fn hosted(i: &Interface) -> TokenStream {
     }
 }
 
-fn hosted_methods(i: &Interface) -> TokenStream {
-    let (root, msg) = (&i.root, &i.message);
+fn hosted_methods(i: &Whole<'_>) -> TokenStream {
+    let (root, msg) = (&i.root, &i.details.message);
     let impls = i.methods.iter().map(|m| {
         let (ty, variant, slot, args) = (method_type(i, m), &m.marker, slot(i, m), args_type(i, m));
         quote! {
@@ -143,8 +144,8 @@ fn hosted_methods(i: &Interface) -> TokenStream {
     quote!(#(#impls)*)
 }
 
-fn dispatch(i: &Interface) -> TokenStream {
-    let (root, marker, msg) = (&i.root, &i.marker, &i.message);
+fn dispatch(i: &Whole<'_>) -> TokenStream {
+    let (root, marker, msg) = (&i.root, &i.marker, &i.details.message);
     let (generics, grain) = match &i.host {
         // A name that no message gets: it would stand for the grain in the types of arguments.
         Host::Trait(name) => (quote!(<__G: #name>), quote!(__G)),
@@ -174,8 +175,8 @@ fn dispatch(i: &Interface) -> TokenStream {
     }
 }
 
-fn arm(i: &Interface, m: &Method, complete: &TokenStream) -> TokenStream {
-    let (msg, variant, function, slot) = (&i.message, &m.marker, &m.function, slot(i, m));
+fn arm(i: &Whole<'_>, m: &Method, complete: &TokenStream) -> TokenStream {
+    let (msg, variant, function, slot) = (&i.details.message, &m.marker, &m.function, slot(i, m));
     let call = match (&i.host, &m.args) {
         (Host::Type(name), Args::Fields(fields)) => {
             let names = fields.iter().map(|(n, _)| n);
@@ -201,8 +202,8 @@ fn arm(i: &Interface, m: &Method, complete: &TokenStream) -> TokenStream {
 }
 
 /// `PlayerRef`: the methods of a grain, wherever it is.
-fn reference(i: &Interface) -> TokenStream {
-    let (root, vis, marker, name) = (&i.root, &i.vis, &i.marker, &i.reference);
+fn reference(i: &Whole<'_>) -> TokenStream {
+    let (root, vis, marker, name) = (&i.root, &i.vis, &i.marker, &i.details.reference);
     let (allow, deprecated) = (allow(), deprecated(i));
     let line = format!(" A reference to a grain of type `{}`, wherever it is. Cheap to clone.", i.name);
     let methods = i.methods.iter().map(|m| {

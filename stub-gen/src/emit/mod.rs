@@ -7,14 +7,33 @@ mod host;
 use proc_macro2::TokenStream;
 use quote::quote;
 
-use crate::ir::{Host, Interface, Method};
+use crate::ir::{Details, Host, Interface, Method};
 
 /// The code of one interface.
 ///
 /// # Errors
 /// A rule of [`Interface::check`] is broken.
 pub fn emit(interface: &Interface) -> syn::Result<TokenStream> {
+    emit_with(interface, &Details::of(interface))
+}
+
+/// An interface with its details.
+struct Whole<'a> {
+    interface: &'a Interface,
+    details: &'a Details,
+}
+
+impl std::ops::Deref for Whole<'_> {
+    type Target = Interface;
+
+    fn deref(&self) -> &Interface {
+        self.interface
+    }
+}
+
+pub(crate) fn emit_with(interface: &Interface, details: &Details) -> syn::Result<TokenStream> {
     interface.check()?;
+    let interface = &Whole { interface, details };
     let mut out = caller::emit(interface);
     match interface.host {
         Host::Nobody => {}
@@ -50,8 +69,8 @@ fn allow() -> TokenStream {
 }
 
 /// What the compiler says to whoever uses an interface that should not be used. Its own items do.
-fn deprecated(interface: &Interface) -> Option<TokenStream> {
-    interface.deprecated.as_ref().map(|note| quote!(#[allow(deprecated)] #[deprecated(note = #note)]))
+fn deprecated(interface: &Whole<'_>) -> Option<TokenStream> {
+    interface.details.deprecated.as_ref().map(|note| quote!(#[allow(deprecated)] #[deprecated(note = #note)]))
 }
 
 /// Comments as documentation, indented as they are. What may hold an example is left out where documentation is
@@ -72,7 +91,7 @@ pub(crate) fn may_hold_code(line: &str) -> bool {
 }
 
 /// `player::AddGold`
-fn method_type(interface: &Interface, m: &Method) -> TokenStream {
+fn method_type(interface: &Whole<'_>, m: &Method) -> TokenStream {
     let (module, marker) = (&interface.module, &m.marker);
     quote!(#module::#marker)
 }

@@ -19,7 +19,7 @@ use super::{
     services::Service,
     sources::OPTIONS,
 };
-use crate::ir::{Args, Encoding, Host, Interface, Method};
+use crate::ir::{Args, Details, Encoding, Host, Interface, Method};
 
 /// The code of every package, by its Rust module.
 ///
@@ -43,7 +43,7 @@ pub(super) fn generate(
         let module = module_path(&service.package);
         let has_enums = files.iter().any(|f| !f.enum_type.is_empty() && module_path(f.package()) == module);
         let interface = Generator::prepare(settings, &mut names, service, has_enums).map_err(Error::new)?;
-        interfaces.insert(interface.name.clone(), interface);
+        interfaces.insert(interface.0.name.clone(), interface);
     }
     let mut config = config(settings, &names);
     config.service_generator(Box::new(Generator { interfaces, errors: Rc::clone(&errors) }));
@@ -104,7 +104,7 @@ fn formatted(code: &str, module: &[String]) -> Result<String, Error> {
 
 /// Writes the services that were chosen, as prost-build comes to them.
 struct Generator {
-    interfaces: HashMap<String, Interface>,
+    interfaces: HashMap<String, (Interface, Details)>,
     errors: Rc<RefCell<Vec<String>>>,
 }
 
@@ -114,8 +114,8 @@ impl prost_build::ServiceGenerator for Generator {
         code.push('\n');
         let dot = if service.package.is_empty() { "" } else { "." };
         let name = format!("{}{dot}{}", service.package, service.proto_name);
-        let Some(interface) = self.interfaces.remove(&name) else { return };
-        match finish(interface, &service).and_then(|i| crate::emit::emit(&i)) {
+        let Some((interface, details)) = self.interfaces.remove(&name) else { return };
+        match finish(interface, &service).and_then(|i| crate::emit::emit_with(&i, &details)) {
             Ok(tokens) => code.push_str(&tokens.to_string()),
             Err(e) => self.errors.borrow_mut().push(format!("service {name}: {e}")),
         }
@@ -129,10 +129,17 @@ impl Generator {
         names: &mut Names,
         service: Service,
         has_enums: bool,
-    ) -> syn::Result<Interface> {
+    ) -> syn::Result<(Interface, Details)> {
         let called = names.service(&service, has_enums)?;
         let root = &settings.root;
         let bytes = descriptors_file(&service.package);
+        let clients = service.methods.iter().filter_map(|m| Some((m.name.clone(), m.client?))).collect();
+        let details = Details {
+            message: called.message,
+            reference: called.reference,
+            deprecated: service.deprecated,
+            clients,
+        };
         let methods = service.methods.into_iter().zip(called.methods).map(|(m, (function, marker))| Method {
             name: m.name,
             function,
@@ -143,25 +150,23 @@ impl Generator {
             shared: false,
             idempotent: false,
             outside: m.outside,
-            client: m.client,
             docs: m.docs,
         });
-        Ok(Interface {
+        let interface = Interface {
             name: service.name,
             host: if settings.hosting { Host::Trait(called.grain) } else { Host::Nobody },
+            stem: called.marker.clone(),
             marker: called.marker,
             module: called.module,
-            message: called.message,
-            reference: called.reference,
             keys: service.keys,
             encoding: Encoding::Protobuf,
             methods: methods.collect(),
             vis: syn::parse_quote!(pub),
             docs: service.docs,
-            deprecated: service.deprecated,
             descriptors: Some(quote::quote!(::core::include_bytes!(#bytes))),
             root: root.clone(),
-        })
+        };
+        Ok((interface, details))
     }
 }
 

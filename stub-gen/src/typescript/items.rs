@@ -51,14 +51,18 @@ struct Module {
 type Visited = BTreeSet<FullPath>;
 
 impl Items {
-    pub(super) fn read(&mut self, file: &Path, canonical: &Path) -> Result<(), Error> {
+    /// `given` is the folder that the file was found in: the crate's root, if no folder above looks like one.
+    pub(super) fn read(&mut self, file: &Path, canonical: &Path, given: &Path) -> Result<(), Error> {
         let text = fs::read_to_string(file).map_err(|e| at(file, e))?;
         let parsed = syn::parse_file(&text)
             .map_err(|e| at(file, format_args!("{e}; `cargo check` shows the line")))?;
         let mut folders = canonical.ancestors().skip(1);
         let root =
             folders.find(|f| f.ends_with("src") || ["lib.rs", "main.rs"].iter().any(|r| f.join(r).exists()));
-        let root = root.or(canonical.parent()).unwrap_or(canonical);
+        let root = root
+            .or(canonical.ancestors().skip(1).find(|folder| *folder == given))
+            .or(canonical.parent())
+            .unwrap_or(canonical);
         let mut module = vec![root.display().to_string()];
         self.crates.extend(crate_name(root).map(|name| (name, module[0].clone())));
         let below = canonical.strip_prefix(root).unwrap_or(canonical).with_extension("");

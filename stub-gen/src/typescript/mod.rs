@@ -47,7 +47,7 @@ pub fn generate(paths: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Re
                 continue;
             }
             if file.extension().is_some_and(|e| e == "rs") {
-                items.read(&file, &canonical)?;
+                items.read(&file, &canonical, &path.canonicalize().map_err(|e| at(path, e))?)?;
                 continue;
             }
             let below = file.ancestors().take_while(|folder| *folder != path).count();
@@ -96,4 +96,23 @@ fn sources(path: &Path) -> Result<BTreeSet<PathBuf>, Error> {
 
 fn at(path: &Path, why: impl fmt::Display) -> Error {
     Error::new(format_args!("{}: {why}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_folder_without_a_crates_root_is_taken_for_one() {
+        let dir = tempfile::tempdir().expect("a folder");
+        std::fs::create_dir(dir.path().join("x")).expect("made");
+        let event =
+            "#[millet::event(name = \"won\")] #[derive(Serialize)] struct Won { prize: crate::x::Prize }";
+        for (file, text) in
+            [("won.rs", event), ("x/mod.rs", "#[derive(Serialize)] pub struct Prize { gold: u32 }")]
+        {
+            std::fs::write(dir.path().join(file), text).expect("written");
+        }
+        let module = super::generate(&[dir.path()], &[""; 0]).expect("generated");
+        assert_eq!(module.warnings, [""; 0]);
+        assert!(module.code.contains("gold"), "{}", module.code);
+    }
 }

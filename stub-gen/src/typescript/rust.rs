@@ -13,7 +13,7 @@ use super::{
 use crate::{
     event,
     grain::{self, docs},
-    ir::{Args, ClientMark, Method},
+    ir::{Args, Method},
     proto::Error,
 };
 
@@ -24,10 +24,9 @@ pub(super) fn describe(items: &Items, api: &mut Api) -> Result<(), Error> {
         let file = items.file(module);
         for attribute in attributes::named(&block.attrs, "grain") {
             let interface = options(&attribute).and_then(|options| grain::read(options, block));
-            let interface =
+            let (interface, details) =
                 interface.map_err(|e| at(file, format_args!("impl {}: {e}", text(&block.self_ty))))?;
-            let methods =
-                interface.methods.into_iter().filter(|m| m.client.is_some_and(ClientMark::is_route));
+            let methods = interface.methods.into_iter().filter(|m| details.is_route(m));
             let routes = methods
                 .map(|m| Shapes::new(items, api, module, format!("{}.{}", interface.name, m.name)).route(m));
             let routes = routes.collect();

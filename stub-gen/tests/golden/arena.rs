@@ -269,6 +269,7 @@ const _: () = {
     );
 };
 /// A grain that implements `arena.Duel`.
+#[allow(clippy::wrong_self_convention)]
 pub trait DuelGrain: ::millet::rt::Grain<Service = Duel> {
     /// Strikes once.
     fn strike(
@@ -833,6 +834,7 @@ const _: () = {
     );
 };
 /// A grain that implements `arena.Echo`.
+#[allow(clippy::wrong_self_convention)]
 pub trait EchoGrain: ::millet::rt::Grain<Service = Echo> {
     /// The method `arena.Echo.Say`.
     fn say(

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::shared::Shared;
 use crate::{
     adapters::admin::{Guard, Level},
-    metrics::{CONTENT_TYPE, Sources},
+    metrics::{CONTENT_TYPE, ClientSources, Exposition, Sources},
     node::Signs,
 };
 
@@ -20,6 +20,7 @@ pub struct Pages {
     signs: Arc<Signs>,
     clock: Arc<dyn Clock>,
     sources: Sources,
+    clients: Option<ClientSources>,
     guard: Guard,
     scrapes: Mutex<Shared>,
 }
@@ -42,7 +43,12 @@ impl Pages {
     /// Pages of a node that gives these signs of life. Metrics are for whom `guard` lets look; the signs of life are
     /// for everybody, since kubelets and load balancers have no tokens.
     pub fn new(signs: Arc<Signs>, clock: Arc<dyn Clock>, sources: Sources, guard: Guard) -> Self {
-        Self { signs, clock, sources, guard, scrapes: Mutex::default() }
+        Self { signs, clock, sources, clients: None, guard, scrapes: Mutex::default() }
+    }
+
+    /// Adds the metrics of the client edge.
+    pub(crate) fn with_clients(self, clients: ClientSources) -> Self {
+        Self { clients: Some(clients), ..self }
     }
 
     /// What a path answers to a request with these headers.
@@ -82,7 +88,11 @@ impl Pages {
     fn metrics(&self) -> Answer {
         // Held while they are put together: whoever asks meanwhile gets the same.
         let mut scrapes = self.scrapes.lock();
-        let text = scrapes.get(self.clock.monotonic(), || self.sources.scrape(self.signs.is_ready()));
+        let text = scrapes.get(self.clock.monotonic(), || {
+            let mut out = Exposition::default();
+            self.clients.iter().for_each(|clients| clients.show(&mut out));
+            self.sources.scrape_onto(out, self.signs.is_ready())
+        });
         match text {
             Some(text) => Answer { status: StatusCode::OK, content: CONTENT_TYPE, text },
             None => {

@@ -87,7 +87,7 @@ pub async fn serve_connections<S, E>(
             // A connection that stays silent, or floods us, is cut off: hyper would keep it for ever.
             let left = accepted.left_of(FIRST_BYTES);
             let prompt = Prompt::new(port.count(accepted), left, port.rejects.clone());
-            let prompt = if port.speaks == Speaks::GrpcAndGet { prompt.or_get() } else { prompt };
+            let prompt = if port.speaks == Some(Speaks::GrpcAndGet) { prompt.or_get() } else { prompt };
             let Some(calm) = Calm::new(prompt, port.rejects.clone()).seated(&seats) else { continue };
             let service = service.clone();
             let answer = service_fn(move |mut request: Request<Received>| {

@@ -25,10 +25,13 @@ const GIVEN_UP: usize = 8 * 1024;
 const WRONG: usize = CONTROL_FRAMES as usize;
 
 /// How connections of a port are served.
-pub(super) fn builder(speaks: Speaks) -> auto::Builder<TokioExecutor> {
+pub(super) fn builder(speaks: Option<Speaks>) -> auto::Builder<TokioExecutor> {
     let builder = auto::Builder::new(TokioExecutor::new());
-    let (mut builder, streams) =
-        if speaks == Speaks::GrpcAndGet { (builder, ADMIN_STREAMS) } else { (builder.http2_only(), STREAMS) };
+    let (mut builder, streams) = if speaks == Some(Speaks::GrpcAndGet) {
+        (builder, ADMIN_STREAMS)
+    } else {
+        (builder.http2_only(), STREAMS)
+    };
     builder
         .http1()
         .timer(TokioTimer::new())

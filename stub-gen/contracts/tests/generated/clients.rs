@@ -12,7 +12,6 @@ use crate::channel::{ChannelService, Promise, Said, channel};
 
 mod pb {
     #![allow(dead_code, reason = "nobody hosts it")]
-    #![allow(clippy::wrong_self_convention, reason = "a contract has a method New")]
     millet::include_grains!("clients");
 }
 

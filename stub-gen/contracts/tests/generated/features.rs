@@ -15,7 +15,6 @@ use super::live::gateway;
 
 /// Every package, in modules as its name is.
 pub mod pb {
-    #![allow(clippy::wrong_self_convention, reason = "a contract has a method New")]
     millet::include_grains!();
 }
 /// What one file alone brings along.
