@@ -251,6 +251,8 @@ pub struct Accepted<'a> {
     pub token: Token,
     /// The version that a write became; `None` for an open.
     pub version: Option<Version>,
+    /// The write has removed the value.
+    pub is_clear: bool,
 }
 
 /// Shows the proof what the state machine has accepted, if anything.

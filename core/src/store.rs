@@ -8,7 +8,8 @@ use crate::{
     control::{Rule, off},
 };
 
-/// Counts the accepted writes of one grain; never restarts, not even after `clear`.
+/// Counts the accepted writes of one grain; `clear` does not restart it. A store may forget a cleared row once every
+/// session that could have written it has ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Version(pub u64);

@@ -257,6 +257,25 @@ async fn r3_a_sharded_grain_opens_after_an_unknown_outcome() {
     assert_eq!((bench.store.count("load"), bench.store.count("open")), (3, 1), "settled");
 }
 
+/// An ended session has cleared the row. The next owner loads its version, and then the sweep removes it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r2_a_sharded_grain_saves_after_its_cleared_row_was_swept() {
+    use millet_core::{
+        Epoch,
+        store::{Token, Version, Write},
+    };
+    let (bench, id) = (Bench::of::<Stub>(), grain::<Stub>(1));
+    let token = Token { epoch: Epoch::default(), session: SessionId(0) };
+    let write = Write { grain: &id, slot: "one", shard: Some(ShardId(0)), token, version: Version(0) };
+    bench.store.inner.clear(write).await.expect("cleared");
+    bench.owners.sharded.lock().insert(Stub::NAME.into(), Grant { generation: 1, index: 50 });
+    assert_eq!(bench.get::<Stub>(1).get().await, Ok(0));
+    bench.store.inner.oldest_living(SessionId(1));
+    assert_eq!(bench.store.inner.row_count(), 0);
+    assert_eq!(bench.get::<Stub>(1).add(5).await, Ok(5));
+    assert_eq!(stored::<Stub>(&bench, 1, "one").await.as_deref(), Some("5"));
+}
+
 /// The next owner has raised the shard's floor only, and never touched this grain.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r2_a_sharded_grains_save_is_fenced_by_its_shards_floor() {

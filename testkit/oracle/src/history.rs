@@ -139,8 +139,6 @@ pub struct Limits {
     pub holding_kinds: Vec<String>,
     /// Fault kinds that may hold up the answers of other sessions than their target's.
     pub pausing_kinds: Vec<String>,
-    /// States that their grains clear. The store forgets a cleared state in time; then it begins with version 1 again.
-    pub cleared_slots: Vec<String>,
     /// For C1, C2 and C4, which a run with players must give something to check.
     pub players: PlayerLimits,
 }
@@ -157,7 +155,6 @@ impl Default for Limits {
             late_us: None,
             holding_kinds: Vec::new(),
             pausing_kinds: Vec::new(),
-            cleared_slots: Vec::new(),
             players: PlayerLimits::default(),
         }
     }
@@ -379,6 +376,8 @@ pub enum Observed {
         epoch: Epoch,
         /// The version it became; `None` for an open.
         version: Option<u64>,
+        /// It has removed the value.
+        is_clear: bool,
     },
     /// A session, written when it will not be valid again.
     Session {

@@ -85,6 +85,8 @@ pub struct Write {
     pub epoch: Epoch,
     /// The version it became; `None` for an open.
     pub version: Option<u64>,
+    /// It has removed the value.
+    pub is_clear: bool,
 }
 
 /// A lease as it was held.
@@ -208,9 +210,9 @@ impl Run {
         match saw {
             Observed::Phase { phase } => self.phases.push((phase, at)),
             Observed::Fault(fault) => self.faults.push(fault),
-            Observed::Write { grain, slot, session, epoch, version } => {
+            Observed::Write { grain, slot, session, epoch, version, is_clear } => {
                 let grain = self.number(&grain);
-                self.writes.push(Write { at, grain, slot, session, epoch, version });
+                self.writes.push(Write { at, grain, slot, session, epoch, version, is_clear });
             }
             Observed::Lease { of, session, from, until } => {
                 self.leases.push(Lease { of, session, from, until });

@@ -167,11 +167,15 @@ fn i1_a_version_with_a_gap_is_refused() {
 
 #[test]
 fn i1_only_a_state_that_is_cleared_may_begin_again() {
-    let mut h = History::new();
-    h.stored(12, 5, epoch(5, 1), 2).stored(13, 9, epoch(9, 1), 1);
-    refused(&h, Invariant::AcceptedWrites, "version 1 of ledger was stored after 2");
-    h.header.limits.cleared_slots.push("ledger".into());
-    accepted(&h, Invariant::AcceptedWrites);
+    let history = |is_clear, session| {
+        let mut h = History::new();
+        h.wrote(12, 5, epoch(5, 1), (Some(2), is_clear)).stored(13, session, epoch(9, 1), 1);
+        h
+    };
+    for wrong in [history(false, 9), history(true, 5)] {
+        refused(&wrong, Invariant::AcceptedWrites, "version 1 of ledger was stored after 2");
+    }
+    accepted(&history(true, 9), Invariant::AcceptedWrites);
 }
 
 #[test]

@@ -114,7 +114,7 @@ pub fn seed(asked: &Asked) -> Result<Outcome> {
 /// Writes down what the state store accepts, when the first member applies it.
 fn record_writes(recorder: Arc<Recorder>, leases: Arc<Leases>) {
     let newest = Mutex::new((0, 0));
-    control::on_accepted(Box::new(move |Accepted { at, grain, slot, token, version }| {
+    control::on_accepted(Box::new(move |Accepted { at, grain, slot, token, version, is_clear }| {
         if at > *newest.lock() {
             *newest.lock() = at;
             let (session, epoch, version) = (token.session.0, recorded(token.epoch), version.map(|v| v.0));
@@ -127,6 +127,7 @@ fn record_writes(recorder: Arc<Recorder>, leases: Arc<Leases>) {
                 session,
                 epoch,
                 version,
+                is_clear,
             });
         }
     }));
@@ -148,8 +149,6 @@ fn header(params: &Params) -> Header {
         ..Limits::default()
     };
     if params.players {
-        // Of `millet.User` and `millet.Room` (E11).
-        limits.cleared_slots = vec!["stream".into()];
         limits.players =
             Players::limits(names(&[Kind::Reset, Kind::Drain, Kind::Move, Kind::ClockRate, Kind::WallJump]));
     }

@@ -88,7 +88,14 @@ impl Leases {
 
     fn passed_floor(&self, shard: &str, session: u64, epoch: Epoch) {
         let (grain, slot, epoch) = (shard.to_owned(), "floor".into(), Epoch { activation: 0, ..epoch });
-        self.recorder.observe(Observed::Write { grain, slot, session, epoch, version: None });
+        self.recorder.observe(Observed::Write {
+            grain,
+            slot,
+            session,
+            epoch,
+            version: None,
+            is_clear: false,
+        });
     }
 
     pub(crate) fn turn_begins(&self, by: Served, grain: GrainId, ownership: Ownership) {

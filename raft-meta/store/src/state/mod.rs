@@ -187,7 +187,8 @@ impl StateReader {
 fn accepted<'a>(at: (u64, usize), op: &'a Op, result: &StateResult) -> Option<Accepted<'a>> {
     let (Op::Open { grain, slot, token } | Op::Write { grain, slot, token, .. }) = op else { return None };
     let version = if let Done::Written(version) = result.as_ref().ok()? { Some(*version) } else { None };
-    Some(Accepted { at, grain, slot, token: *token, version })
+    let is_clear = matches!(op, Op::Write { value: None, .. });
+    Some(Accepted { at, grain, slot, token: *token, version, is_clear })
 }
 
 fn read_bytes(result: &StateResult) -> usize {

@@ -1,5 +1,5 @@
 //! I1a, on what a store was seen to accept: tokens of a state never go down, from an open on; a token belongs to one
-//! session; and every version is the one before plus one.
+//! session; and every version is the one before plus one, unless a cleared row was swept in between.
 
 use std::collections::HashMap;
 
@@ -12,7 +12,7 @@ use crate::{
 pub(super) fn check(f: &mut Findings<'_>) {
     let run = f.run;
     let mut last: HashMap<(GrainNo, &str), &Write> = HashMap::new();
-    let mut stored: HashMap<(GrainNo, &str), (Epoch, u64)> = HashMap::new();
+    let mut stored: HashMap<(GrainNo, &str), (&Write, u64)> = HashMap::new();
     let mut sessions: HashMap<(GrainNo, Epoch), u64> = HashMap::new();
     f.checked(Invariant::AcceptedWrites, run.writes.len());
     for write in &run.writes {
@@ -27,12 +27,13 @@ pub(super) fn check(f: &mut Findings<'_>) {
         }
         let Some(version) = write.version else { continue };
         // The same write again is answered as the first time: nothing new was stored.
-        if let Some(before) = stored.insert((write.grain, slot), (*epoch, version))
-            && before != (*epoch, version)
-            && version != before.1 + 1
-            && !(version == 1 && run.header.limits.cleared_slots.contains(slot))
+        if let Some((before, had)) = stored.insert((write.grain, slot), (write, version))
+            && (before.epoch, had) != (*epoch, version)
+            && version != had + 1
+            // The sweep removes a cleared row only after the session that cleared it has ended.
+            && !(version == 1 && before.is_clear && before.session != *session)
         {
-            violated(format!("version {version} of {slot} was stored after {}", before.1));
+            violated(format!("version {version} of {slot} was stored after {had}"));
         }
     }
 }

@@ -106,8 +106,12 @@ impl History {
         epoch: Epoch,
         version: impl Into<Option<u64>>,
     ) -> &mut Self {
-        let (grain, slot) = ("C/1".to_owned(), "ledger".to_owned());
-        self.saw(ms, Observed::Write { grain, slot, session, epoch, version: version.into() })
+        self.wrote(ms, session, epoch, (version.into(), false))
+    }
+
+    pub fn wrote(&mut self, ms: u64, session: u64, epoch: Epoch, what: (Option<u64>, bool)) -> &mut Self {
+        let (grain, slot, (version, is_clear)) = ("C/1".to_owned(), "ledger".to_owned(), what);
+        self.saw(ms, Observed::Write { grain, slot, session, epoch, version, is_clear })
     }
 
     pub fn push(&mut self, line: Line) -> &mut Self {
