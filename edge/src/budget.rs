@@ -15,8 +15,10 @@ pub struct Budget {
 /// How much of a [`Budget`] is used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Pressure {
-    /// Up to three quarters.
+    /// Up to half.
     Low,
+    /// Up to three quarters.
+    Medium,
     /// More.
     High,
     /// More than all.
@@ -27,6 +29,11 @@ impl Budget {
     /// Of `limit` bytes, all free.
     pub fn new(limit: usize) -> Arc<Self> {
         Arc::new(Self { limit, used: AtomicUsize::new(0) })
+    }
+
+    /// The bytes that may be held.
+    pub fn limit(&self) -> usize {
+        self.limit
     }
 
     /// The bytes held now.
@@ -57,6 +64,7 @@ impl Share {
         match self.budget.used() {
             used if used > self.budget.limit => Pressure::Over,
             used if used > self.budget.limit / 4 * 3 => Pressure::High,
+            used if used > self.budget.limit / 2 => Pressure::Medium,
             _ => Pressure::Low,
         }
     }

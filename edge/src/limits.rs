@@ -23,6 +23,10 @@ pub const SECRETS: usize = 16;
 
 /// A client's call, and JOINED and LEFT. A takeover may have to wait this long (E2).
 pub const CALL_DEADLINE: Duration = Duration::from_secs(5);
+/// After this time such a call cannot start any more: its deadline, and what the rates of two clocks may differ by (R9).
+pub const CALL_SETTLED: Duration = CALL_DEADLINE.saturating_add(Duration::from_millis(1250));
+/// A JOINED or LEFT method that fails so often is given up, with an error in the log. That takes over half a minute.
+pub const HOOK_TRIES: u8 = 12;
 /// A call that has waited in its connection for longer is not made: `busy`.
 pub const CALL_WAIT: Duration = Duration::from_secs(10);
 /// Calls of one connection without an answer, and the bytes of those that wait. Then reading stops: `too_many_calls`.
@@ -42,14 +46,19 @@ pub const HANDSHAKE: Duration = Duration::from_secs(10);
 pub const ANONYMOUS: Duration = Duration::from_secs(60);
 /// From a login to its answer: `busy`. Longer than a failover and a takeover together.
 pub const LOGIN: Duration = Duration::from_secs(15);
-/// Logins of one user that wait for their turn, and ends that are not confirmed (E4).
+/// Logins of one user that wait for their turn (`busy`), and ends that are not confirmed (E4).
 pub const LOGINS: usize = 8;
-/// Bad tokens and refused resumes from one address in a second: `address_limit`.
+/// From one address in a second: bad tokens and failed resumes without a token; and, counted apart, calls before a login
+/// that choose a key and log nobody in. Then `address_limit`.
 pub const FAILURES_PER_SECOND: u32 = 100;
+/// A renewal with a bad token uses this much of the connection's rate: `flood`.
+pub const BAD_RENEWAL: Duration = Duration::from_secs(1);
 
 /// A stream keeps this many bytes of its newest messages for this long, for clients that resume. Older ones are a gap.
 pub const TAIL: (usize, Duration) = (16 * 1024, Duration::from_secs(60));
 /// For a short time it keeps more, so that a burst is no gap for a client that reads.
 pub const BURST_TAIL: (usize, Duration) = (1024 * 1024, Duration::from_secs(10));
+/// Senders wait while a gateway has not confirmed this many bytes, for this long at most. Then it gets a gap.
+pub const UNCONFIRMED: (usize, Duration) = (BURST_TAIL.0 / 4, Duration::from_secs(2));
 /// Gateways attach to their streams, and a reminder wakes a user's grain, at least this often (E12, E22).
 pub const REFRESH: Duration = Duration::from_secs(5 * 60);

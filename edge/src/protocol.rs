@@ -224,6 +224,8 @@ pub struct Admit {
     pub inherited: u64,
     /// The session's rooms.
     pub rooms: Rooms,
+    /// When the user was last kicked, since 1970.
+    pub revoked_ms: Option<u64>,
 }
 
 /// How a connection stands at its gateway.

@@ -52,7 +52,7 @@ pub struct Routes {
 }
 
 /// The key of an open method's grain where the client names none. It is valid as an integer and as text.
-const OPEN_KEY: &str = "0";
+pub(crate) const OPEN_KEY: &str = "0";
 
 impl Routes {
     /// Adds a marked method.

@@ -4,11 +4,15 @@ use std::{collections::BTreeMap, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use millet_core::{
-    CallError, GrainId, GrainType, Key, MethodId, Outcome, Service as _, envelope::no_context, limits,
+    CallError, ErrorKind, GrainId, GrainType, Key, MethodId, Outcome, Service as _, envelope::no_context,
+    limits,
 };
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, TimerHandle};
 
-use crate::table::{Entry, Id, Table};
+use crate::{
+    millis,
+    table::{Entry, Id, Table},
+};
 
 /// Shards of the type.
 pub const SHARDS: u32 = 16;
@@ -118,7 +122,10 @@ impl Page {
             _ if !self.table.rows.contains(row) => {}
             Ok(_) | Err(CallError::App(_)) => self.table.answered(row, now_ms),
             Err(CallError::Platform(error)) => {
-                let wait_ms = (before.wait_ms * 2).clamp(RETRY_MS.0, RETRY_MS.1);
+                // Quicker repeats of a panic would put the whole grain into quarantine.
+                let has_panicked = matches!(error.kind(), ErrorKind::Panicked { .. });
+                let least_ms = if has_panicked { millis(limits::PANIC_WINDOW) } else { RETRY_MS.0 };
+                let wait_ms = (before.wait_ms * 2).clamp(least_ms, RETRY_MS.1);
                 tracing::warn!(grain = %id.grain, name = id.name, %error, wait_ms, "a reminder's call failed and will be repeated");
                 self.attempts.insert(id.clone(), Attempt { again_ms: Some(now_ms + wait_ms), wait_ms });
             }

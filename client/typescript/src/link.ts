@@ -59,7 +59,7 @@ export class Link {
     socket.onclose = () => this.close();
     socket.onerror = (event) => {
       // Browsers do not tell a page why.
-      const guess = this.secret ? "network error" : "no gateway is there, or node.client_origins lacks this page";
+      const guess = this.secret ? "network error" : "no gateway is there";
       this.close(`has failed: ${(event as ErrorEvent)?.message || guess}`);
     };
   }

@@ -18,10 +18,12 @@ use millet_edge::{
 };
 use millet_runtime::{Ctx, Detached, Grain};
 
-use crate::{RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user};
+use crate::{Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user};
 
 /// A join waits this long for the user's gateway, so that a count right after it is right. The join holds either way.
 const JOIN_WAIT: Duration = Duration::from_secs(1);
+/// A message that its stream has no room for is offered again after this time.
+const OFFER_AGAIN: Duration = Duration::from_millis(5);
 /// The longest window of a room: messages must leave before its tail drops them.
 const WINDOW_MS: u64 = 1000;
 
@@ -113,9 +115,9 @@ impl UserHandle {
     /// session: the event is dropped.
     ///
     /// # Errors
-    /// `TooLarge` for JSON over 63 KiB.
+    /// `TooLarge` for JSON over 63 KiB. `Overloaded` if gateways are behind until the turn's deadline.
     pub async fn push<E: Event>(&self, event: &E) -> Result<bool, PlatformError> {
-        self.calls.call::<user::Push>(&self.name, user::PushArgs { message: message(event)? }).await
+        self.send(message(event)?).await
     }
 
     /// As [`UserHandle::push`], for an event without a type.
@@ -123,9 +125,7 @@ impl UserHandle {
     /// # Errors
     /// Also `BadArgument` for the name, or for text that is no JSON.
     pub async fn push_json(&self, event: &str, json: &str) -> Result<bool, PlatformError> {
-        self.calls
-            .call::<user::Push>(&self.name, user::PushArgs { message: Message::checked(event, json)? })
-            .await
+        self.send(Message::checked(event, json)?).await
     }
 
     /// Ends the user's session, and returns when that is stored. The client is told the reason. Its secret, and tokens
@@ -151,6 +151,19 @@ impl UserHandle {
     /// `BadKey` for an id that no user can have.
     pub async fn status(&self) -> Result<UserStatus, PlatformError> {
         self.calls.call::<user::Status>(&self.name, user::StatusArgs {}).await
+    }
+
+    async fn send(&self, message: Message) -> Result<bool, PlatformError> {
+        loop {
+            match self
+                .calls
+                .call::<user::Push>(&self.name, user::PushArgs { message: message.clone() })
+                .await?
+            {
+                Some(Published::Later) => self.calls.wait_for_gateways().await?,
+                answer => return Ok(answer.is_some()),
+            }
+        }
     }
 }
 
@@ -209,9 +222,9 @@ impl RoomHandle {
     /// Sends all members an event, and returns when it has its place in the room's stream.
     ///
     /// # Errors
-    /// `TooLarge` for JSON over 63 KiB.
+    /// `TooLarge` for JSON over 63 KiB. `Overloaded` if gateways are behind until the turn's deadline.
     pub async fn publish<E: Event>(&self, event: &E) -> Result<(), PlatformError> {
-        self.call::<room::Publish>(room::PublishArgs { message: message(event)? }).await
+        self.send(message(event)?).await
     }
 
     /// As [`RoomHandle::publish`], for an event without a type.
@@ -219,7 +232,7 @@ impl RoomHandle {
     /// # Errors
     /// Also `BadArgument` for the name, or for text that is no JSON.
     pub async fn publish_json(&self, event: &str, json: &str) -> Result<(), PlatformError> {
-        self.call::<room::Publish>(room::PublishArgs { message: Message::checked(event, json)? }).await
+        self.send(Message::checked(event, json)?).await
     }
 
     /// How many members are connected. Each gateway that follows the room is asked.
@@ -253,6 +266,15 @@ impl RoomHandle {
     /// `BadKey` for a name that is empty or over 64 bytes.
     pub async fn status(&self) -> Result<RoomStatus, PlatformError> {
         self.call::<room::Status>(room::StatusArgs {}).await
+    }
+
+    async fn send(&self, message: Message) -> Result<(), PlatformError> {
+        while self.call::<room::Publish>(room::PublishArgs { message: message.clone() }).await?
+            == Published::Later
+        {
+            self.calls.wait_for_gateways().await?;
+        }
+        Ok(())
     }
 
     fn member(&self, user: impl Display) -> Result<StreamName, ErrorKind> {
@@ -300,6 +322,16 @@ impl Calls {
             .into(),
             _ => error,
         })
+    }
+
+    /// Before a message is offered again.
+    async fn wait_for_gateways(&self) -> Result<(), ErrorKind> {
+        if self.left() <= OFFER_AGAIN {
+            let what = "gateways take this stream's messages more slowly than they are sent".into();
+            return Err(ErrorKind::Overloaded { retry_after: OFFER_AGAIN, what });
+        }
+        tokio::time::sleep(OFFER_AGAIN).await;
+        Ok(())
     }
 
     async fn order(&self, to: ConnectionId, order: Order, within: Duration) -> Result<Stage, PlatformError> {

@@ -1,14 +1,16 @@
 //! The grains behind players' connections, written on the public API, and what a user's grains do with them.
 //!
-//! - `user`: `millet.User`, the session and the stream of one user. `jobs`: its work off the turn.
-//! - `room`: `millet.Room`, the stream of one room.
+//! - `user`: `millet.User`, the session and the stream of one user. `jobs`, `hooks`: its work off the turn.
+//! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
 //! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`.
 //!
 //! The rules are in the pure parts of `millet-edge`.
 
 mod handles;
+mod hooks;
 mod jobs;
+mod orphans;
 mod outlet;
 mod room;
 mod user;
@@ -20,6 +22,7 @@ use millet_edge::{budget::Budget, protocol::Request};
 use millet_runtime::Detached;
 
 pub use handles::{Client, ClientCtx, RoomHandle, UserHandle};
+pub use outlet::Published;
 pub use room::{Room, RoomOptions, RoomStatus};
 pub use user::{User, UserStatus};
 
@@ -30,10 +33,16 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// The resource that [`User`] and [`Room`] need.
 pub struct Shared {
-    /// How long a session outlives its connection.
-    pub grace: Duration,
-    /// For the tails of streams.
-    pub streams: Arc<Budget>,
+    grace: Duration,
+    streams: Arc<Budget>,
+    orphans: orphans::Orphans,
+}
+
+impl Shared {
+    /// A session outlives its connection by `grace`. The tails of streams share `streams`.
+    pub fn new(grace: Duration, streams: Arc<Budget>) -> Self {
+        Self { grace, streams, orphans: orphans::Orphans::default() }
+    }
 }
 
 /// Asks a gateway. `None`: its node session has ended.

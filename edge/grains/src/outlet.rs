@@ -10,11 +10,21 @@ use millet_edge::{
     stream::{Appended, Image, Message, Owner},
 };
 use millet_runtime::{Ctx, Grain, Persistent};
+use serde::{Deserialize, Serialize};
 
 use crate::{Shared, ask_gateway};
 
 /// Between two trims of a tail that gets no messages.
 const TRIM: Duration = Duration::from_secs(5);
+
+/// What has become of a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Published {
+    /// It has its offset.
+    Yes,
+    /// A gateway is behind, and the tail would drop what it has not got. The sender repeats it.
+    Later,
+}
 
 /// A grain that owns a stream.
 pub(crate) trait HasOutlet: Grain {
@@ -22,20 +32,30 @@ pub(crate) trait HasOutlet: Grain {
 }
 
 pub(crate) struct Outlet {
-    name: StreamName,
+    pub(crate) name: StreamName,
     pub(crate) owner: Owner,
     share: Share,
     /// Messages gather for this long before they are sent.
     pub(crate) window: Duration,
     is_gathering: bool,
     is_trim_due: bool,
+    /// Since when senders have had to wait for a gateway.
+    held_since: Option<BootTime>,
 }
 
 impl Outlet {
     /// Without a stream until [`Outlet::open`].
     pub(crate) fn new(name: StreamName, shared: &Shared) -> Self {
         let (owner, share) = (Owner::new(Epoch::default(), &mut None, BootTime(0)), shared.streams.share());
-        Self { name, owner, share, window: Duration::ZERO, is_gathering: false, is_trim_due: false }
+        Self {
+            name,
+            owner,
+            share,
+            window: Duration::ZERO,
+            is_gathering: false,
+            is_trim_due: false,
+            held_since: None,
+        }
     }
 
     /// Continues the stored stream, which is removed from the store first (E11), or begins a new one.
@@ -56,8 +76,16 @@ impl Outlet {
         Ok(())
     }
 
-    pub(crate) fn publish<G: HasOutlet>(&mut self, ctx: &Ctx<G>, message: Message) {
-        self.owner.publish(message, now(ctx));
+    pub(crate) fn publish<G: HasOutlet>(&mut self, ctx: &Ctx<G>, message: Message) -> Published {
+        let (now, (bytes, patience)) = (now(ctx), limits::UNCONFIRMED);
+        self.held_since = self.owner.is_ahead_by(bytes).then(|| self.held_since.unwrap_or(now));
+        if self.held_since.is_some_and(|since| now.since(since) < patience) {
+            // A full window leaves early.
+            self.is_gathering = false;
+            self.send(ctx);
+            return Published::Later;
+        }
+        self.owner.publish(message, now);
         if !self.window.is_zero() && !self.is_gathering {
             let timer = ctx.timer(self.window, None, |grain, ctx| {
                 grain.outlet().is_gathering = false;
@@ -67,11 +95,16 @@ impl Outlet {
         }
         self.send(ctx);
         self.trim(ctx);
+        Published::Yes
     }
 
     pub(crate) fn attach<G: HasOutlet>(&mut self, ctx: &Ctx<G>, gateway: SessionId) {
         self.owner.attach(gateway);
         self.send(ctx);
+    }
+
+    fn release_senders(&mut self) {
+        self.held_since.take_if(|_| !self.owner.is_ahead_by(limits::UNCONFIRMED.0));
     }
 
     fn send<G: HasOutlet>(&mut self, ctx: &Ctx<G>) {
@@ -84,6 +117,7 @@ impl Outlet {
             let is_sent = ctx.spawn(call, move |grain, ctx, answer| {
                 let answer = answer.ok().map(|answer| answer.unwrap_or(Appended::Unwanted));
                 grain.outlet().owner.appended(gateway, answer);
+                grain.outlet().release_senders();
                 grain.outlet().send(ctx);
             });
             if !is_sent {
@@ -106,6 +140,6 @@ impl Outlet {
     }
 }
 
-fn now<G: Grain>(ctx: &Ctx<G>) -> BootTime {
+pub(crate) fn now<G: Grain>(ctx: &Ctx<G>) -> BootTime {
     ctx.detached().clock().boottime()
 }

@@ -2,7 +2,7 @@
 //!
 //! Gateways attach more often than idle grains are collected, so a room with members stays active (E12).
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use millet_core::SessionId;
 use millet_edge::{
@@ -13,8 +13,8 @@ use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    SHARDS,
-    outlet::{HasOutlet, Outlet},
+    SHARDS, Shared,
+    outlet::{HasOutlet, Outlet, Published},
 };
 
 /// How a room treats its messages.
@@ -60,6 +60,7 @@ pub struct Room {
     options: Persistent<RoomOptions>,
     image: Persistent<Option<Image>>,
     outlet: Outlet,
+    shared: Arc<Shared>,
 }
 
 impl Grain for Room {
@@ -70,8 +71,9 @@ impl Grain for Room {
     }
 
     fn create(c: &mut Create<'_, Self>) -> Self {
-        let outlet = Outlet::new(StreamName::Room(c.key().to_string().into()), &c.resource());
-        Self { options: c.state("options"), image: c.state("stream"), outlet }
+        let shared = c.resource();
+        let outlet = Outlet::new(StreamName::Room(c.key().to_string().into()), &shared);
+        Self { options: c.state("options"), image: c.state("stream"), outlet, shared }
     }
 
     millet_runtime::states!(options, image);
@@ -79,6 +81,9 @@ impl Grain for Room {
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         self.outlet.open(ctx, &mut self.image, self.options.history).await?;
         self.apply_options();
+        for gateway in self.shared.orphans.take(&self.outlet.name) {
+            self.outlet.attach(ctx, gateway);
+        }
         Ok(())
     }
 
@@ -93,8 +98,8 @@ impl Grain for Room {
 #[millet_macros::grain(name = "millet.Room", key = text, crate = crate)]
 impl Room {
     /// Gives a message its offset.
-    async fn publish(&mut self, ctx: &Ctx<Self>, message: Message) {
-        self.outlet.publish(ctx, message);
+    async fn publish(&mut self, ctx: &Ctx<Self>, message: Message) -> Published {
+        self.outlet.publish(ctx, message)
     }
 
     /// A gateway wants the stream.
@@ -123,6 +128,12 @@ impl Room {
     fn apply_options(&mut self) {
         self.outlet.window = Duration::from_millis(self.options.window_ms);
         self.outlet.owner.tail.history = self.options.history;
+    }
+}
+
+impl Drop for Room {
+    fn drop(&mut self) {
+        self.shared.orphans.leave(self.outlet.name.clone(), self.outlet.owner.followers().collect());
     }
 }
 

@@ -4,10 +4,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::future::{AbortHandle, abortable};
-use millet_core::{BoxFuture, SessionId};
+use futures::{
+    FutureExt as _,
+    future::{AbortHandle, abortable},
+};
+use millet_core::{BootTime, BoxFuture, SessionId};
 use millet_edge::{
-    Farewell, limits,
+    Farewell,
     login::{Done, Job, Login, Membership, Presence, Record, Rooms, Session},
     protocol::{self, ConnectionId, StreamName},
     stream::{Image, Message},
@@ -17,12 +20,11 @@ use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    SHARDS, Shared, jobs,
-    outlet::{HasOutlet, Outlet},
+    SHARDS, Shared,
+    hooks::News,
+    jobs,
+    outlet::{HasOutlet, Outlet, Published, now},
 };
-
-/// An activation that ends with work left has the next one woken after this time, and waits this long to arrange it.
-const WAKE_NEXT: Duration = Duration::from_secs(1);
 
 /// How a user stands.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,6 +58,10 @@ pub struct User {
     session: Session,
     outlet: Outlet,
     running: Vec<(Job, AbortHandle)>,
+    /// A JOINED or LEFT whose job has ended in silence.
+    news: Option<Box<News>>,
+    /// When the grace period ends, while its job runs.
+    grace_until: BootTime,
     shared: Arc<Shared>,
 }
 
@@ -76,6 +82,8 @@ impl Grain for User {
             session,
             outlet,
             running: Vec::new(),
+            news: None,
+            grace_until: BootTime(0),
             shared,
         }
     }
@@ -92,28 +100,22 @@ impl Grain for User {
         Ok(())
     }
 
-    async fn deactivate(&mut self, ctx: &Ctx<Self>, why: EndReason) {
-        let record = self.session.record();
+    async fn deactivate(&mut self, ctx: &Ctx<Self>, _: EndReason) {
+        let mut record = self.session.record().clone();
         if record.presence == Presence::Out {
             return;
         }
         *self.image = Some(self.outlet.owner.image());
-        if *self.record != *record {
-            *self.record = record.clone();
+        if self.running.iter().any(|(job, _)| matches!(job, Job::Grace(_))) {
+            record.grace_left_ms = self.grace_until.since(now(ctx)).as_millis().try_into().ok();
         }
-        // A gateway wakes the next activation only if it has the user, and sees the shard move.
-        let is_woken =
-            self.session.connection().is_some() && matches!(why, EndReason::ShardMoved | EndReason::Drain);
-        if !is_woken {
-            let reminder = reminder(ctx, record.session);
-            let soon = reminder.set::<user::Wake>(
-                user::WakeArgs { session: record.session },
-                WAKE_NEXT,
-                Some(limits::REFRESH),
-            );
-            // The reminder still fires in its own time.
-            let _not_sooner = tokio::time::timeout(WAKE_NEXT, soon).await;
+        let wake = user::WakeArgs { session: record.session };
+        if *self.record != record {
+            *self.record = record;
         }
+        // This follows the grain and activates it again: its gateway may be dead, and then nobody else calls (C4). If it
+        // is lost, the reminder does the same later.
+        let _lost = ctx.get::<UserService>(ctx.key().clone()).tell::<user::Wake>(wake);
     }
 }
 
@@ -124,10 +126,7 @@ impl User {
     async fn login(&mut self, ctx: &Ctx<Self>, request: Login) -> Option<Farewell> {
         let refusal = self.session.login(request, self.outlet.owner.tail.head());
         self.step(ctx).await;
-        if refusal.is_some() && self.session.record().session == 0 {
-            // Anybody can invent a name to resume.
-            ctx.deactivate_when_idle();
-        }
+        self.end_if_unused(ctx);
         refusal
     }
 
@@ -136,6 +135,7 @@ impl User {
     async fn closed(&mut self, ctx: &Ctx<Self>, request: protocol::Closed) {
         self.session.closed(request.connection, request.is_final);
         self.step(ctx).await;
+        self.end_if_unused(ctx);
     }
 
     /// A gateway wants the stream.
@@ -144,13 +144,9 @@ impl User {
         self.outlet.attach(ctx, request.gateway);
     }
 
-    /// Gives a message its offset. False without a session.
-    async fn push(&mut self, ctx: &Ctx<Self>, message: Message) -> bool {
-        let has_session = self.session.record().current.is_some();
-        if has_session {
-            self.outlet.publish(ctx, message);
-        }
-        has_session
+    /// Gives a message its offset. `None` without a session.
+    async fn push(&mut self, ctx: &Ctx<Self>, message: Message) -> Option<Published> {
+        self.session.record().current.is_some().then(|| self.outlet.publish(ctx, message))
     }
 
     /// Ends the session. False if there was none.
@@ -201,6 +197,13 @@ impl User {
 }
 
 impl User {
+    /// Anybody can invent a name to resume.
+    fn end_if_unused(&self, ctx: &Ctx<Self>) {
+        if self.session.is_unused() {
+            ctx.deactivate_when_idle();
+        }
+    }
+
     async fn rooms_changed(&mut self, ctx: &Ctx<Self>) -> Changed {
         self.step(ctx).await;
         let record = self.session.record();
@@ -233,10 +236,22 @@ impl User {
     }
 
     fn start(&mut self, ctx: &Ctx<Self>, job: Job) {
-        let (work, handle) = abortable(jobs::work(ctx, &job, &self.session, self.shared.grace));
+        let record = self.session.record();
+        let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
+        if matches!(job, Job::Grace(_)) {
+            self.grace_until = now(ctx).after(grace);
+        }
+        let repeated = self.news.take_if(|news| news.job == job).map(|news| *news);
+        let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
+            Some(news) => news.tell(ctx.detached(), ctx.key().to_string()).boxed(),
+            None => jobs::work(ctx, &job, &self.session, grace).map(|done| (done, None)).boxed(),
+        });
         let started = (job.clone(), handle.clone());
         let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
-            Ok(done) if !handle.is_aborted() => user.done(ctx, &job, done),
+            Ok((done, news)) if !handle.is_aborted() => {
+                user.news = news.map(Box::new).or(user.news.take());
+                user.done(ctx, &job, done)
+            }
             Ok(_) | Err(_) => Box::pin(async {}),
         });
         self.running.extend(is_running.then_some(started));

@@ -10,7 +10,12 @@ use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId,
 use serde_json::json;
 
 use super::{Link, Now};
-use crate::{Reason, limits, protocol::context, routes::Route, wire::Id};
+use crate::{
+    Reason, limits,
+    protocol::context,
+    routes::{OPEN_KEY, Route},
+    wire::Id,
+};
 
 /// A call that leaves the gateway. The driver reports its end with [`Link::answered`].
 pub(crate) struct Outgoing {
@@ -31,6 +36,8 @@ struct Call {
     args: Bytes,
     /// For leaving while it waits, for its turn afterwards.
     deadline: BootTime,
+    /// A client without a login has chosen its key (E32).
+    has_strange_key: bool,
     /// The user whom its method has named.
     named: Option<String>,
 }
@@ -40,7 +47,7 @@ pub(super) struct Calls {
     count: u64,
     waiting: VecDeque<Call>,
     running: Vec<Call>,
-    /// Calls whose outcome is unknown may start a turn until their deadline.
+    /// Calls whose outcome is unknown may start a turn until this time.
     unknown: Vec<(GrainId, BootTime)>,
 }
 
@@ -103,8 +110,8 @@ impl Link {
             return None;
         }
         let mut call = self.calls.next()?;
-        while call.deadline <= now.boot {
-            self.refuse(call.id, Reason::Busy);
+        while let Err(reason) = self.may_leave(&call, now) {
+            self.refuse(call.id, reason);
             call = self.calls.next()?;
         }
         call.deadline = now.boot.after(limits::CALL_DEADLINE);
@@ -124,7 +131,10 @@ impl Link {
     /// A call has ended.
     pub(crate) fn answered(&mut self, number: u64, outcome: Outcome, now: Now) {
         let Some(at) = self.calls.running.iter().position(|call| call.number == number) else { return };
-        let Call { id, route, target, deadline, named, .. } = self.calls.running.remove(at);
+        let Call { id, route, target, deadline, has_strange_key, named, .. } = self.calls.running.remove(at);
+        if has_strange_key && (named.is_none() || outcome.is_err()) {
+            self.policy.chose_key(self.address, now.boot);
+        }
         match outcome.map(|result| route.codec.result(&result)) {
             Ok(Ok(json)) if json.len() > limits::ANSWER_BYTES => self.too_large(id),
             Ok(Ok(json)) => match named {
@@ -147,7 +157,8 @@ impl Link {
             }
             Err(CallError::Platform(error)) => {
                 if error.ran() == Ran::Unknown {
-                    self.calls.unknown.push((target, deadline));
+                    let margin = limits::CALL_SETTLED - limits::CALL_DEADLINE;
+                    self.calls.unknown.push((target, deadline.after(margin)));
                 }
                 tracing::debug!(connection = %self.id, %error, "a client's call failed");
                 self.fail_with(id, error.kind());
@@ -163,11 +174,21 @@ impl Link {
             Ok(found) => found,
             Err(reason) => return self.refuse(id, reason),
         };
+        let has_strange_key = user.is_none() && key != OPEN_KEY;
         match route.grain(key).and_then(|target| Ok((target, route.codec.arguments(body)?))) {
             Ok((target, args)) => {
                 self.calls.count += 1;
                 let (number, deadline) = (self.calls.count, now.boot.after(limits::CALL_WAIT));
-                self.calls.waiting.push_back(Call { id, number, route, target, args, deadline, named: None });
+                self.calls.waiting.push_back(Call {
+                    id,
+                    number,
+                    route,
+                    target,
+                    args,
+                    deadline,
+                    has_strange_key,
+                    named: None,
+                });
             }
             Err(kind) => self.fail_with(id, &kind),
         }
@@ -179,6 +200,14 @@ impl Link {
             if !self.is_ours || call.id.is_none() {
                 self.fail(call.id, reason.json(), "no");
             }
+        }
+    }
+
+    fn may_leave(&self, call: &Call, now: Now) -> Result<(), Reason> {
+        match call.has_strange_key {
+            _ if call.deadline <= now.boot => Err(Reason::Busy),
+            true => self.policy.may_choose_key(self.address, now.boot),
+            false => Ok(()),
         }
     }
 

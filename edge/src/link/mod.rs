@@ -51,6 +51,9 @@ enum Handshake {
     Done,
 }
 
+/// A logout, with the id of its request.
+struct Logout(Option<Id>);
+
 /// One connection.
 pub(crate) struct Link {
     policy: Arc<Policy>,
@@ -66,6 +69,8 @@ pub(crate) struct Link {
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
     session: Option<u64>,
+    /// Tokens that were issued up to then renew nothing: the user was kicked (E30).
+    revoked_ms: Option<u64>,
     pending: Option<Box<Pending>>,
     calls: Calls,
     streams: Streams,
@@ -75,9 +80,10 @@ pub(crate) struct Link {
     unwelcome: Option<Reason>,
     /// The client sends nothing more.
     is_input_over: bool,
-    /// Why it has ended, until the client is told; and whether it has logged out.
+    /// Why it has ended, until the client is told.
     farewell: Option<Box<Farewell>>,
-    pub(crate) is_final: bool,
+    /// The client's logout, until the user's grain has stored it.
+    logout: Option<Logout>,
     rate: Rate,
     heard: BootTime,
     /// When the next heartbeat is due, and when the last one went.
@@ -111,6 +117,7 @@ impl Link {
             admission: Admission::default(),
             user: None,
             session: None,
+            revoked_ms: None,
             pending: None,
             calls: Calls::default(),
             streams: Streams::default(),
@@ -118,7 +125,7 @@ impl Link {
             unwelcome,
             is_input_over: false,
             farewell: None,
-            is_final: false,
+            logout: None,
             rate: Rate::default(),
             heard: now,
             beat: (BootTime::NEVER, BootTime(0)),
@@ -219,6 +226,20 @@ impl Link {
         self.farewell = Some(Box::new(farewell));
     }
 
+    /// Whether the client waits for the answer to its logout.
+    pub(crate) fn is_logging_out(&self) -> bool {
+        self.logout.is_some()
+    }
+
+    /// The report of the connection's end is over. `is_stored`: the user's grain has answered it, or was never needed.
+    pub(crate) fn reported(&mut self, is_stored: bool) {
+        match self.logout.take() {
+            Some(Logout(id)) if is_stored => self.answer(id, "{}"),
+            Some(Logout(id)) => self.fail(id, Reason::Busy.json(), "unknown"),
+            None => {}
+        }
+    }
+
     /// Asks our own clients to move to another gateway. Others are closed if this one `is_leaving`.
     pub(crate) fn ask_to_move(&mut self, is_leaving: bool) {
         match self.is_ours && matches!(self.handshake, Handshake::Answered | Handshake::Done) {
@@ -240,7 +261,7 @@ impl Link {
         };
         let (end, reason) = self.deadline.min((silent, Reason::Heartbeat));
         if self.is_input_over && !self.calls.has_waiting() {
-            self.close(if self.is_final { Reason::LoggedOut } else { Reason::Closed }.into());
+            self.close(if self.is_logging_out() { Reason::LoggedOut } else { Reason::Closed }.into());
         } else if now.boot >= end {
             self.close(reason.into());
         }
@@ -310,9 +331,8 @@ impl Link {
             ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
             ("millet.renew", Some(body)) => self.renew(id, &body, now),
             ("millet.logout", Some(_)) => {
-                self.answer(id, "{}");
+                self.logout = Some(Logout(id));
                 // The calls before it are still made.
-                self.is_final = true;
                 self.input_ended(Reason::Closed, now);
             }
             (route, Some(body)) => self.request(id, route, &body, now),
@@ -321,7 +341,10 @@ impl Link {
     }
 
     fn say_farewell(&mut self) {
-        let Some(farewell) = self.farewell.take_if(|_| self.calls.are_answered()) else { return };
+        let Some(farewell) = self.farewell.take_if(|_| self.calls.are_answered() && self.logout.is_none())
+        else {
+            return;
+        };
         let kind = if self.handshake == Handshake::Unanswered { Kind::Handshake } else { Kind::Kick };
         let to = if self.out.is_empty() { &mut self.control } else { &mut self.out };
         wire::put_packet(to, kind, &[wire::escape(&farewell.json().to_string()).as_bytes()]);

@@ -99,6 +99,10 @@ impl Rate {
         self.0 = self.0.max(now).after(cost);
     }
 
+    fn allows(self, now: BootTime) -> Result<(), Reason> {
+        if self.free_at() > now { Err(Reason::AddressLimit) } else { Ok(()) }
+    }
+
     /// From then on it may be used again.
     pub(super) fn free_at(self) -> BootTime {
         BootTime(0).after(self.0.since(BootTime(0)).saturating_sub(limits::BURST))
@@ -111,6 +115,8 @@ struct Strangers {
     connections: u32,
     requests: Rate,
     failures: Rate,
+    /// Each chosen key may activate a grain.
+    keys: Rate,
 }
 
 pub(crate) struct Policy {
@@ -170,27 +176,33 @@ impl Policy {
     /// Counts a call before a login.
     pub(super) fn anonymous_call(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
         let requests = &mut self.strangers(address).requests;
-        if requests.free_at() > now {
-            return Err(Reason::AddressLimit);
-        }
+        requests.allows(now)?;
         requests.take(SECOND / self.settings.pending_per_address.max(1), now);
         Ok(())
     }
 
-    /// Whether the address may show another token or secret.
-    pub(super) fn may_try(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
-        if self.strangers(address).failures.free_at() > now { Err(Reason::AddressLimit) } else { Ok(()) }
+    /// Whether the address may choose the key of another call before a login.
+    pub(super) fn may_choose_key(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
+        self.strangers(address).keys.allows(now)
     }
 
-    /// A token or a secret did not count.
+    /// Such a call has logged nobody in.
+    pub(super) fn chose_key(&self, address: IpAddr, now: BootTime) {
+        self.strangers(address).keys.take(SECOND / limits::FAILURES_PER_SECOND, now);
+    }
+
+    /// Whether the address may show another token or secret.
+    pub(super) fn may_try(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
+        self.strangers(address).failures.allows(now)
+    }
+
+    /// A token or a secret was a guess.
     pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
         self.strangers(address).failures.take(SECOND / limits::FAILURES_PER_SECOND, now);
     }
 
-    pub(super) fn token(&self, token: &str, address: IpAddr, now: BootTime) -> Result<Token, Reason> {
-        self.may_try(address, now)?;
-        let checked = self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check(token));
-        checked.inspect_err(|_| self.failed(address, now))
+    pub(super) fn token(&self, token: &str) -> Result<Token, Reason> {
+        self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check(token))
     }
 
     fn strangers(&self, address: IpAddr) -> MutexGuard<'_, Strangers> {

@@ -63,9 +63,8 @@ impl Link {
     }
 
     /// The user's grain has refused the login.
-    pub(crate) fn refused(&mut self, farewell: Farewell, now: Now) {
+    pub(crate) fn refused(&mut self, farewell: Farewell) {
         if self.stage() == Stage::Waiting {
-            self.policy.failed(self.address, now.boot);
             self.close(farewell);
         }
     }
@@ -76,7 +75,7 @@ impl Link {
             Order::Ask => {}
             Order::Admit(admit) => match (self.admission.admit(), self.user.clone()) {
                 (true, Some(user)) => {
-                    self.session = Some(admit.session);
+                    (self.session, self.revoked_ms) = (Some(admit.session), admit.revoked_ms);
                     self.policy.figures.sessions.fetch_add(1, Relaxed);
                     let shown = self.pending.as_mut().map(|pending| std::mem::take(&mut pending.shown));
                     self.streams.begin(user, admit, &shown.unwrap_or_default());
@@ -163,19 +162,29 @@ impl Link {
             return self.refuse(id, Reason::NotLoggedIn);
         }
         let shown = serde_json::from_str::<Credentials>(body).ok().and_then(|shown| shown.token);
-        match self.policy.token(&shown.unwrap_or_default(), self.address, now.boot) {
-            Ok(token) if self.user.as_deref() == Some(&token.user) => {
+        match self.policy.token(&shown.unwrap_or_default()) {
+            Ok(token) if self.user.as_deref() != Some(&token.user) => self.refuse(id, Reason::OtherUser),
+            Ok(token) if Some(token.issued_ms) <= self.revoked_ms => self.refuse(id, Reason::TokenRevoked),
+            Ok(token) => {
                 let left = self.expire_at(Some(token.expires_ms), now);
                 self.answer(id, &json!({ "expires_in_ms": left }).to_string());
             }
-            Ok(_) => self.refuse(id, Reason::OtherUser),
-            Err(reason) => self.refuse(id, reason),
+            Err(reason) => {
+                // Not counted against the address: others behind it could not log in.
+                self.rate.take(limits::BAD_RENEWAL, now.boot);
+                self.refuse(id, reason);
+            }
         }
     }
 
     /// The connection ends before its login was answered.
     pub(super) fn abandon_login(&mut self, reason: Reason) {
         if let Some(pending) = self.pending.take() {
+            // A resume without a token may name anybody. It counts also if the client leaves before it is refused.
+            let is_unproven = pending.is_resume && pending.expires_ms.is_none() && self.session.is_none();
+            if is_unproven && !matches!(reason, Reason::Busy | Reason::Leaving) {
+                self.policy.failed(self.address, self.heard);
+            }
             self.refuse_login(pending.asked, reason);
         }
     }
@@ -196,7 +205,11 @@ impl Link {
         now: Now,
     ) -> Result<(), Reason> {
         self.policy.may_try(self.address, now.boot)?;
-        let token = token.map(|token| self.policy.token(&token, self.address, now.boot)).transpose()?;
+        let token = token.map(|token| self.policy.token(&token)).transpose();
+        if token == Err(Reason::BadToken) {
+            self.policy.failed(self.address, now.boot);
+        }
+        let token = token?;
         let user = match (&token, &resume) {
             // Without a secret, it would be a login without any proof.
             (_, Some(resume)) if !(1..=limits::SECRETS).contains(&resume.secrets.len()) => {

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     Farewell, Reason, Socket,
-    budget::{Pressure, Share},
+    budget::Share,
     link::{Link, Now},
     protocol::{Closed, Order, Stage, StreamName},
 };
@@ -53,6 +53,10 @@ pub(super) struct Connection {
     /// What the timer is set for.
     armed: BootTime,
     share: Share,
+    /// Since when it has held more than [`ALWAYS_BYTES`].
+    holds_since: Option<BootTime>,
+    /// Its bytes are needed: the socket has one round to take the farewell.
+    is_shed: bool,
     _seat: OwnedSemaphorePermit,
 }
 
@@ -60,7 +64,7 @@ pub(super) struct Connection {
 enum Report {
     Unneeded,
     Due,
-    Running(BoxFuture<'static, ()>),
+    Running(BoxFuture<'static, bool>),
 }
 
 impl Connection {
@@ -85,6 +89,8 @@ impl Connection {
             subscriptions: Vec::new(),
             first: 0,
             armed: BootTime::NEVER,
+            holds_since: None,
+            is_shed: false,
             _seat: seat,
         }
     }
@@ -104,13 +110,16 @@ impl Connection {
             self.take_orders();
             let mut is_busy = self.port.read(cx, &mut self.link, &self.hub, now);
             is_busy |= self.make_calls(cx, now);
-            self.log_in(cx, now);
+            self.log_in(cx);
             self.pull(now);
             let due = self.link.tick(now);
             is_busy |= self.port.write(cx, &mut self.link, &self.hub, now);
-            is_busy |= self.count_memory();
-            if self.link.stage() == Stage::Ended && self.finish(cx) {
-                return Poll::Ready(());
+            self.count_memory(now);
+            if self.link.stage() == Stage::Ended {
+                is_busy |= self.finish(cx);
+                if matches!(self.report, Report::Unneeded) && self.port.is_closed() {
+                    return Poll::Ready(());
+                }
             }
             let thaw = if now.is_valid { BootTime::NEVER } else { now.boot.after(FROZEN_LOOK) };
             if !is_busy && self.wait(cx, timer.as_mut(), due.min(self.port.deadline).min(thaw), now) {
@@ -144,7 +153,10 @@ impl Connection {
                     let _gave_up = reply.send(self.link.stage());
                 }
                 Input::Move { is_leaving } => self.link.ask_to_move(is_leaving),
-                Input::Close(reason) => self.link.close(reason.into()),
+                Input::Close(reason) => {
+                    self.is_shed |= reason == Reason::Memory;
+                    self.link.close(reason.into());
+                }
             }
         }
     }
@@ -161,7 +173,7 @@ impl Connection {
         self.calls.len() < before
     }
 
-    fn log_in(&mut self, cx: &mut Context<'_>, now: Now) {
+    fn log_in(&mut self, cx: &mut Context<'_>) {
         if let (Some(login), Some(user)) = (self.link.take_login(), self.link.user()) {
             self.login =
                 Some(Box::pin(self.hub.clone().log_in(StreamName::User(user.clone()).grain(), login)));
@@ -171,7 +183,7 @@ impl Connection {
             (None, ..) => {}
             (Some(login), Stage::Waiting, _) => {
                 if let Poll::Ready(farewell) = login.poll_unpin(cx) {
-                    self.link.refused(farewell, now);
+                    self.link.refused(farewell);
                     (self.login, self.report) = (None, Report::Unneeded);
                 }
             }
@@ -207,25 +219,27 @@ impl Connection {
         self.link.welcome(now);
     }
 
-    /// True if the connection was closed for what it holds.
-    fn count_memory(&mut self) -> bool {
-        let bytes = self.link.bytes() + self.port.bytes();
-        let is_too_much =
-            self.share.hold(bytes) == Pressure::Over && bytes > ALWAYS_BYTES && !self.port.is_closed();
-        match self.link.stage() {
-            _ if !is_too_much => {}
-            // It has had one round to take its farewell.
-            Stage::Closing | Stage::Ended => self.port.close(),
-            Stage::Anonymous | Stage::Waiting | Stage::Open => self.link.close(Reason::Memory.into()),
+    fn count_memory(&mut self, now: Now) {
+        if self.is_shed {
+            self.port.discard();
         }
-        is_too_much
+        let (bytes, number) = (self.link.bytes() + self.port.bytes(), self.link.id.number);
+        self.share.hold(bytes);
+        if bytes > ALWAYS_BYTES && !self.is_shed {
+            let since = *self.holds_since.get_or_insert(now.boot);
+            for inbox in self.hub.holders.hold((since, number), bytes, self.inbox.clone()) {
+                inbox.tell(Input::Close(Reason::Memory));
+            }
+        } else if let Some(since) = self.holds_since.take() {
+            self.hub.holders.forget((since, number));
+        }
     }
 
-    /// Confirms and reports the end. True when nothing is left to do.
+    /// Confirms and reports the end. True if the client has more to be told now.
     fn finish(&mut self, cx: &mut Context<'_>) -> bool {
         self.inbox.end();
         if let (Report::Due, Some(user)) = (&self.report, self.link.user()) {
-            let closed = Closed { connection: self.link.id, is_final: self.link.is_final };
+            let closed = Closed { connection: self.link.id, is_final: self.link.is_logging_out() };
             self.report = Report::Running(Box::pin(
                 self.hub.clone().report(StreamName::User(user.clone()).grain(), closed),
             ));
@@ -233,18 +247,21 @@ impl Connection {
         for ender in self.enders.drain(..) {
             let _gave_up = ender.send(Stage::Ended);
         }
-        if let Report::Running(report) = &mut self.report {
-            if report.poll_unpin(cx).is_pending() {
-                return false;
-            }
-            self.report = Report::Unneeded;
-        }
-        self.port.is_closed()
+        let is_stored = match &mut self.report {
+            Report::Running(report) => report.poll_unpin(cx),
+            Report::Unneeded | Report::Due => Poll::Ready(true),
+        };
+        let Poll::Ready(is_stored) = is_stored else { return false };
+        self.report = Report::Unneeded;
+        let has_waited = self.link.is_logging_out();
+        self.link.reported(is_stored);
+        has_waited
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        self.holds_since.iter().for_each(|since| self.hub.holders.forget((*since, self.link.id.number)));
         self.hub.unlist(self.link.id);
     }
 }

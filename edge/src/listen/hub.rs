@@ -22,6 +22,7 @@ use tokio::{
 use super::{
     Deps,
     feeds::Feeds,
+    holders::Holders,
     inbox::{Inbox, Input},
 };
 use crate::{
@@ -47,6 +48,7 @@ pub(super) struct Hub {
     pub(super) deps: Deps,
     pub(super) policy: Arc<Policy>,
     pub(super) feeds: Feeds,
+    pub(super) holders: Holders<Arc<Inbox>>,
     lease: Arc<SessionLease>,
     is_stopped: AtomicBool,
     numbers: AtomicU64,
@@ -59,6 +61,7 @@ pub(super) struct Hub {
 impl Hub {
     pub(super) fn start(deps: Deps, policy: Arc<Policy>, lease: Arc<SessionLease>) -> Arc<Self> {
         let hub = Arc::new(Self {
+            holders: Holders::new(deps.buffers.limit()),
             deps,
             policy,
             feeds: Feeds::default(),
@@ -177,15 +180,16 @@ impl Hub {
         }
     }
 
-    /// Tells a user's grain that its connection has ended.
-    pub(super) async fn report(self: Arc<Self>, user: GrainId, closed: Closed) {
+    /// Tells a user's grain that its connection has ended. False if it has not answered.
+    pub(super) async fn report(self: Arc<Self>, user: GrainId, closed: Closed) -> bool {
         for tries in 0..REPORTS {
             if self.ask(user.clone(), &closed).await.is_ok() {
-                return;
+                return true;
             }
             sleep(RETRY * (1 << tries)).await;
         }
         tracing::warn!(%user, "the end of a connection was not reported; the user's reminder will find it");
+        false
     }
 
     /// Follows the node session and the view until the session ends.

@@ -2,12 +2,13 @@
 //!
 //! - `hub`: everything that lives under one node session (E6).
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
-//! - `feeds`: the copies of streams.
+//! - `feeds`: the copies of streams. `holders`: who gives way when the buffers are full.
 //! - `address`: the calls that grains and operators make to a gateway (E26).
 
 mod address;
 mod connection;
 mod feeds;
+mod holders;
 mod hub;
 mod inbox;
 mod port;

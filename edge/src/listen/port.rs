@@ -69,6 +69,12 @@ impl Port {
         self.framing.receive(&[], &[]);
     }
 
+    /// Closes it, and drops the packets that were read and not taken.
+    pub(super) fn discard(&mut self) {
+        self.framing = Framing::default();
+        self.close();
+    }
+
     /// Gives the link the packets that it takes, with one read at most. True if there may be more.
     pub(super) fn read(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
         let mut has_read = false;

@@ -7,6 +7,8 @@
 //! 3. Report each job's end with [`Session::done`]. A job that is still listed afterwards starts again.
 
 mod record;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 
@@ -116,6 +118,11 @@ impl Session {
         &self.record
     }
 
+    /// Whether it keeps nothing: nobody has ever logged in under this name, and nobody is trying to.
+    pub fn is_unused(&self) -> bool {
+        self.record.session == 0 && self.waiting.is_empty()
+    }
+
     /// The current connection, unless it is known to have ended.
     pub fn connection(&self) -> Option<ConnectionId> {
         self.current().filter(|_| self.stage != Some(Stage::Ended))
@@ -137,10 +144,11 @@ impl Session {
         if self.current() == Some(login.connection) {
             return None;
         }
-        let refusal = self.record.refusal(&login);
         let is_new = self.waiting.iter().all(|(other, _)| other.connection != login.connection);
-        // One that finds no room is repeated by its gateway.
-        if refusal.is_none() && is_new && self.waiting.len() < limits::LOGINS {
+        // Repeating it would keep one of its gateway's places for logins.
+        let is_full = is_new && self.waiting.len() >= limits::LOGINS;
+        let refusal = self.record.refusal(&login).or(is_full.then(|| Reason::Busy.into()));
+        if refusal.is_none() && is_new {
             self.waiting.push_back((login, head));
             self.advance();
         }
@@ -199,7 +207,9 @@ impl Session {
     /// What [`Job::Admit`] brings to the gateway.
     pub fn admit(&self) -> Option<Admit> {
         let Current { since, inherited, .. } = self.record.current?;
-        Some(Admit { session: self.record.session, since, inherited, rooms: self.record.rooms.clone() })
+        let Record { session, rooms, kick, .. } = &self.record;
+        let revoked_ms = kick.as_ref().map(|kick| kick.at_ms);
+        Some(Admit { session: *session, since, inherited, rooms: rooms.clone(), revoked_ms })
     }
 
     /// The work that should be under way now.
@@ -361,7 +371,14 @@ impl Session {
                 inherited: record.rooms.version,
             },
         });
-        record.hooks = hooks;
+        // In a deploy, gateways name different methods. Each that has heard JOINED is owed its LEFT, and the reverse.
+        for hook in hooks {
+            if !record.hooks.contains(&hook) {
+                record.is_announced &= hook.is_left;
+                record.hooks.push(hook);
+            }
+        }
+        record.grace_left_ms = None;
         (self.stage, self.synced) = (Some(Stage::Waiting), None);
         (self.is_grace_over, self.is_unsaved) = (false, true);
     }

@@ -82,8 +82,10 @@ pub struct Record {
     pub unconfirmed: Vec<ConnectionId>,
     /// The session's rooms. They are stored, so they outlive a node that is both the user's and the gateway (E27).
     pub rooms: Rooms,
-    /// As the last login named them.
+    /// All that the session's logins and resumes have named.
     pub hooks: Vec<Hook>,
+    /// What was left of the grace period when the last activation ended.
+    pub grace_left_ms: Option<u64>,
     /// The last kick.
     pub kick: Option<Kick>,
 }

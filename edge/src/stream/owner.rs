@@ -78,6 +78,14 @@ impl Owner {
         self.followers.iter().map(|follower| follower.gateway)
     }
 
+    /// Whether the messages that some gateway has not confirmed take more than so many bytes.
+    pub fn is_ahead_by(&self, bytes: usize) -> bool {
+        let slowest = self.followers.iter().filter_map(|follower| follower.confirmed).min();
+        self.tail.bytes() > bytes
+            && slowest
+                .is_some_and(|offset| self.tail.after(offset).map(Message::bytes).sum::<usize>() > bytes)
+    }
+
     /// What is to be sent now: to each gateway that is behind and has no append under way.
     pub fn appends(&mut self) -> Vec<(SessionId, Append)> {
         let (base, head) = (self.tail.base(), self.tail.head().offset);

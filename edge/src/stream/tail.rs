@@ -1,6 +1,6 @@
 //! The newest messages of a stream, bounded in bytes and age (E16).
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use millet_core::BootTime;
 
@@ -48,17 +48,19 @@ impl Tail {
         self.kept.push_back((now, message));
     }
 
-    /// Drops what is too old or too much. The fuller the node's budget is, the sooner messages are too old.
+    /// Drops what is too old or too much. As the node's budget fills, bursts go first, then what quiet streams keep.
     pub fn trim(&mut self, now: BootTime, pressure: Pressure) {
         while let Some((since, _)) = self.kept.front() {
             let age = now.since(*since);
+            // A message is kept for its time in `limit`, divided by `haste`.
             let within =
-                |age| [limits::TAIL, limits::BURST_TAIL].iter().any(|(b, a)| self.bytes <= *b && age < *a);
+                |(bytes, time): (usize, Duration), haste: u32| self.bytes <= bytes && age * haste < time;
             let is_history = self.kept.len() <= self.history as usize && self.bytes <= limits::TAIL.0;
             let stays = match pressure {
-                Pressure::Low => within(age) || is_history,
-                Pressure::High => within(age * 10),
-                Pressure::Over => age.is_zero() && self.kept.len() == 1,
+                Pressure::Low => within(limits::BURST_TAIL, 1) || within(limits::TAIL, 1) || is_history,
+                Pressure::Medium => within(limits::BURST_TAIL, 5) || within(limits::TAIL, 1) || is_history,
+                Pressure::High => within(limits::BURST_TAIL, 10) || within(limits::TAIL, 10),
+                Pressure::Over => within(limits::TAIL, 60) || self.kept.len() == 1 && age.is_zero(),
             };
             if stays {
                 break;
@@ -81,8 +83,6 @@ impl Tail {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -97,7 +97,8 @@ mod tests {
             tail.after(0).count()
         };
         assert_eq!([9, 10, 59, 60].map(|s| kept(s, Pressure::Low)), [1024, 16, 16, 3]);
+        assert_eq!([1, 2, 59, 60].map(|s| kept(s, Pressure::Medium)), [1024, 16, 16, 3]);
         assert_eq!([0, 1, 6].map(|s| kept(s, Pressure::High)), [1024, 16, 0]);
-        assert_eq!([0, 1].map(|s| kept(s, Pressure::Over)), [1, 0]);
+        assert_eq!([0, 1].map(|s| kept(s, Pressure::Over)), [16, 0]);
     }
 }

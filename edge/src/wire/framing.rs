@@ -112,25 +112,27 @@ impl Framing {
         let buffer = if self.mode == Mode::Tcp { &mut self.packets } else { &mut self.raw };
         buffer.extend_from_slice(bytes);
         if self.mode == Mode::Http {
-            self.upgrade(origins).inspect_err(|reason| self.reply = refusal(*reason))?;
+            let is_allowed = self.upgrade(origins).inspect_err(|reason| self.reply = refusal(*reason))?;
+            if !is_allowed {
+                // It gets its WebSocket, since a page cannot read an HTTP refusal. Nothing is read from it.
+                return Err(Reason::Origin);
+            }
         }
         self.frames()
     }
 
-    fn upgrade(&mut self, origins: &[String]) -> Result<(), Reason> {
+    /// Answers the HTTP request once it is whole. False if it comes from a page that is not listed.
+    fn upgrade(&mut self, origins: &[String]) -> Result<bool, Reason> {
         let (length, request) = match Request::try_parse(&self.raw) {
             Ok(Some(whole)) => whole,
-            Ok(None) if self.raw.len() <= limits::UPGRADE_BYTES => return Ok(()),
+            Ok(None) if self.raw.len() <= limits::UPGRADE_BYTES => return Ok(true),
             Ok(None) | Err(_) => return Err(Reason::BadHandshake),
         };
         let response = create_response(&request).map_err(|_| Reason::BadHandshake)?;
-        if !is_allowed(&request, origins) {
-            return Err(Reason::Origin);
-        }
         write_response(&mut self.reply, &response).map_err(|_| Reason::BadHandshake)?;
         self.raw.advance(length);
         self.mode = Mode::WebSocket { left: 0, mask: [0; 4] };
-        Ok(())
+        Ok(is_allowed(&request, origins))
     }
 
     fn frames(&mut self) -> Result<(), Reason> {
@@ -198,11 +200,10 @@ fn is_allowed(request: &Request, origins: &[String]) -> bool {
 }
 
 fn refusal(reason: Reason) -> Vec<u8> {
-    let status = if reason == Reason::Origin { "403 Forbidden" } else { "400 Bad Request" };
     let body = reason.json().to_string();
     let head =
         format!("connection: close\r\ncontent-type: application/json\r\ncontent-length: {}", body.len());
-    format!("HTTP/1.1 {status}\r\n{head}\r\n\r\n{body}").into_bytes()
+    format!("HTTP/1.1 400 Bad Request\r\n{head}\r\n\r\n{body}").into_bytes()
 }
 
 #[cfg(test)]

@@ -71,8 +71,7 @@ impl Hosting {
         let has_clients = self.wants_clients || is_marked || node.is_gateway();
         if has_clients {
             let grace = std::time::Duration::from_millis(node.client_grace_ms);
-            builder =
-                builder.grain::<User>().grain::<Room>().resource(Shared { grace, streams: streams.clone() });
+            builder = builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams.clone()));
         }
         if has_clients || self.wants_reminders { builder.grain::<Page>() } else { builder }
     }

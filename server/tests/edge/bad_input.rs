@@ -1,10 +1,11 @@
 //! Each limit names itself to the client and in a metric, and hurts nobody else.
 
+use futures::{SinkExt as _, StreamExt as _, future::join_all};
 use millet::edge::wire::Kind;
 use millet_testkit::until_async;
 use serde_json::json;
 use tokio::net::TcpStream;
-use tokio_tungstenite::tungstenite::{ClientRequestBuilder, Error};
+use tokio_tungstenite::tungstenite::ClientRequestBuilder;
 
 use crate::{raw::Raw, town::*};
 
@@ -90,16 +91,17 @@ async fn e30_tokens_that_do_not_count_say_why_and_slow_down_their_address_only()
         );
         alone.has_refused(error, before + 1).await;
     }
+    // Guesses on a connection that is logged in slow down that connection.
     let mut guesser = Raw::plain(&alone.node, &long).await;
-    let is_limited = async || {
-        for _ in 0..300 {
-            guesser.send("millet.renew", json!({ "token": "guess" })).await;
-        }
-        for _ in 0..300 {
-            guesser.until("Response").await;
-        }
-        alone.refusals("address_limit").await > 0
-    };
+    for _ in 0..300 {
+        guesser.send("millet.renew", json!({ "token": "guess" })).await;
+    }
+    assert_eq!(guesser.until("millet.limit").await["error"], "flood");
+    Raw::plain(&alone.node, "neighbour").await;
+    let guess =
+        async |_| Raw::connect(&alone.node).await.greet(json!({ "user": { "token": "guess" } })).await;
+    let is_limited =
+        async || join_all((0..300).map(guess)).await.iter().any(|it| it["error"] == "address_limit");
     until_async("the address is limited", is_limited, LIMIT).await;
     // Two addresses may share a counter by chance; three do not.
     let is_taken = async |host| {
@@ -107,6 +109,38 @@ async fn e30_tokens_that_do_not_count_say_why_and_slow_down_their_address_only()
             == 200
     };
     assert!(is_taken(2).await || is_taken(3).await);
+}
+
+/// Each could activate a grain under a name of the stranger's choosing.
+#[tokio::test]
+async fn e32_resumes_that_are_abandoned_and_calls_with_invented_keys_are_limited_by_address() {
+    let alone = Alone::start(|config| config.node.client_pending_per_address = 1_000_000).await;
+    let resume = async |n| {
+        let mut raw = Raw::ours(&alone.node).await;
+        raw.send("millet.login", json!({ "resume": { "user": format!("u{n}"), "secrets": ["guess"] } }))
+            .await;
+        raw.finish().await;
+        raw.until("Kick").await
+    };
+    let is_limited =
+        |answers: Vec<serde_json::Value>| answers.iter().any(|it| it["error"] == "address_limit");
+    until_async("resumes are limited", async || is_limited(join_all((0..300).map(resume)).await), LIMIT)
+        .await;
+    let users = || {
+        alone.node.runtime().activations_by_type().into_iter().find(|(ty, _)| ty.as_str() == "millet.User")
+    };
+    until_async("no invented user stays", async || users().is_some_and(|(_, active)| active == 0), LIMIT)
+        .await;
+
+    let guess = async |n| {
+        let (mut raw, mut last) = (Raw::ours(&alone.node).await, json!({}));
+        for _ in 0..20 {
+            last =
+                raw.call(&format!("test.Player/{n}.sign_in"), json!({ "user": "ada", "password": "" })).await;
+        }
+        last
+    };
+    until_async("keys are limited", async || is_limited(join_all((0..50).map(guess)).await), LIMIT).await;
 }
 
 #[tokio::test]
@@ -154,22 +188,21 @@ async fn a_client_that_answers_no_heartbeat_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_page_whose_origin_is_not_listed_gets_no_websocket() {
+async fn a_page_whose_origin_is_not_listed_is_told_so() {
     let alone = Alone::start(|config| config.node.client_origins = vec!["https://game.example".into()]).await;
-    for (origin, status) in [
-        ("https://game.example", 101),
-        ("https://game.example.net", 403),
-        ("null", 403),
-        ("http://gateway", 101),
+    for (origin, said) in [
+        ("https://game.example", r#""code":200"#),
+        ("https://game.example.net", r#""error":"origin""#),
+        ("null", r#""error":"origin""#),
+        ("http://gateway", r#""code":200"#),
     ] {
         let request =
             ClientRequestBuilder::new("ws://gateway/".parse().unwrap()).with_header("origin", origin);
         let socket = TcpStream::connect(alone.node.client_address().unwrap()).await.unwrap();
-        match tokio_tungstenite::client_async(request, socket).await {
-            Ok((_, response)) => assert_eq!(response.status(), status),
-            Err(Error::Http(response)) => assert_eq!(response.status(), status),
-            Err(other) => panic!("{origin}: {other}"),
-        }
+        let (mut socket, _) = tokio_tungstenite::client_async(request, socket).await.unwrap();
+        socket.send(b"\x01\0\0\x02{}".to_vec().into()).await.unwrap();
+        let answer = socket.next().await.unwrap().unwrap().into_data();
+        assert!(String::from_utf8_lossy(&answer).contains(said), "{origin}: {answer:?}");
     }
     alone.has_refused("origin", 2).await;
 }
@@ -194,5 +227,7 @@ async fn e32_connections_are_bounded_by_address_in_number_and_in_bytes() {
         stranger.write(&[&[4, 1, 0, 0][..], &[0; 60_000]].concat()).await;
     }
     until_async("unfinished packets are dropped", async || alone.refusals("memory").await >= 15, LIMIT).await;
-    assert!(is_served(&mut neighbour).await);
+    // The buffers are full of what the others hoard. They give way, not the client that comes last.
+    let large = "x".repeat(64_000);
+    assert_eq!(neighbour.call("test.Player.echo", json!({ "text": large })).await["text"], large);
 }

@@ -73,6 +73,11 @@ impl Raw {
         let _closed = self.socket.write_all(bytes).await;
     }
 
+    /// Ends what the client sends; it still reads.
+    pub async fn finish(&mut self) {
+        let _closed = self.socket.shutdown().await;
+    }
+
     pub async fn packet(&mut self, kind: Kind, body: &[u8]) {
         let mut out = Vec::new();
         wire::put_packet(&mut out, kind, &[body]);

@@ -1,12 +1,13 @@
 //! One session a user (C1), and the news of coming and going (C4).
 
 use millet::{
-    ErrorKind, GrainId,
+    GrainId,
     core::{Call, RequestId, SessionId},
     edge::{
         bot::Heard,
         protocol::{Count, Request},
     },
+    prelude::*,
     world::World,
 };
 use millet_testkit::until_async;
@@ -92,11 +93,13 @@ async fn e30_a_kick_tells_its_reason_and_refuses_the_secret_and_older_tokens() {
     let farewell = raw.until("Kick").await;
     assert_eq!((&farewell["reason"], &farewell["reconnect"]), (&json!("\"cheats\" 😀"), &json!(false)));
     assert_eq!(Raw::login(node, resume("ada", &[&raw.secret])).await.1, farewell);
-    assert_eq!(Raw::login(node, old).await.1["error"], "token_revoked");
+    assert_eq!(Raw::login(node, old.clone()).await.1["error"], "token_revoked");
     let new = signed(KEY, "ada", json!({ "iat": seconds() + 1.0 }));
     let (mut raw, session) = Raw::login(node, json!({ "token": new })).await;
     assert_eq!(session["rooms"], json!(["everybody"]));
-    raw.send("millet.logout", json!({})).await;
+    assert_eq!(raw.call("millet.renew", old).await["error"], "token_revoked");
+    assert_eq!(raw.call("millet.logout", json!({})).await, json!({}));
+    assert_eq!(node.user("ada").push(&note("too late")).await, Ok(false), "the answer follows the end");
     assert_eq!(raw.until("Kick").await["error"], "logged_out");
     assert_eq!(log_until(node, "ada", "left 2").await, ["joined 1", "left 1", "joined 2", "left 2"]);
 }
@@ -165,4 +168,67 @@ async fn c4_left_comes_although_the_users_grain_moves_during_the_grace() {
     let second = town.node(settings).await;
     first.shutdown().await;
     assert_eq!(log_until(&second, "ada", "left 1").await, ["joined 1", "left 1"]);
+}
+
+#[tokio::test]
+async fn c4_left_comes_although_the_users_grain_moves_while_its_gateway_is_dead() {
+    let (town, mut settings) = (Town::new(), config("worker"));
+    let (first, gateway) = (town.node(config("worker")).await, town.node(mortal("gateway")).await);
+    let _ada = town.visitor("ada").await;
+    drop(gateway);
+    settings.node.client_grace_ms = 100;
+    let second = town.node(settings).await;
+    first.shutdown().await;
+    assert_eq!(log_until(&second, "ada", "left 1").await, ["joined 1", "left 1"]);
+}
+
+#[tokio::test]
+async fn c4_a_move_does_not_begin_the_grace_anew() {
+    let (town, mut settings) = (Town::new(), config("worker gateway"));
+    settings.node.client_grace_ms = 4_000;
+    let first = town.node(settings).await;
+    drop(town.visitor("ada").await);
+    until_async("she is away", async || first.user("ada").status().await.unwrap().gateway.is_none(), LIMIT)
+        .await;
+    // Its own grace period is longer than the test waits.
+    let second = town.node(config("worker")).await;
+    first.shutdown().await;
+    assert_eq!(log_until(&second, "ada", "left 1").await, ["joined 1", "left 1"]);
+}
+
+/// Never takes a call.
+struct Broken;
+
+impl Grain for Broken {
+    type Service = BrokenService;
+
+    fn create(_: &mut Create<'_, Self>) -> Self {
+        Self
+    }
+
+    async fn activate(&mut self, _: &Ctx<Self>) -> Result<(), String> {
+        Err("its database is away".into())
+    }
+}
+
+#[millet::grain(name = "test.Broken", key = text)]
+impl Broken {
+    #[client(joined)]
+    async fn joined(&self, _ctx: &Ctx<Self>) {}
+
+    #[client(left)]
+    async fn left(&self, _ctx: &Ctx<Self>) {}
+}
+
+#[tokio::test]
+async fn c4_a_grain_that_never_answers_keeps_nobody_out_and_no_other_grain_from_hearing() {
+    let node = Town::new().node_with(config("worker gateway"), |builder| builder.grain::<Broken>()).await;
+    let enter = async || {
+        let mut raw = Raw::ours(&node).await;
+        let answer = raw.call("test.Player.sign_in", json!({ "user": "ada", "password": "secret" })).await;
+        (answer == "ada").then_some(raw)
+    };
+    let mut raw = millet_testkit::until_some("she is let in", enter, LIMIT).await;
+    raw.call("millet.logout", json!({})).await;
+    assert_eq!(log_until(&node, "ada", "left 1").await, ["joined 1", "left 1"]);
 }

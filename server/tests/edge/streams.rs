@@ -1,9 +1,16 @@
 //! Order and no silent gap (C2), slow clients (C5), deploys (C6), and rooms.
 
-use std::{cell::Cell, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use millet::{clients::RoomOptions, edge::bot::Heard};
+use millet::{
+    clients::RoomOptions,
+    core::{
+        MemoryStore,
+        store::{StateStore as _, Token, Version, Write},
+    },
+    edge::{bot::Heard, limits, protocol::StreamName},
+};
 use serde_json::json;
 
 use crate::{raw::Raw, town::*};
@@ -163,4 +170,48 @@ async fn e32_missed_messages_come_no_faster_than_the_clients_rate() {
     }
     // Three packets and two messages cost over 3 s, of which 2 are the burst.
     assert!(began.elapsed() > Duration::from_secs(1));
+}
+
+#[tokio::test]
+async fn a_burst_waits_for_a_gateway_that_is_behind_but_not_for_ever() {
+    let town = Town::new();
+    let (worker, gateway) = (town.node(config("worker")).await, town.node(config("gateway")).await);
+    let (ada, inn) = (town.visitor("ada").await, worker.room("inn"));
+    inn.join("ada").await.unwrap();
+    // The second append leaves after the first was confirmed.
+    for text in ["first", "second"] {
+        inn.publish(&note(text)).await.unwrap();
+        ada.notes("inn", text).await;
+    }
+    drop(gateway);
+    let began = std::time::Instant::now();
+    for _ in 0..30 {
+        inn.publish(&note("x".repeat(60_000))).await.unwrap();
+    }
+    assert!(began.elapsed() >= limits::UNCONFIRMED.1);
+}
+
+#[tokio::test]
+async fn e12_a_room_whose_activation_fails_on_a_living_node_tells_its_members() {
+    let (town, store) = (Town::new(), Arc::new(MemoryStore::new()));
+    let node =
+        town.node_with(config("worker gateway"), |builder| builder.store("default", store.clone())).await;
+    let (ada, inn) = (town.visitor("ada").await, node.room("inn"));
+    inn.join("ada").await.unwrap();
+    inn.publish(&note("before")).await.unwrap();
+    ada.notes("inn", "before").await;
+    // The room's next save finds another version than it has loaded.
+    let (grain, session) =
+        (StreamName::Room("inn".into()).grain(), node.directory().living_session().unwrap());
+    let token = Token {
+        epoch: millet::core::Epoch { activation: 0, ..inn.status().await.unwrap().head.stream },
+        session,
+    };
+    store
+        .clear(Write { grain: &grain, slot: "options", shard: None, token, version: Version(0) })
+        .await
+        .unwrap();
+    inn.configure(RoomOptions::default().history(1)).await.unwrap_err();
+    inn.publish(&note("after")).await.unwrap();
+    assert_eq!(ada.notes("inn", "after").await, ["before", "GAP", "after"]);
 }

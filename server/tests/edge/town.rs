@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use aws_lc_rs::hmac;
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use millet::{
-    Key, Memory, Node,
+    Key, Memory, Node, NodeBuilder,
     config::Config,
     edge::{
         Socket,
@@ -57,7 +57,12 @@ impl Town {
     }
 
     pub async fn node(&self, config: Config) -> Node {
-        let node = Node::builder().config(config).sharing(self.memory.clone()).grain::<Player>().start();
+        self.node_with(config, |builder| builder).await
+    }
+
+    pub async fn node_with(&self, config: Config, more: impl FnOnce(NodeBuilder) -> NodeBuilder) -> Node {
+        let node =
+            more(Node::builder().config(config).sharing(self.memory.clone()).grain::<Player>()).start();
         let node = node.await.expect("it starts");
         self.gateways.lock().extend(node.client_address());
         node

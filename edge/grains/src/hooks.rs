@@ -1,0 +1,90 @@
+//! Calls the JOINED or LEFT methods of a user's grains. Each is repeated by itself, and given up after
+//! [`limits::HOOK_TRIES`]: one that never answers must not keep its user out for ever.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use millet_core::{CallError, ErrorKind, GrainId, Key, MethodId, Ran};
+use millet_edge::{
+    limits,
+    login::{Done, Hook, Job},
+    protocol::context,
+};
+use millet_runtime::Detached;
+use tokio::time::sleep;
+
+use crate::RETRY;
+
+/// No arguments in MessagePack: an empty map.
+const NO_FIELDS: &[u8] = &[0x80];
+
+/// One JOINED or LEFT of a session, and the methods that have yet to hear it.
+pub(crate) struct News {
+    pub(crate) job: Job,
+    session: u64,
+    /// Each with its tries that have failed.
+    unheard: Vec<(Hook, u8)>,
+}
+
+/// How the calls of one method have ended.
+enum End {
+    Over,
+    /// The last one may still start (E21).
+    Unknown(Hook, u8),
+}
+
+impl News {
+    /// `None` for other jobs.
+    pub(crate) fn of(job: &Job, hooks: &[Hook]) -> Option<Self> {
+        let (Job::Joined(session) | Job::Left(session)) = *job else { return None };
+        let hooks = hooks.iter().filter(|hook| hook.is_left == matches!(job, Job::Left(_)));
+        Some(Self { job: job.clone(), session, unheard: hooks.map(|hook| (hook.clone(), 0)).collect() })
+    }
+
+    /// After `Silence`, the job starts again with the news that this returns.
+    pub(crate) async fn tell(self, out: Detached, user: String) -> (Done, Option<Self>) {
+        let Self { job, session, unheard } = self;
+        let calls = unheard.into_iter().map(|(hook, failed)| call(&out, (&user, session), hook, failed));
+        let unknown = |end| if let End::Unknown(hook, failed) = end { Some((hook, failed)) } else { None };
+        let unheard: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
+        if unheard.is_empty() {
+            (Done::Yes, None)
+        } else {
+            (Done::Silence, Some(Self { job, session, unheard }))
+        }
+    }
+}
+
+async fn call(out: &Detached, (user, session): (&str, u64), hook: Hook, mut failed: u8) -> End {
+    // The gateway has checked the id.
+    let Ok(key) = Key::parse(hook.keys, user) else { return End::Over };
+    let (grain, method) = (GrainId::new(hook.ty.clone(), key), &hook.method);
+    let args = Bytes::from_static(if hook.is_protobuf { &[] } else { NO_FIELDS });
+    let context = [(context::USER, user.to_owned()), (context::SESSION, session.to_string())];
+    let context = Arc::new(context.map(|(name, value)| (name.to_owned(), value)).to_vec());
+    while failed < limits::HOOK_TRIES {
+        let to = (grain.clone(), MethodId::of(method));
+        let Err(error) = out.call(to, args.clone(), context.clone(), limits::CALL_DEADLINE).await else {
+            return End::Over;
+        };
+        tracing::warn!(%grain, %method, session, %error, "a call of JOINED or LEFT has failed");
+        match &error {
+            // This node is frozen, which is not the method's fault.
+            CallError::Platform(error) if *error.kind() == ErrorKind::Fenced => {}
+            CallError::Platform(error) if may_pass(error.kind()) => failed += 1,
+            CallError::Platform(_) | CallError::App(_) => return End::Over,
+        }
+        sleep((RETRY * (1 << failed.saturating_sub(1))).min(limits::CALL_DEADLINE)).await;
+        if error.ran() == Ran::Unknown {
+            return End::Unknown(hook, failed);
+        }
+    }
+    tracing::error!(%grain, %method, session, "a call of JOINED or LEFT is given up; see why the grain does not answer");
+    End::Over
+}
+
+/// Whether a later call may succeed. A method that has run, or that the grain's build does not have, is not called again.
+fn may_pass(kind: &ErrorKind) -> bool {
+    kind.is_retryable() || kind.ran() == Ran::Unknown || matches!(kind, ErrorKind::DeadlineExceeded { .. })
+}

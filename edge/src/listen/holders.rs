@@ -1,0 +1,64 @@
+//! Which connections give way when the gateway's buffers are full (C5): those that have held their bytes longest.
+//!
+//! A client that reads and writes holds bytes for moments. One that stalls, or hoards, gets older and goes first.
+
+use std::collections::BTreeMap;
+
+use millet_core::BootTime;
+use parking_lot::Mutex;
+
+/// Since when a connection has held bytes, and its number.
+type Age = (BootTime, u64);
+
+/// The connections that hold more than a little. `T` is what reaches one.
+pub(super) struct Holders<T> {
+    limit: usize,
+    table: Mutex<Table<T>>,
+}
+
+struct Table<T> {
+    by_age: BTreeMap<Age, (usize, T)>,
+    bytes: usize,
+}
+
+impl<T> Holders<T> {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, table: Mutex::new(Table { by_age: BTreeMap::new(), bytes: 0 }) }
+    }
+
+    /// Notes what a connection holds now. Returns those that must be closed for it, which may include itself.
+    pub(super) fn hold(&self, age: Age, bytes: usize, holder: T) -> Vec<T> {
+        let (mut table, mut shed) = (self.table.lock(), Vec::new());
+        let before = table.by_age.insert(age, (bytes, holder)).map_or(0, |(before, _)| before);
+        table.bytes = table.bytes - before + bytes;
+        while table.bytes > self.limit
+            && let Some((_, (bytes, oldest))) = table.by_age.pop_first()
+        {
+            table.bytes -= bytes;
+            shed.push(oldest);
+        }
+        shed
+    }
+
+    pub(super) fn forget(&self, age: Age) {
+        let mut table = self.table.lock();
+        table.bytes -= table.by_age.remove(&age).map_or(0, |(bytes, _)| bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn c5_the_oldest_holders_give_way_and_only_as_many_as_needed() {
+        let holders = Holders::new(100);
+        let hold = |since, bytes| holders.hold((BootTime(since), 0), bytes, since);
+        assert!([hold(1, 30), hold(2, 30), hold(3, 10), hold(3, 40)].iter().all(Vec::is_empty));
+        assert_eq!(hold(4, 50), [1, 2]);
+        holders.forget((BootTime(3), 0));
+        holders.forget((BootTime(1), 0));
+        assert!(hold(5, 50).is_empty());
+        assert_eq!(hold(6, 101), [4, 5, 6]);
+    }
+}

@@ -1,0 +1,60 @@
+//! What the models leave out: the limit of waiting logins, and gateways that name different methods.
+
+use millet_core::{GrainType, KeyKind, SessionId};
+
+use super::*;
+
+fn login(number: u64, resumes: Option<u64>, hooks: &[(&str, bool)]) -> Login {
+    let secret = |number: u64| SecretHash::of(&number.to_string());
+    let hook = |&(method, is_left): &(&str, bool)| Hook {
+        ty: GrainType::new("Player").unwrap(),
+        keys: KeyKind::Text,
+        method: method.into(),
+        is_left,
+        is_protobuf: false,
+    };
+    Login {
+        connection: ConnectionId { gateway: SessionId(1), number },
+        secret: secret(number),
+        resumes: resumes.into_iter().map(secret).collect(),
+        token_ms: None,
+        hooks: hooks.iter().map(hook).collect(),
+    }
+}
+
+/// Answers every job until the login is admitted. Returns whether JOINED was called.
+fn admit(session: &mut Session, login: Login) -> bool {
+    assert_eq!(session.login(login, Position::default()), None);
+    let mut has_joined = false;
+    for _ in 0..20 {
+        let answer = |job: Job| match job {
+            Job::Ask(_) => Some((job, Done::Stage(Stage::Waiting))),
+            Job::End(..) => Some((job, Done::Stage(Stage::Ended))),
+            Job::Admit(..) => Some((job, Done::Stage(Stage::Open))),
+            Job::Remind(_) | Job::Joined(_) => Some((job, Done::Yes)),
+            _ => None,
+        };
+        let Some((job, done)) = session.jobs().into_iter().find_map(answer) else { return has_joined };
+        has_joined |= matches!(job, Job::Joined(_));
+        session.done(&job, done);
+    }
+    panic!("the login does not end: {session:?}")
+}
+
+#[test]
+fn c4_a_resume_in_a_deploy_forgets_no_left_and_calls_a_new_joined() {
+    let mut session = Session::new(Record::default());
+    assert!(admit(&mut session, login(1, None, &[("came", false), ("went", true)])));
+    assert!(!admit(&mut session, login(2, Some(1), &[])));
+    assert!(admit(&mut session, login(3, Some(2), &[("came", false), ("greet", false)])));
+    let methods: Vec<_> = session.record().hooks.iter().map(|hook| &*hook.method).collect();
+    assert_eq!(methods, ["came", "went", "greet"]);
+}
+
+#[test]
+fn a_login_that_finds_no_room_is_refused_and_one_that_waits_may_be_repeated() {
+    let mut session = Session::new(Record::default());
+    let mut refusal = |number| session.login(login(number, None, &[]), Position::default());
+    assert!((0..limits::LOGINS as u64).all(|number| refusal(number).is_none()));
+    assert_eq!([refusal(100), refusal(1)], [Some(Reason::Busy.into()), None]);
+}
