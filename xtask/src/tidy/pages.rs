@@ -18,6 +18,12 @@ const FEATURE_PAGE: &str = "docs/features.md";
 const WALKS: &[&str] = &["docs/architecture.md", "docs/status.md"];
 const README: &str = "README.md";
 const README_SOURCE: &str = "samples/hello/src/main.rs";
+/// Pages with Rust code, and the compiled files that it is taken from.
+const SAMPLES: &[(&str, &str)] = &[
+    (README, README_SOURCE),
+    ("docs/clients/README.md", "samples/chat/src/grains.rs"),
+    ("docs/reminders.md", "server/tests/edge/grains.rs"),
+];
 
 /// Checks every page.
 pub fn check(tree: &Tree) -> Vec<Finding> {
@@ -152,15 +158,16 @@ fn shown_by(tree: &Tree, id: u32, line: usize, shown: &str) -> Vec<Finding> {
     .collect()
 }
 
-/// The README shows code that is compiled: its Rust block is a part of the first sample, word for word.
+/// Pages show code that is compiled: each Rust block is a part of the page's sample, word for word.
 fn readme(tree: &Tree) -> Vec<Finding> {
-    let page = tree.get(README).map_or("", String::as_str);
-    let sample = tree.get(README_SOURCE).map_or("", String::as_str);
-    let blocks = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("\n```").next());
-    blocks
-        .filter(|block| !sample.contains(block.trim_end()))
-        .map(|_| Finding::new(README, format!("shows code that is not in {README_SOURCE} word for word")))
-        .collect()
+    let text = |path| tree.get(path).map_or("", String::as_str);
+    let strays = |&(page, sample): &(&'static str, &'static str)| {
+        let blocks = text(page).split("```rust\n").skip(1).filter_map(|rest| rest.split("\n```").next());
+        blocks
+            .filter(move |block| !text(sample).contains(block.trim_end()))
+            .map(move |_| Finding::new(page, format!("shows code that is not in {sample} word for word")))
+    };
+    SAMPLES.iter().flat_map(strays).collect()
 }
 
 /// Pages that walk through the tree name files that are here, and tests that are here.

@@ -1,4 +1,4 @@
-//! Promises are traced: every clause of G1–G7 and every ownership rule in docs/guarantees.md cites a
+//! Promises are traced: every clause of G1–G7 and C1–C6, and every rule in docs/guarantees.md cites a
 //! test that exists, or says that it is open. Also resolves such citations for the other pages.
 
 use super::{
@@ -12,11 +12,14 @@ const PAGE: &str = "docs/guarantees.md";
 /// Every clause that the page must have a row for.
 const CLAUSES: &[&str] = &[
     "G1a", "G1b", "G1c", "G1d", "G2a", "G2b", "G2c", "G3a", "G3b", "G3c", "G4a", "G4b", "G4c", "G4d", "G5a",
-    "G5b", "G5c", "G6", "G7",
+    "G5b", "G5c", "G6", "G7", "C1", "C2", "C3", "C4", "C5", "C6",
 ];
 
-/// Ownership rules R1 to R34.
-const RULES: u32 = 34;
+/// The clauses, the ownership rules and the edge rules.
+fn ids() -> impl Iterator<Item = String> {
+    let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
+    CLAUSES.iter().map(|&clause| clause.to_owned()).chain(rules('R', 34)).chain(rules('E', 32))
+}
 
 /// Folders whose crate is not called `millet_<folder>`.
 const FOLDERS: &[(&str, &str)] = &[
@@ -38,9 +41,8 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
     let Some(page) = tree.get(PAGE) else {
         return vec![Finding::new(PAGE, "is missing")];
     };
-    let rules = (1..=RULES).map(|number| format!("R{number}"));
     let mut found = Vec::new();
-    for id in CLAUSES.iter().map(|&clause| clause.to_owned()).chain(rules) {
+    for id in ids() {
         match row(page, &id) {
             None => found.push(Finding::new(PAGE, format!("has no row for {id}"))),
             Some((line, cells)) => proof(tree, &id, line, &cells, &mut found),
@@ -121,9 +123,7 @@ mod tests {
     use super::*;
 
     fn page(shown: &str) -> String {
-        let rules = (1..=RULES).map(|number| format!("R{number}"));
-        let ids = CLAUSES.iter().map(|&clause| clause.to_owned()).chain(rules);
-        ids.map(|id| format!("| {id} | words | {shown} |\n")).collect()
+        ids().map(|id| format!("| {id} | words | {shown} |\n")).collect()
     }
 
     fn tree(page: String) -> Tree {
@@ -142,8 +142,8 @@ mod tests {
         let whole = page("open: the simulator is not there yet");
         let without = whole.lines().filter(|line| !line.starts_with("| G5b")).collect::<Vec<_>>().join("\n");
         assert!(check(&tree(without))[0].to_string().contains("no row for G5b"));
-        assert_eq!(check(&tree(page("surely"))).len(), CLAUSES.len() + RULES as usize);
-        assert_eq!(check(&tree(page("open: "))).len(), CLAUSES.len() + RULES as usize);
+        assert_eq!(check(&tree(page("surely"))).len(), ids().count());
+        assert_eq!(check(&tree(page("open: "))).len(), ids().count());
     }
 
     #[test]
@@ -160,7 +160,7 @@ mod tests {
     fn an_open_row_may_cite_what_is_there_but_nothing_that_is_not() {
         assert_eq!(
             check(&tree(page("open: only `millet_raft_meta::lease::gone` so far"))).len(),
-            CLAUSES.len() + RULES as usize
+            ids().count()
         );
     }
 }
