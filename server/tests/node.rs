@@ -3,6 +3,8 @@
 mod cluster;
 #[path = "node/names.rs"]
 mod names;
+#[path = "node/released_api.rs"]
+mod released_api;
 
 use std::time::Instant;
 

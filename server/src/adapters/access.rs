@@ -114,9 +114,12 @@ pub struct Checked<S> {
     inner: S,
 }
 
-impl<S> Service<Request<Body>> for Checked<S>
+impl<S, B> Service<Request<B>> for Checked<S>
 where
-    S: Service<Request<Body>, Response = Response<Body>>,
+    B: hyper::body::Body<Data = bytes::Bytes, Error: Into<Box<dyn std::error::Error + Send + Sync>>>
+        + Send
+        + 'static,
+    S: Service<Request<B>, Response = Response<Body>>,
     S::Error: 'static,
 {
     type Response = S::Response;
@@ -127,10 +130,10 @@ where
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, request: Request<B>) -> Self::Future {
         match decide(&self.access, request.headers(), request.uri().path()) {
             Ok(()) => Either::Left(self.inner.call(request)),
-            Err(status) => Either::Right(turned_away(request, status).boxed()),
+            Err(status) => Either::Right(turned_away(request.map(Body::new), status).boxed()),
         }
     }
 }

@@ -2,9 +2,11 @@
 //!
 //! - `protocol`: every limit of HTTP/2 and HTTP/1.1.
 //! - `connections`: who is let in, and how long a connection lasts.
+//! - `routers`: the same for programs that serve a `Router` of tonic.
 
 mod connections;
 mod protocol;
+mod routers;
 
 use std::{
     io,
@@ -20,7 +22,8 @@ use millet_gateway::{Reject, Rejects, Repair, Repaired, Seats};
 use tonic::service::Routes;
 use tower::Layer as _;
 
-pub use connections::{serve, serve_connections};
+pub use connections::{serve_accepted, serve_service};
+pub use routers::{Admin, Inner, admin_server, inner_server, serve, serve_as, serve_connections, server};
 
 use super::{
     admin::{Guard, Guarded},

@@ -94,7 +94,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         security.expiry(&world.clock),
     );
     if let Some((port, listener)) = ports.take(PortId::Peer) {
-        let routes = plane.serve(admin.add_inspect(Routes::new(transport.service())));
+        let routes = plane.serve(admin.inspect_routes(Routes::new(transport.service())));
         serve_peers(&world, port, routes, &transport, listener, &stop);
     }
     if let Some((port, listener)) = ports.take(PortId::Api) {
@@ -130,7 +130,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         let routes = admin.routes(Routes::new(service)).map_err(StartError::Reflection)?;
         let service = listen::admin(&pages.layer(), &guard, routes);
         let (name, stop) = (port.name(), stop.clone().cancelled_owned());
-        let serving = listen::serve(port, service, listener, stop, LISTENER_GRACE);
+        let serving = listen::serve_service(port, service, listener, stop, LISTENER_GRACE);
         world.io.spawn(name, Box::pin(serving));
     }
     if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(PortId::Client)) {
@@ -210,7 +210,7 @@ impl ApiListener {
     async fn serve(self, port: Port, service: Checked<Routes>, listener: Box<dyn Listener>) {
         // Also if serving panics: whoever waits for the door must not wait for ever.
         let _closed = self.closed.drop_guard();
-        listen::serve(port, service, listener, self.closing.cancelled_owned(), API_GRACE).await;
+        listen::serve_service(port, service, listener, self.closing.cancelled_owned(), API_GRACE).await;
     }
 
     /// Takes no more calls, and waits for those under way.
@@ -389,6 +389,6 @@ fn serve_peers(
 ) {
     let others = transport.listen(listener, &port, stop.clone());
     let (name, stop) = (port.name(), stop.clone().cancelled_owned());
-    let serving = listen::serve_connections(port, listen::inner(routes), others, stop, LISTENER_GRACE);
+    let serving = listen::serve_accepted(port, listen::inner(routes), others, stop, LISTENER_GRACE);
     world.io.spawn(name, Box::pin(serving));
 }

@@ -4,7 +4,7 @@
 //! This folder is the only place that names the operating system, sockets and the task spawner's runtime.
 
 mod clock;
-mod dial;
+pub(crate) mod dial;
 pub mod disk;
 mod fatal;
 pub mod inherited;

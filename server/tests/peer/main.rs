@@ -453,7 +453,8 @@ async fn answers_that_nobody_waits_for_are_dropped_and_counted() {
     let service = millet_proto::wire::peer_server::PeerServer::new(Liar);
     let stop = CancellationToken::new();
     let (port, service) = (Port::new("peer", Speaks::Grpc), listen::inner(Routes::new(service)));
-    let serving = listen::serve(port, service, listener, stop.clone().cancelled_owned(), Duration::ZERO);
+    let serving =
+        listen::serve_service(port, service, listener, stop.clone().cancelled_owned(), Duration::ZERO);
     tokio::spawn(serving);
     let liar = PeerId { node: NodeId(2), session: SessionId(20), addr: addr.to_string() };
     for n in 1..=3 {

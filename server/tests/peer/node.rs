@@ -151,7 +151,7 @@ pub async fn node_in(
     let (routes, port) = (Routes::new(transport.service()), Port::new("peer", Speaks::Grpc));
     let others = transport.listen(listener, &port, stop.clone());
     let stopped = stop.clone().cancelled_owned();
-    tokio::spawn(listen::serve_connections(port, listen::inner(routes), others, stopped, Duration::ZERO));
+    tokio::spawn(listen::serve_accepted(port, listen::inner(routes), others, stopped, Duration::ZERO));
     let peer = PeerId { node: NodeId(id), session: SessionId(id * 10), addr: addr.to_string() };
     Node { transport, who, echo, peer, world, stop }
 }

@@ -48,7 +48,7 @@ use millet_raft_meta::{Dial, Member};
 use millet_runtime::Runtime;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tonic::{Status, service::Routes};
+use tonic::{Status, service::Routes, transport::server::Router};
 
 use crate::{security::Expiry, world::World};
 pub use guard::{Guard, Guarded, Level};
@@ -115,9 +115,17 @@ impl Admin {
     }
 
     /// What other nodes ask, for the peer listener.
-    pub fn add_inspect(self: &Arc<Self>, routes: Routes) -> Routes {
-        let service = InspectServer::new(inspect::Service(self.clone()));
-        routes.add_service(service.max_decoding_message_size(grain::MESSAGE_BYTES))
+    pub fn add_inspect<L>(self: &Arc<Self>, router: Router<L>) -> Router<L> {
+        router.add_service(self.inspect())
+    }
+
+    /// The same as [`Admin::add_inspect`] adds.
+    pub(crate) fn inspect_routes(self: &Arc<Self>, routes: Routes) -> Routes {
+        routes.add_service(self.inspect())
+    }
+
+    fn inspect(self: &Arc<Self>) -> InspectServer<inspect::Service> {
+        InspectServer::new(inspect::Service(self.clone())).max_decoding_message_size(grain::MESSAGE_BYTES)
     }
 
     /// What people ask, for the admin listener, with reflection.

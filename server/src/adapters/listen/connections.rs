@@ -4,6 +4,7 @@ use std::{
     future::{Future, pending},
     io,
     pin::pin,
+    sync::Arc,
     time::Duration,
 };
 
@@ -15,7 +16,7 @@ use hyper_util::{
     server::conn::auto::Builder,
 };
 use millet_core::limits;
-use millet_gateway::{Calm, FIRST_BYTES, Prompt};
+use millet_gateway::{Calm, FIRST_BYTES, Prompt, Seats};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::{body::Body, transport::server::Connected as _};
@@ -34,7 +35,7 @@ const LAST_CALLS: Duration = limits::MAX_DEADLINE.saturating_add(Duration::from_
 /// Serves until `stop`; then open streams have `grace` to end.
 ///
 /// Cancel safety: dropping the future closes the port and its connections.
-pub async fn serve<S, E>(
+pub async fn serve_service<S, E>(
     port: Port,
     service: S,
     listener: Box<dyn Listener>,
@@ -45,13 +46,13 @@ pub async fn serve<S, E>(
     S::Future: Send,
     E: Into<BoxError> + Send + 'static,
 {
-    serve_connections(port, service, Incoming::new(listener), stop, grace).await;
+    serve_accepted(port, service, Incoming::new(listener), stop, grace).await;
 }
 
-/// As [`serve`], for connections that somebody else takes.
+/// As [`serve_service`], for connections that somebody else takes.
 ///
-/// Cancel safety: as [`serve`].
-pub async fn serve_connections<S, E>(
+/// Cancel safety: as [`serve_service`].
+pub async fn serve_accepted<S, E>(
     port: Port,
     service: S,
     connections: impl Stream<Item = io::Result<Accepted>> + Send,
@@ -84,11 +85,7 @@ pub async fn serve_connections<S, E>(
                 None => break,
             };
             let from = accepted.connect_info();
-            // A connection that stays silent, or floods us, is cut off: hyper would keep it for ever.
-            let left = accepted.left_of(FIRST_BYTES);
-            let prompt = Prompt::new(port.count(accepted), left, port.rejects.clone());
-            let prompt = if port.speaks == Some(Speaks::GrpcAndGet) { prompt.or_get() } else { prompt };
-            let Some(calm) = Calm::new(prompt, port.rejects.clone()).seated(&seats) else { continue };
+            let Some(calm) = guarded(&port, &seats, accepted) else { continue };
             let service = service.clone();
             let answer = service_fn(move |mut request: Request<Received>| {
                 request.extensions_mut().insert(from);
@@ -101,6 +98,14 @@ pub async fn serve_connections<S, E>(
     let ended = async { while open.join_next().await.is_some() {} };
     // Who has not ended by then is cut off with the set.
     let _late = tokio::time::timeout(grace, ended).await;
+}
+
+/// A connection that stays silent, or floods us, is cut off: hyper would keep it for ever. `None`: the port is full.
+pub(super) fn guarded(port: &Port, seats: &Arc<Seats>, accepted: Accepted) -> Option<Calm<Prompt<Accepted>>> {
+    let left = accepted.left_of(FIRST_BYTES);
+    let prompt = Prompt::new(port.count(accepted), left, port.rejects.clone());
+    let prompt = if port.speaks == Some(Speaks::GrpcAndGet) { prompt.or_get() } else { prompt };
+    Calm::new(prompt, port.rejects.clone()).seated(seats)
 }
 
 /// Serves one connection until its client goes, or until it is old or the port stops: then the client is asked to go,
@@ -217,7 +222,7 @@ mod tests {
             }
         });
         let port = Port::new("test", Speaks::Calls).with_age(Duration::from_millis(50));
-        let serving = serve(port, service, listener, pending(), Duration::ZERO);
+        let serving = serve_service(port, service, listener, pending(), Duration::ZERO);
         let calling = async {
             let mut io = TcpStream::connect(addr).await.expect("connects");
             let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";

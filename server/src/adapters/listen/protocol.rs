@@ -11,9 +11,9 @@ use super::Speaks;
 use crate::world::net;
 
 /// Streams one connection may have open: half-open ones cost memory.
-const STREAMS: u32 = 1024;
+pub(super) const STREAMS: u32 = 1024;
 /// On the port for people: their tools have a handful, and each may hold an answer that nobody takes.
-const ADMIN_STREAMS: u32 = 32;
+pub(super) const ADMIN_STREAMS: u32 = 32;
 /// Bytes of one frame: what the protocol begins with, and the least it allows.
 const FRAME: u32 = 16 * 1024;
 /// Bytes of one answer that may wait inside the connection for a client who does not take them.
