@@ -33,8 +33,8 @@ use crate::{
 };
 
 /// Logins, and resumes, that the cluster works on at a time. The others wait, so a storm is let in as fast as the
-/// cluster answers, and resumes never wait behind logins.
-const AT_ONCE: (usize, usize) = (128, 512);
+/// cluster answers, and resumes never wait behind logins. A resume may spend a quarter of a second waiting for a dead gateway.
+const AT_ONCE: (usize, usize) = (128, 2048);
 /// A login without an answer is repeated after this time, and gives its place to the next.
 const REPEAT: Duration = Duration::from_secs(1);
 /// After a call that has failed.

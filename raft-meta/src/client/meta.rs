@@ -25,11 +25,14 @@ use super::{
     road::{ATTEMPT, Failure, Road},
 };
 use crate::AddressBook;
+use crate::service::BEHIND_HEADER;
 
 /// A watch that is silent for so long (members speak every second) has lost its member.
 const WATCH_SILENCE: Duration = Duration::from_secs(3);
 /// A watch message: a resync of 65,536 shards and a thousand nodes is below this.
 const WATCH_BYTES: usize = 64 * 1024 * 1024;
+/// A watch that has found a member which is behind waits this long for each other one.
+const FOR_BETTER: Duration = Duration::from_millis(100);
 
 /// The answer to an acquire: from an applied entry (R24).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -219,19 +222,25 @@ impl MetaClient {
     pub async fn watch(&self, from: Revision) -> Result<Watch, ClientError> {
         let mut why = Failure::NotDone("no metadata members are configured".into());
         let begun = self.watches.fetch_add(1, Ordering::Relaxed);
+        let mut behind = None;
+        let begin =
+            |answer: tonic::Response<_>| rising(answer.into_inner(), from, self.road.dial.book().clone());
         // Not the leader first: watches are served by all.
         for member in self.road.around(self.road.leader().wrapping_add(1).wrapping_add(begun)) {
             let mut client = Wire::new(self.road.channel(member)?).max_decoding_message_size(WATCH_BYTES);
             let request = wire::WatchRequest { cluster: self.road.cluster.to_string(), from: from.0 };
-            match tokio::time::timeout(ATTEMPT, client.watch(request)).await {
-                Ok(Ok(answer)) => {
-                    return Ok(rising(answer.into_inner(), from, self.road.dial.book().clone()));
+            let limit = if behind.is_some() { FOR_BETTER } else { ATTEMPT };
+            match tokio::time::timeout(limit, client.watch(request)).await {
+                // Shards that are handed to this node would wait until that member has caught up.
+                Ok(Ok(answer)) if answer.metadata().contains_key(BEHIND_HEADER) => {
+                    behind = behind.or(Some(answer))
                 }
+                Ok(Ok(answer)) => return Ok(begin(answer)),
                 Ok(Err(status)) => why = Failure::of(&status),
                 Err(_) => why = Failure::late(),
             }
         }
-        Err(why.into())
+        behind.map(begin).ok_or_else(|| why.into())
     }
 
     /// How the cluster stands, from the first member that answers.

@@ -269,6 +269,15 @@ impl Member {
         self.shared.failed().await
     }
 
+    /// Hands leadership over, if it leads and another member can; it goes on as a follower. Writes wait for a moment.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn step_down(&self) {
+        if let Some(running) = self.shared.running() {
+            running.step_down().await;
+        }
+    }
+
     /// Hands leadership over, stops the groups, releases the data directory. It is stopped also where this
     /// is an error: its disk failed, before or during the last writes, and must be looked at.
     ///

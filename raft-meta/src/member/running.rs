@@ -27,7 +27,7 @@ use crate::{
     identity::{Membership, Start, Starts},
     log::{GroupId, LogStore, SyncTimes, Wal, WalOptions},
     machine::{Init, Machine, MetaGroup, Published},
-    raft::{Core, Group, GroupOptions, Leadership, Place, Port, Roster, SnapshotFiles, Speakers},
+    raft::{Contact, Core, Group, GroupOptions, Leadership, Place, Port, Roster, SnapshotFiles, Speakers},
     state::{StateGroup, StateReader},
 };
 
@@ -372,9 +372,20 @@ impl Running {
     }
 
     /// Waits until it stops.
-    pub(crate) async fn stopped(&self) {
-        // This holds the sender, so there is an end only when it says so.
-        let _ = self.stop.subscribe().wait_for(|stop| *stop).await;
+    pub(crate) fn stopped(&self) -> impl Future<Output = ()> + use<> {
+        let mut stop = self.stop.subscribe();
+        async move { _ = stop.wait_for(|stop| *stop).await }
+    }
+
+    /// Whether the leader of the `meta` group reaches this member, and it has caught up.
+    pub(crate) fn is_current(&self) -> bool {
+        self.meta.contact() == Contact::Good
+    }
+
+    /// Hands over the groups that this member leads.
+    pub(super) async fn step_down(&self) {
+        self.meta.transfer().await;
+        self.state.transfer().await;
     }
 
     /// The error is why it failed, before or while it stopped: the log writes its last batch here.
@@ -382,8 +393,7 @@ impl Running {
         self.in_flight.close();
         self.state_in_flight.close();
         if hand_over {
-            self.meta.transfer().await;
-            self.state.transfer().await;
+            self.step_down().await;
         }
         self.stop.send_replace(true);
         for ended in [self.meta.shutdown().await, self.state.shutdown().await] {

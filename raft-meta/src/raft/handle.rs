@@ -181,7 +181,8 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         notification_channel_size: Some(65_536),
         state_machine_channel_size: Some(1_024),
         api_batch_capacity: 512,
-        backoff: "100ms".into(),
+        // One value alone would double up to a second, and a member that returns would stay behind for two.
+        backoff: "20ms 20ms 20ms".into(),
         ..Config::default()
     };
     config.validate().map_err(io::Error::other)

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream::BoxStream};
 use millet_core::{
     GrainId, SessionId, limits,
     model::{Keepalive, OpenSession, OpenedSession},
@@ -13,9 +13,10 @@ use millet_proto::{
     wire::{self, meta_client::MetaClient, meta_server::Meta},
 };
 use tokio::sync::oneshot;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, metadata::MetadataValue};
 
 use super::{
+    BEHIND_HEADER,
     forward::{Way, pass_on, way},
     not_done, refused, running,
     watch::{News, watch},
@@ -264,12 +265,14 @@ impl Meta for Service {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let message = request.into_inner();
         let running = running(&self.0, &message.cluster)?;
-        Ok(Response::new(watch(
-            Arc::clone(&running.machine),
-            running.tide.clone(),
-            millet_core::Revision(message.from),
-            news(&running),
-        )))
+        let from = millet_core::Revision(message.from);
+        let events = watch(Arc::clone(&running.machine), running.tide.clone(), from, news(&running));
+        // A member that has stopped learns nothing more, however long its process still takes.
+        let mut response = Response::new(events.take_until(running.stopped()).boxed());
+        if !running.is_current() {
+            response.metadata_mut().insert(BEHIND_HEADER, MetadataValue::from_static("1"));
+        }
+        Ok(response)
     }
 
     async fn status(

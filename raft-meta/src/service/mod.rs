@@ -38,6 +38,8 @@ use crate::{
 pub(crate) const LEADER_HEADER: &str = "millet-leader";
 /// On a refusal: nothing was done, for sure.
 pub(crate) const NOT_DONE_HEADER: &str = "millet-not-done";
+/// On a watch: the member has not caught up with a leader, so another one may know more.
+pub(crate) const BEHIND_HEADER: &str = "millet-behind";
 
 /// The tonic services of a member; all of them on one port.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ use millet_core::{
 };
 use millet_raft_meta::{
     Dial, Member,
-    client::{Acquired, MetaClient, Watch},
+    client::{Acquired, ClientOptions, MetaClient, Watch},
 };
 use millet_testkit::{StdThreads, until_async, until_some};
 use tokio::sync::watch;
@@ -255,6 +255,26 @@ async fn a_graceful_stop_hands_leadership_over() {
     let leads = cluster.member(other).status().unwrap().groups[0].leader;
     assert!(leads != 0 && leads != id, "member {leads} leads, member {id} has stopped");
     acquired(&meta, 2, session).await;
+    cluster.end().await;
+}
+
+/// A member that has stepped down goes on as a follower. Its watches end when it stops, not with its process.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_steps_down_before_it_stops_and_its_stop_ends_its_watches() {
+    let cluster = Cluster::of(3, Settings::default()).await;
+    let old = cluster.leader().await;
+    let options =
+        ClientOptions { members: vec![cluster.options().members[old].clone()], ..cluster.options() };
+    let mut watch = MetaClient::new(&options).watch(Revision(0)).await.unwrap();
+    let follows = async || {
+        cluster.member(old).step_down().await;
+        let groups = cluster.member(old).status().unwrap().groups;
+        groups.iter().all(|group| ![0, cluster.id_of(old)].contains(&group.leader))
+    };
+    until_async("others lead", follows, LIMIT).await;
+    cluster.member(old).stop().await.unwrap();
+    let ended = async { while let Some(Ok(_)) = watch.next().await {} };
+    tokio::time::timeout(LIMIT, ended).await.expect("the watch ends");
     cluster.end().await;
 }
 

@@ -155,9 +155,10 @@ pub async fn run(o: Options) -> Result<()> {
         .init(o.init)
         .start()
         .await?;
-    say(&Line::Ready { session: node.directory().session().map_or(0, |s| s.id().0) });
+    let session = node.directory().session().map_or(0, |s| s.id().0);
     let watch = tokio::spawn(report(node.stats(), node.directory().clone(), api));
-    node.until_signal().await?;
+    // In this order: whoever hears that it is ready may send SIGTERM at once.
+    tokio::join!(biased; node.until_signal(), async { say(&Line::Ready { session }) }).0?;
     watch.abort();
     Ok(())
 }

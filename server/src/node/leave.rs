@@ -1,4 +1,4 @@
-//! The graceful way out: not ready, move clients, drain grains, hand over shards, close the session, stop.
+//! The graceful way out: not ready, step down, move clients, drain grains, hand over shards, close the session, stop.
 
 use std::time::Duration;
 
@@ -69,6 +69,10 @@ impl Node {
         let directory = self.directory.clone();
         let session = directory.session().map(|s| s.id());
         let leave = async {
+            // Now, not at the end: it holds up the store for a moment, and shards that move need the store.
+            if let Some(member) = self.plane.member() {
+                member.step_down().await;
+            }
             // Clients that move still need this node's session and its links to other nodes (E25).
             if let Some(clients) = &self.clients {
                 let within = Duration::from_millis(self.config.node.client_move_ms).min(limit / 2);

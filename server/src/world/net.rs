@@ -27,6 +27,7 @@ use tokio::{
 };
 use tonic::transport::server::Connected;
 
+pub use super::dial::Dial;
 pub(crate) use super::dial::{CONNECTION_WINDOW, HEADERS, HTTP2_KEEPALIVE, STREAM_WINDOW};
 use super::{
     places::{UnknownName, race},
@@ -102,6 +103,10 @@ pub trait Listener: Send + 'static {
     fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Box<dyn Stream>, SocketAddr)>>;
 }
 
+/// Connections that wait to be accepted; the system may allow fewer. When a gateway dies, all its clients come at once,
+/// and each that finds no room tries again only after a second.
+const BACKLOG: i32 = 16_384;
+
 /// The operating system's TCP.
 #[derive(Clone, Copy, Debug)]
 pub struct OsNet;
@@ -110,6 +115,7 @@ impl Net for OsNet {
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = tokio::net::TcpListener::bind(addr).await?;
+            socket2::SockRef::from(&listener).listen(BACKLOG)?;
             Ok(Box::new(listener) as Box<dyn Listener>)
         })
     }
