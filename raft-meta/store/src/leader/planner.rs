@@ -35,6 +35,11 @@ const STEERED: usize = 1_024;
 const EVEN_OUT_EVERY: Duration = Duration::from_secs(10);
 /// Shards of a type that one evening out moves.
 const EVEN_OUT_SHARDS: usize = 2;
+/// Shards move in waves: this part of a type's shards at a time, two at least. Grains that all end and begin at once
+/// keep each other's callers waiting.
+const WAVES: usize = 32;
+/// A revoke that takes longer waits for a slow turn, and does not hold the next wave back.
+const WAVE: Duration = Duration::from_millis(250);
 
 pub(super) type ShardKey = (u64, ShardId);
 
@@ -219,7 +224,9 @@ impl Planner {
         for (ty, entry) in machine.types() {
             if !entry.is_blocked() && !entry.shards().is_empty() && decisions.len() < bound {
                 let left = bound - decisions.len();
-                TypePlan::new(machine, ty, entry, now, self).even_out(&mut decisions, left);
+                // Somebody has asked for it at once.
+                let mut plan = TypePlan { wave: usize::MAX, ..TypePlan::new(machine, ty, entry, now, self) };
+                plan.even_out(&mut decisions, left);
             }
         }
         decisions
@@ -296,7 +303,11 @@ struct TypePlan<'a> {
     pins: BTreeMap<ShardId, NodeId>,
     /// Shards decided on in this plan.
     decided: BTreeSet<ShardId>,
+    /// Revokes that are under way, and those of them that have just begun.
     revokes: usize,
+    young: usize,
+    /// So many may be young.
+    wave: usize,
 }
 
 impl<'a> TypePlan<'a> {
@@ -309,9 +320,25 @@ impl<'a> TypePlan<'a> {
     ) -> Self {
         let chosen = Chosen::of(machine, ty, entry, &mut planner.ring);
         let table = entry.shards().iter().map(|state| headed_for(machine, &chosen, *state)).collect();
-        let revokes = planner.revoking.range((ty, ShardId(0))..=(ty, ShardId(u32::MAX))).count();
+        let under_way = planner.revoking.range((ty, ShardId(0))..=(ty, ShardId(u32::MAX)));
+        let revokes = under_way.clone().count();
+        let young = under_way.filter(|(_, (_, since))| now.since(*since) < WAVE).count();
+        let wave = (entry.shards().len() / WAVES).max(2);
         let pins = chosen.pins(machine, ty);
-        Self { machine, ty, entry, now, planner, chosen, table, pins, decided: BTreeSet::new(), revokes }
+        Self {
+            machine,
+            ty,
+            entry,
+            now,
+            planner,
+            chosen,
+            table,
+            pins,
+            decided: BTreeSet::new(),
+            revokes,
+            young,
+            wave,
+        }
     }
 
     fn decide(&mut self, decisions: &mut Vec<Decision>, shard: ShardId, set: ShardSet) {
@@ -358,7 +385,7 @@ impl<'a> TypePlan<'a> {
                     if self.planner.left_alone.contains_key(&(self.ty, shard)) || !self.has_revokes_left() {
                         continue;
                     }
-                    self.revokes += 1;
+                    self.count_revoke();
                     ShardSet::Revoke { to }
                 }
             };
@@ -380,14 +407,19 @@ impl<'a> TypePlan<'a> {
             if self.living_owner(state).is_none() {
                 self.decide(decisions, shard, ShardSet::Assign { to });
             } else if !self.planner.left_alone.contains_key(&(self.ty, shard)) && self.has_revokes_left() {
-                self.revokes += 1;
+                self.count_revoke();
                 self.decide(decisions, shard, ShardSet::Revoke { to });
             }
         }
     }
 
     fn has_revokes_left(&self) -> bool {
-        self.revokes < limits::REVOKING_PER_TYPE
+        self.revokes_left() > 0
+    }
+
+    fn count_revoke(&mut self) {
+        self.revokes += 1;
+        self.young += 1;
     }
 
     /// Moves its share to every joiner, and nothing to anybody else (R27).
@@ -410,7 +442,7 @@ impl<'a> TypePlan<'a> {
     }
 
     fn revokes_left(&self) -> usize {
-        limits::REVOKING_PER_TYPE.saturating_sub(self.revokes)
+        limits::REVOKING_PER_TYPE.saturating_sub(self.revokes).min(self.wave.saturating_sub(self.young))
     }
 
     fn even_out(&mut self, decisions: &mut Vec<Decision>, bound: usize) -> bool {
@@ -444,7 +476,7 @@ impl<'a> TypePlan<'a> {
     fn revoke(&mut self, decisions: &mut Vec<Decision>, plan: &[Move]) {
         for Move { shard, from: _, to } in plan {
             if !self.decided.contains(shard) && self.has_revokes_left() {
-                self.revokes += 1;
+                self.count_revoke();
                 self.table[shard.0 as usize] = Some(*to);
                 let to = self.chosen.sessions[to];
                 self.decide(decisions, *shard, ShardSet::Revoke { to });

@@ -274,6 +274,28 @@ fn revokes_under_way_are_bounded() {
     assert!(planner.plan(&rig.machine, at(2)).is_empty());
 }
 
+/// A small part of a type's shards at a time; slow ones do not hold the others back.
+#[test]
+fn shards_move_in_waves() {
+    let mut rig = Rig::new();
+    let kinds =
+        || vec![crate::machine::tests::decl("Big", millet_core::model::Ownership::Sharded { shards: 128 })];
+    let (a, mut planner) = (rig.open(1, kinds()), Planner::new());
+    rig.tick(0, &[a]);
+    rig.decide(planner.plan(&rig.machine, at(0)));
+    let b = rig.open(2, kinds());
+    rig.tick(0, &[a, b]);
+    let mut asked = |ms| {
+        let plan = planner.plan(&rig.machine, at(1).after(Duration::from_millis(ms)));
+        rig.decide(plan).len()
+    };
+    // A revoke's age counts from the plan that first sees it.
+    assert_eq!(
+        [0, 1, 250, 251, 252, 502, 503, 753, 754, 2_000].map(&mut asked),
+        [4, 0, 0, 4, 0, 4, 0, 4, 0, 0]
+    );
+}
+
 /// Dead sessions' rows are swept in steps, until none is left and no sweep is asked for.
 #[test]
 fn sweeps_are_asked_for_until_no_dead_row_is_left() {
