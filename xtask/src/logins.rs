@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 use anyhow::{Context, Result, ensure};
 
 /// This task's line of the usage text.
-pub const USAGE: &str = "       cargo xtask logins [--races N] [--json] [--release] [--keep]";
+pub const USAGE: &str = "       cargo xtask logins [--races N] [--json] [--release] [--rough] [--keep]";
 
 /// Runs; true if every race left exactly one session and no turn was late.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {

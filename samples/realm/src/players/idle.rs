@@ -56,13 +56,13 @@ struct Report {
 /// Runs it. Returns the exit code.
 pub async fn run(o: Options) -> Result<i32> {
     let flags = vec![format!("--grace-ms={}", o.grace_ms)];
-    o.run.on(&SEPARATE_GATEWAYS, flags, async |cluster| idle(&o, cluster).await).await
+    o.run.on(&SEPARATE_GATEWAYS, flags, async |cluster, network| idle(&o, network, cluster).await).await
 }
 
-async fn idle(o: &Options, cluster: &mut Cluster) -> Result<Outcome<Report>> {
+async fn idle(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
     // Both lead to the first gateway. After the kill one leads to the second, and the other nowhere.
-    let onward = Balancer::new(&cluster.gateways()[GATEWAY..], Network::Direct)?;
-    let dead_end = Balancer::new(&cluster.gateways()[GATEWAY..=GATEWAY], Network::Direct)?;
+    let onward = Balancer::new(&cluster.gateways()[GATEWAY..], network)?;
+    let dead_end = Balancer::new(&cluster.gateways()[GATEWAY..=GATEWAY], network)?;
     onward.set_ready(1, false);
     let returns = |hero: u64| !hero.is_multiple_of(10);
     let way = |hero| if returns(hero) { onward.clone() } else { dead_end.clone() };
@@ -99,13 +99,14 @@ async fn idle(o: &Options, cluster: &mut Cluster) -> Result<Outcome<Report>> {
     }
     println!("{}; the last LEFT {} ms after the kill (limit {left_ms})", r.visits, r.left_ms_max);
 
+    let is_timed = !o.no_time_limits && !o.run.rough;
     let failures = failures(&[
         (o.clients >= ENOUGH_CLIENTS && bytes_per_session > SESSION_BYTES, "a session takes too much memory"),
         (r.resumed < back.len(), "clients have not resumed"),
         (back.iter().any(|client| client.log.lock().offline.is_some()), "clients went offline"),
         (r.visits != Visits::default(), "JOINED or LEFT was wrong"),
-        (!o.no_time_limits && r.resume_ms_p99 > RESUME_MS, "resumes took too long"),
-        (!o.no_time_limits && r.left_ms_max > left_ms, "LEFT came too late"),
+        (is_timed && r.resume_ms_p99 > RESUME_MS, "resumes took too long"),
+        (is_timed && r.left_ms_max > left_ms, "LEFT came too late"),
     ]);
     Ok(Outcome { report: r, failures })
 }

@@ -65,11 +65,13 @@ struct Report {
 
 /// Runs it. Returns the exit code.
 pub async fn run(o: Options) -> Result<i32> {
-    o.run.on(&SEPARATE_GATEWAYS, Vec::new(), async |cluster| rounds(o.races, cluster).await).await
+    o.run
+        .on(&SEPARATE_GATEWAYS, Vec::new(), async |cluster, network| rounds(o.races, network, cluster).await)
+        .await
 }
 
-async fn rounds(races: u64, cluster: &Cluster) -> Result<Outcome<Report>> {
-    let to = |node: usize| Balancer::new(&cluster.gateways()[node..=node], Network::Direct);
+async fn rounds(races: u64, network: Network, cluster: &Cluster) -> Result<Outcome<Report>> {
+    let to = |node: usize| Balancer::new(&cluster.gateways()[node..=node], network);
     let (gateways, api) = ([to(1)?, to(2)?], millet::client::Client::connect(&cluster.apis()[..1])?);
     let report = Arc::<Mutex<Report>>::default();
     let users = (races / ROUNDS).min(AT_ONCE as u64);

@@ -16,6 +16,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+use self::network::Network;
 use crate::demo::cluster::Cluster;
 
 /// How long a run waits for something that must come.
@@ -32,6 +33,13 @@ const SEPARATE_GATEWAYS: [&str; 3] = ["meta,worker", "gateway", "gateway"];
 /// The settings of every run.
 #[derive(Debug, clap::Args)]
 struct Run {
+    /// Clients have 5 % packet loss and 80 ms of delay each way. One lost packet takes longer than the time limits
+    /// allow, so they do not count.
+    #[arg(long)]
+    rough: bool,
+    /// Added by `--rough` once it has made its network namespace.
+    #[arg(long, hide = true, requires = "rough")]
+    in_namespace: bool,
     /// Start the nodes without a launcher: a crash is seen when the node's session expires.
     #[arg(long)]
     no_launcher: bool,
@@ -52,13 +60,27 @@ struct Outcome<R> {
 }
 
 impl Run {
+    /// What lies between clients and gateways. For `--rough` it may replace this process: call it first.
+    fn network(&self) -> Network {
+        match (self.rough, self.in_namespace) {
+            (false, _) => Network::Direct,
+            (true, true) => Network::Namespace,
+            (true, false) => {
+                let Err(why) = Network::enter_namespace("--in-namespace");
+                println!("no network namespace ({why:#}): a proxy plays the packet loss");
+                Network::Proxy
+            }
+        }
+    }
+
     /// Starts nodes with these roles and flags, runs `acts`, and ends the nodes. Returns the exit code.
     async fn on<R: Serialize>(
         &self,
         roles: &[&str],
         flags: Vec<String>,
-        acts: impl AsyncFnOnce(&mut Cluster) -> Result<Outcome<R>>,
+        acts: impl AsyncFnOnce(&mut Cluster, Network) -> Result<Outcome<R>>,
     ) -> Result<i32> {
+        let network = self.network();
         let files = getrlimit(Resource::Nofile);
         setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })
             .context("raising the file limit")?;
@@ -73,9 +95,10 @@ impl Run {
             cluster.until_ready(i).await?;
         }
         println!("look around: milletctl --admin {} client list", cluster.admins().join(","));
-        let outcome = acts(&mut cluster).await;
+        let outcome = acts(&mut cluster, network).await;
         cluster.stop().await;
         let outcome = outcome?;
+        println!("network: {}", network.describe()?);
         match outcome.failures.as_slice() {
             [] => println!("passed"),
             failures => println!("FAILED: {}", failures.join("; ")),

@@ -1,5 +1,6 @@
 //! `realm players`: heroes play on three nodes with gateways. Each node is killed once, and then all are replaced in
-//! a rolling deploy. Every call must end, every stream be whole or tell its gap, and the deploy not be seen.
+//! a rolling deploy. Every call must end, every stream be whole or tell its gap, and the deploy not be seen. With
+//! `--rough`, every client first changes its address in mid-call.
 
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -31,13 +32,6 @@ pub struct Options {
     /// Connected players; up to 20 share a table.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(3..=20_000))]
     clients: u32,
-    /// Clients have 5 % packet loss and 80 ms of delay each way, and change their address in mid-call. One lost
-    /// packet takes longer than the time limits allow, so they do not count.
-    #[arg(long)]
-    rough: bool,
-    /// Added by `--rough` once it has made its network namespace.
-    #[arg(long, hide = true, requires = "rough")]
-    in_namespace: bool,
     /// Report silence and resume times, but do not fail for them: for busy machines and unoptimized builds.
     #[arg(long)]
     no_time_limits: bool,
@@ -71,16 +65,7 @@ struct Report {
 
 /// Runs it. Returns the exit code.
 pub async fn run(o: Options) -> Result<i32> {
-    let network = match (o.rough, o.in_namespace) {
-        (false, _) => Network::Direct,
-        (true, true) => Network::Namespace,
-        (true, false) => {
-            let Err(why) = Network::enter_namespace("--in-namespace");
-            println!("no network namespace ({why:#}): a proxy plays the packet loss");
-            Network::Proxy
-        }
-    };
-    o.run.on(&ROLES, Vec::new(), async |cluster| play(&o, network, cluster).await).await
+    o.run.on(&ROLES, Vec::new(), async |cluster, network| play(&o, network, cluster).await).await
 }
 
 async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Outcome<Report>> {
@@ -89,7 +74,7 @@ async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Ou
     let mut r = Report { clients: o.clients, network: network.name(), ..Report::default() };
     let (load, line) = (tables.start(), tokio::spawn(live_line(tables.clone())));
     r.recovered = tables.until_flowing().await
-        && (!o.rough || roam(&tables).await)
+        && (!o.run.rough || roam(&tables).await)
         && kill_each(cluster, &balancer, &tables).await?
         && deploy(cluster, &balancer, &tables, &mut r).await?;
     line.abort();
@@ -108,10 +93,9 @@ async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Ou
     }
     r.visits = log_out(cluster, &tables.clients).await?;
 
-    println!("network: {}", network.describe()?);
     println!("calls: {}, of which {} failed {:?}", r.calls, r.failed_calls, calls.errors);
     r.print();
-    let is_timed = !o.no_time_limits && !o.rough;
+    let is_timed = !o.no_time_limits && !o.run.rough;
     if !is_timed {
         println!("times are not judged in this run");
     }
