@@ -135,7 +135,8 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// Writes if the token is not below the floor and the stored version is `version`, the one the
     /// caller last saw; returns the new one. Repeating the write that is already stored (same token,
-    /// same `version`) answers as the first time.
+    /// same `version`) answers as the first time. A store that repeats a write by itself answers `Unknown`, not a
+    /// refusal, while an earlier try may still arrive.
     fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> BoxFuture<'a, Result<Version, StoreError>>;
 
     /// As `save`, but removes the value. Floor and version stay.

@@ -48,9 +48,6 @@ pub const ANONYMOUS: Duration = Duration::from_secs(60);
 pub const LOGIN: Duration = Duration::from_secs(15);
 /// Logins of one user that wait for their turn (`busy`), and ends that are not confirmed (E4).
 pub const LOGINS: usize = 8;
-/// From one address in a second: bad tokens and failed resumes without a token; and, counted apart, calls before a login
-/// that choose a key and log nobody in. Then `address_limit`.
-pub const FAILURES_PER_SECOND: u32 = 100;
 /// A renewal with a bad token uses this much of the connection's rate: `flood`.
 pub const BAD_RENEWAL: Duration = Duration::from_secs(1);
 

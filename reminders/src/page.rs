@@ -69,7 +69,8 @@ impl Page {
         let Key::Int(key) = *ctx.key() else { return false };
         let mut table = self.table.clone();
         let is_done = table.change(key, id.clone(), entry);
-        if table != *self.table {
+        // An answered call may have removed the reminder in memory only.
+        if table != *self.table || self.table.is_dirty() {
             *self.table = table;
             self.attempts.retain(|other, attempt| *other != id || attempt.again_ms.is_none());
             // A save that fails ends the activation, and the caller hears `Unknown`.

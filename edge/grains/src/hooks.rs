@@ -21,8 +21,10 @@ const NO_FIELDS: &[u8] = &[0x80];
 
 /// One JOINED or LEFT of a session, and the methods that have yet to hear it.
 pub(crate) struct News {
-    pub(crate) job: Job,
+    job: Job,
     session: u64,
+    /// How many methods the session had, of both kinds.
+    known: usize,
     /// Each with its tries that have failed.
     unheard: Vec<(Hook, u8)>,
 }
@@ -38,20 +40,31 @@ impl News {
     /// `None` for other jobs.
     pub(crate) fn of(job: &Job, hooks: &[Hook]) -> Option<Self> {
         let (Job::Joined(session) | Job::Left(session)) = *job else { return None };
-        let hooks = hooks.iter().filter(|hook| hook.is_left == matches!(job, Job::Left(_)));
-        Some(Self { job: job.clone(), session, unheard: hooks.map(|hook| (hook.clone(), 0)).collect() })
+        let (known, is_left) = (hooks.len(), matches!(job, Job::Left(_)));
+        let hooks = hooks.iter().filter(|hook| hook.is_left == is_left);
+        Some(Self {
+            job: job.clone(),
+            session,
+            known,
+            unheard: hooks.map(|hook| (hook.clone(), 0)).collect(),
+        })
+    }
+
+    /// Whether this is what is left of `job`, and the session has gained no method since.
+    pub(crate) fn is_of(&self, job: &Job, hooks: &[Hook]) -> bool {
+        self.job == *job && self.known == hooks.len()
     }
 
     /// After `Silence`, the job starts again with the news that this returns.
     pub(crate) async fn tell(self, out: Detached, user: String) -> (Done, Option<Self>) {
-        let Self { job, session, unheard } = self;
+        let Self { job, session, known, unheard } = self;
         let calls = unheard.into_iter().map(|(hook, failed)| call(&out, (&user, session), hook, failed));
         let unknown = |end| if let End::Unknown(hook, failed) = end { Some((hook, failed)) } else { None };
         let unheard: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
         if unheard.is_empty() {
             (Done::Yes, None)
         } else {
-            (Done::Silence, Some(Self { job, session, unheard }))
+            (Done::Silence, Some(Self { job, session, known, unheard }))
         }
     }
 }

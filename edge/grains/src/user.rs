@@ -241,7 +241,7 @@ impl User {
         if matches!(job, Job::Grace(_)) {
             self.grace_until = now(ctx).after(grace);
         }
-        let repeated = self.news.take_if(|news| news.job == job).map(|news| *news);
+        let repeated = self.news.take_if(|news| news.is_of(&job, &record.hooks)).map(|news| *news);
         let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
             Some(news) => news.tell(ctx.detached(), ctx.key().to_string()).boxed(),
             None => jobs::work(ctx, &job, &self.session, grace).map(|done| (done, None)).boxed(),

@@ -32,6 +32,9 @@ pub struct Settings {
     pub packets_per_second: u32,
     /// Connections of one address without a login, and their requests in a second.
     pub pending_per_address: u32,
+    /// From one address in a second: bad tokens and failed resumes without a token; and, counted apart, calls before a
+    /// login that choose a key and log nobody in.
+    pub failures_per_second: u32,
 }
 
 /// Checks the tokens of clients (E30).
@@ -188,7 +191,7 @@ impl Policy {
 
     /// Such a call has logged nobody in.
     pub(super) fn chose_key(&self, address: IpAddr, now: BootTime) {
-        self.strangers(address).keys.take(SECOND / limits::FAILURES_PER_SECOND, now);
+        self.strangers(address).keys.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
 
     /// Whether the address may show another token or secret.
@@ -198,7 +201,7 @@ impl Policy {
 
     /// A token or a secret was a guess.
     pub(super) fn failed(&self, address: IpAddr, now: BootTime) {
-        self.strangers(address).failures.take(SECOND / limits::FAILURES_PER_SECOND, now);
+        self.strangers(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
 
     pub(super) fn token(&self, token: &str) -> Result<Token, Reason> {

@@ -153,11 +153,12 @@ impl Connection {
                     let _gave_up = reply.send(self.link.stage());
                 }
                 Input::Move { is_leaving } => self.link.ask_to_move(is_leaving),
-                Input::Close(reason) => {
-                    self.is_shed |= reason == Reason::Memory;
-                    self.link.close(reason.into());
-                }
+                Input::Close(reason) => self.link.close(reason.into()),
             }
+        }
+        if !self.is_shed && self.inbox.is_shed() {
+            self.is_shed = true;
+            self.link.close(Reason::Memory.into());
         }
     }
 
@@ -228,7 +229,7 @@ impl Connection {
         if bytes > ALWAYS_BYTES && !self.is_shed {
             let since = *self.holds_since.get_or_insert(now.boot);
             for inbox in self.hub.holders.hold((since, number), bytes, self.inbox.clone()) {
-                inbox.tell(Input::Close(Reason::Memory));
+                inbox.shed();
             }
         } else if let Some(since) = self.holds_since.take() {
             self.hub.holders.forget((since, number));

@@ -2,7 +2,10 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use futures::task::AtomicWaker;
@@ -28,6 +31,8 @@ pub(super) struct Inbox {
     pub(super) waker: AtomicWaker,
     /// `None` once the connection has ended.
     inputs: Mutex<Option<Vec<Input>>>,
+    /// Its bytes are needed. This is no input: a connection that has ended may still hold what its client does not read.
+    is_shed: AtomicBool,
     /// For operators: who is logged in, from where, since when.
     pub(super) user: OnceLock<Arc<str>>,
     pub(super) from: SocketAddr,
@@ -39,6 +44,7 @@ impl Inbox {
         Self {
             waker: AtomicWaker::new(),
             inputs: Mutex::new(Some(Vec::new())),
+            is_shed: AtomicBool::new(false),
             user: OnceLock::new(),
             from,
             since,
@@ -52,6 +58,15 @@ impl Inbox {
             None => input.too_late(),
         }
         self.waker.wake();
+    }
+
+    pub(super) fn shed(&self) {
+        self.is_shed.store(true, Ordering::SeqCst);
+        self.waker.wake();
+    }
+
+    pub(super) fn is_shed(&self) -> bool {
+        self.is_shed.load(Ordering::SeqCst)
     }
 
     pub(super) fn take(&self) -> Vec<Input> {

@@ -229,7 +229,7 @@ impl Session {
         jobs.extend(match self.announcing {
             Announcing::Reminder => Some(Job::Remind(session)),
             Announcing::Joined => Some(Job::Joined(session)),
-            Announcing::No if is_unsure => self.connection().is_none().then_some(Job::Settle),
+            Announcing::No if is_unsure => Some(Job::Settle),
             Announcing::No => (presence == Presence::Leaving).then_some(Job::Left(session)),
         });
         jobs
@@ -375,6 +375,10 @@ impl Session {
         for hook in hooks {
             if !record.hooks.contains(&hook) {
                 record.is_announced &= hook.is_left;
+                if !hook.is_left && self.announcing == Announcing::Joined {
+                    // The calls under way lack it. They are given up, and made again.
+                    (self.announcing, self.is_unsure) = (Announcing::Reminder, true);
+                }
                 record.hooks.push(hook);
             }
         }

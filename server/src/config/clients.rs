@@ -13,6 +13,7 @@ pub(super) fn check_values(n: &NodeSettings) -> Result<(), Wrong> {
         ("node.client_grace_ms", n.client_grace_ms, 0, LONGEST_MS),
         ("node.client_packets_per_second", n.client_packets_per_second, 1, u32::MAX.into()),
         ("node.client_pending_per_address", n.client_pending_per_address, 1, u32::MAX.into()),
+        ("node.client_failures_per_second", n.client_failures_per_second, 1, u32::MAX.into()),
         ("node.client_buffer_bytes", n.client_buffer_bytes, LEAST_BUFFER_BYTES, u64::MAX),
     ] {
         if value < least {

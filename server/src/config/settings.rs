@@ -250,6 +250,9 @@ settings! {
         client_packets_per_second: u64 = 200_u64;
         /// Connections from one address that have not logged in yet.
         client_pending_per_address: u64 = 1024_u64;
+        /// Bad tokens and failed resumes from one address in a second; and as many calls before a login that choose a
+        /// key and log nobody in.
+        client_failures_per_second: u64 = 100_u64;
         /// Bytes that the node holds for clients: half for connections, half for the newest messages of users and rooms.
         client_buffer_bytes: u64 = 268_435_456_u64;
         /// The metadata members' peer addresses, `host:port`, the same list on every node. Empty: this

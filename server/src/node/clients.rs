@@ -60,6 +60,7 @@ impl Clients {
             },
             packets_per_second: node.client_packets_per_second.try_into().unwrap_or(u32::MAX),
             pending_per_address: node.client_pending_per_address.try_into().unwrap_or(u32::MAX),
+            failures_per_second: node.client_failures_per_second.try_into().unwrap_or(u32::MAX),
         };
         Self { gateway: Gateway::new(deps, settings, routes), buffers, closing: CancellationToken::new() }
     }

@@ -71,12 +71,13 @@ impl Node {
         let leave = async {
             // Now, not at the end: it holds up the store for a moment, and shards that move need the store.
             if let Some(member) = self.plane.member() {
-                member.step_down().await;
+                let _again_at_the_end = tokio::time::timeout(limit / 10, member.step_down()).await;
             }
             // Clients that move still need this node's session and its links to other nodes (E25).
             if let Some(clients) = &self.clients {
                 let within = Duration::from_millis(self.config.node.client_move_ms).min(limit / 2);
-                if tokio::time::timeout(drained_by.since(now), clients.leave(within)).await.is_err() {
+                let left = drained_by.since(self.world.clock.boottime());
+                if tokio::time::timeout(left, clients.leave(within)).await.is_err() {
                     tracing::warn!(node = %self.id(), "clients are still connected");
                 }
             }

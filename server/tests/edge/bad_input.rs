@@ -231,3 +231,30 @@ async fn e32_connections_are_bounded_by_address_in_number_and_in_bytes() {
     let large = "x".repeat(64_000);
     assert_eq!(neighbour.call("test.Player.echo", json!({ "text": large })).await["text"], large);
 }
+
+#[tokio::test]
+async fn c5_a_connection_that_has_ended_gives_up_what_its_client_does_not_read() {
+    const LIMIT_BYTES: u64 = 2 << 20;
+    let alone = Alone::start(|config| {
+        (config.node.client_buffer_bytes, config.node.client_packets_per_second) = (2 * LIMIT_BYTES, 100_000);
+    })
+    .await;
+    let (mut writer, mut hoarders) = (Raw::plain(&alone.node, "ada").await, Vec::new());
+    for _ in 0..10 {
+        writer.call("test.Player.write", json!({ "text": "x".repeat(60_000), "after_ms": 0 })).await;
+    }
+    let held = async || alone.metric("millet_client_buffer_bytes{use=\"connections\"}").await;
+    for _ in 0..6 {
+        // It ends the connection before it.
+        let mut raw = Raw::plain(&alone.node, "ada").await;
+        let calls = alone.metric("millet_client_calls_total").await;
+        for _ in 0..30 {
+            raw.send("test.Player.log", json!({})).await;
+        }
+        let is_stuck =
+            async || alone.metric("millet_client_calls_total").await > calls && held().await > 600_000;
+        until_async("its socket is full", is_stuck, LIMIT).await;
+        hoarders.push(raw);
+    }
+    until_async("the limit holds", async || held().await <= LIMIT_BYTES, LIMIT).await;
+}
