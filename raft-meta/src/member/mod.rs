@@ -6,6 +6,7 @@ mod change;
 mod distance;
 mod drive;
 mod farewell;
+mod forward;
 mod greet;
 mod init;
 mod level;

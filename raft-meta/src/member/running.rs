@@ -1,21 +1,17 @@
 //! The part of a member that runs once it belongs to a cluster: log, groups, leader's duties.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    io,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{Clock, Histogram, NodeId, Revision, limits};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tonic::transport::Channel;
 
 use super::{
     MemberOptions,
     distance::Distances,
     drive::{self, Driver, KeepaliveIn, Steer},
+    forward::Forward,
     greet::Greetings,
     rewrite::write_anew,
 };
@@ -65,8 +61,6 @@ const KEEPALIVES: usize = 4096;
 const STEERS: usize = 64;
 /// Segments from this size on are prepared ahead of need: smaller ones are filled within a sync's time.
 const PREPARE_BYTES: u64 = 4 << 20;
-/// Connections to other members kept for forwarding.
-const FORWARDS: usize = 64;
 
 /// How far the applied `meta` state is, for watchers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -77,28 +71,6 @@ pub(crate) struct Tide {
     pub(crate) events: u64,
     /// Snapshots installed.
     pub(crate) restores: u64,
-}
-
-/// Connections for passing requests on.
-pub(crate) struct Forward {
-    dial: Dial,
-    channels: Mutex<HashMap<String, Channel>>,
-}
-
-impl Forward {
-    /// To whoever is known by this address.
-    pub(crate) fn channel(&self, addr: &str) -> Channel {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(addr) {
-            return channel.clone();
-        }
-        if channels.len() >= FORWARDS {
-            channels.clear();
-        }
-        let channel = self.dial.channel(addr);
-        channels.insert(addr.to_owned(), channel.clone());
-        channel
-    }
 }
 
 /// See the module.
@@ -241,7 +213,7 @@ impl Running {
         let first = first && rosters.iter().all(|(_, roster)| roster.log_end().last == 0);
         let founders = place.founders.iter().map(|(_, addr)| addr.clone()).collect();
         let greetings = Greetings::new(starts, first, founders);
-        let forward = Forward { dial: options.dial.clone(), channels: Mutex::default() };
+        let forward = Forward::new(options.dial.clone());
         let leadership = meta.leadership();
         let (in_flight, state_in_flight) = (Semaphore::new(IN_FLIGHT), Semaphore::new(IN_FLIGHT));
         let member = place.member;

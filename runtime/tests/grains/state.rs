@@ -423,7 +423,8 @@ async fn a_turn_with_one_state_over_the_limit_saves_none_of_its_states() {
 #[tokio::test]
 async fn the_pause_doubles_while_a_store_is_unavailable() {
     let (bench, away) = (Bench::of::<Through>(), StoreError::Unavailable("electing".into()));
-    bench.store.fail_opens.lock().extend(vec![away.clone(); 3]);
+    // Its two states load side by side.
+    bench.store.fail_opens.lock().extend(vec![away.clone(); 2 * 3]);
     bench.store.fail_saves.lock().extend(vec![(away, false); 3]);
     let start = tokio::time::Instant::now();
     assert_eq!(bench.get::<Through>(1).add(5).await, Ok(5));

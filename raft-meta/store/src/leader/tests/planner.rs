@@ -259,7 +259,7 @@ fn r27_shards_have_owners_also_when_every_node_would_have_to_wait() {
 fn revokes_under_way_are_bounded() {
     let mut rig = Rig::new();
     let big = || {
-        let shards = 400;
+        let shards = 1_024;
         vec![crate::machine::tests::decl("Big", millet_core::model::Ownership::Sharded { shards })]
     };
     let (a, mut planner) = (rig.open(1, big()), Planner::new());
@@ -414,10 +414,10 @@ fn r27_shards_moved_by_hand_hold_up_no_others() {
     picks.iter().for_each(|n| planner.steered(&wish(*n, a), at(1)));
     let others = moved(&planner.clone().plan(&rig.machine, at(20)));
     assert!(others.len() == 2 && others.iter().all(|n| !picks.contains(n)), "{picks:?} {others:?}");
-    // A third node gets its share at once, of what is not pinned.
+    // A third node gets the first wave of its share at once, of what is not pinned.
     rig.join(3);
     let joins = moved(&planner.clone().plan(&rig.machine, at(2)));
-    assert!(joins.len() == 3 && joins.iter().all(|n| !picks.contains(n)), "{picks:?} {joins:?}");
+    assert!(joins.len() == 2 && joins.iter().all(|n| !picks.contains(n)), "{picks:?} {joins:?}");
     joins.iter().for_each(|n| planner.steered(&wish(*n, a), at(2)));
     let others = moved(&planner.plan(&rig.machine, at(2)));
     assert!(others.len() == 2 && others.iter().all(|n| !joins.contains(n)), "{joins:?} {others:?}");
