@@ -1,5 +1,5 @@
 //! What it costs that an engine which was not closed is rebuilt: the time a member needs to serve again after
-//! it was killed, by the rows of its snapshot and the entries of its log. docs/operations.md has the figures.
+//! it was killed, by the rows of its snapshot and the entries of its log. Figures: docs/operate/members.md.
 
 use std::{io::Cursor, time::Instant};
 

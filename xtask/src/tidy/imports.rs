@@ -58,6 +58,7 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
     ("millet-torture", &[INSIDE, PROOF]),
     ("hello", &[&["millet", "millet-stub-gen"]]),
     ("chat", &[&["millet"]]),
+    ("guide", &[&["millet"]]),
     ("realm", &[&["millet", "millet-stub-gen"]]),
     (
         "millet-benches",

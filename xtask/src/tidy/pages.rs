@@ -1,5 +1,5 @@
-//! The pages that must list everything: errors, configuration keys, and the feature table. Also what
-//! the README shows, and links between pages.
+//! The pages that must list everything: errors and configuration keys. Also the code that pages show, and links
+//! between pages.
 
 use super::{
     Finding, Tree,
@@ -7,27 +7,26 @@ use super::{
     source::blank,
 };
 
-/// Rows of the feature table.
-const FEATURES: u32 = 131;
-
 const ERRORS_SOURCE: &str = "core/src/error.rs";
 const ERRORS: &str = "docs/errors.md";
 const CONFIG_SOURCE: &str = "server/src/config";
 const CONFIG: &str = "docs/config.md";
-const FEATURE_PAGE: &str = "docs/features.md";
-const WALKS: &[&str] = &["docs/architecture.md", "docs/status.md"];
+const WALKS: &[&str] = &["docs/architecture.md"];
 const README: &str = "README.md";
 const README_SOURCE: &str = "samples/hello/src/main.rs";
-/// Pages with Rust code, and the compiled files that it is taken from.
+/// Pages with Rust code, and the compiled file or folder that it is taken from.
 const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
+    ("docs/grains.md", "samples/guide/src"),
+    ("docs/calling.md", "samples/guide/src"),
+    ("docs/testing.md", "samples/guide/src"),
     ("docs/reminders.md", "server/tests/edge/grains.rs"),
 ];
 
 /// Checks every page.
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    [errors(tree), config(tree), features(tree), readme(tree), links(tree), walk(tree)].concat()
+    [errors(tree), config(tree), readme(tree), links(tree), walk(tree)].concat()
 }
 
 fn errors(tree: &Tree) -> Vec<Finding> {
@@ -112,59 +111,16 @@ fn setting(line: &str) -> Option<(String, String)> {
     is_key.then(|| (key.to_owned(), plain))
 }
 
-fn features(tree: &Tree) -> Vec<Finding> {
-    let page = tree.get(FEATURE_PAGE).map_or("", String::as_str);
-    let mut found = Vec::new();
-    for id in 1..=FEATURES {
-        let Some((line, cells)) = row(page, &id.to_string()) else {
-            found.push(Finding::new(FEATURE_PAGE, format!("has no row for feature {id}")));
-            continue;
-        };
-        let [.., state, shown] = cells.as_slice() else {
-            continue;
-        };
-        match *state {
-            "planned" => {}
-            "works" | "partly" => found.extend(shown_by(tree, id, line, shown)),
-            _ => found.push(Finding::line(
-                FEATURE_PAGE,
-                line,
-                format!("feature {id} is {state:?}; it works, works partly, or is planned"),
-            )),
-        }
-    }
-    found
-}
-
-/// A feature that is claimed to work names the file or the test that shows it.
-fn shown_by(tree: &Tree, id: u32, line: usize, shown: &str) -> Vec<Finding> {
-    let cited: Vec<&str> = quoted(shown).filter(|word| word.contains("::") || word.contains('/')).collect();
-    if cited.is_empty() {
-        return vec![Finding::line(
-            FEATURE_PAGE,
-            line,
-            format!("feature {id} names no file or test that shows it"),
-        )];
-    }
-    let exists = |word: &str| {
-        test_exists(tree, word)
-            || tree.contains_key(word)
-            || tree.keys().any(|path| path.starts_with(&format!("{}/", word.trim_end_matches('/'))))
-    };
-    let gone = cited.into_iter().filter(|word| !exists(word));
-    gone.map(|word| {
-        Finding::line(FEATURE_PAGE, line, format!("feature {id} cites {word}, which is not here"))
-    })
-    .collect()
-}
-
 /// Pages show code that is compiled: each Rust block is a part of the page's sample, word for word.
 fn readme(tree: &Tree) -> Vec<Finding> {
     let text = |path| tree.get(path).map_or("", String::as_str);
     let strays = |&(page, sample): &(&'static str, &'static str)| {
         let blocks = text(page).split("```rust\n").skip(1).filter_map(|rest| rest.split("\n```").next());
+        let has = move |block: &str| {
+            tree.iter().any(|(path, code)| path.starts_with(sample) && code.contains(block))
+        };
         blocks
-            .filter(move |block| !text(sample).contains(block.trim_end()))
+            .filter(move |block| !has(block.trim_end()))
             .map(move |_| Finding::new(page, format!("shows code that is not in {sample} word for word")))
     };
     SAMPLES.iter().flat_map(strays).collect()
@@ -258,26 +214,6 @@ mod tests {
         assert!(
             config(&tree(&[])).first().is_some_and(|finding| finding.to_string().contains("no settings!"))
         );
-    }
-
-    #[test]
-    fn a_missing_feature_row_is_found() {
-        assert_eq!(
-            features(&tree(&[(FEATURE_PAGE, "| 1 | a | planned | – |\n")])).len(),
-            FEATURES as usize - 1
-        );
-    }
-
-    #[test]
-    fn a_feature_that_works_must_show_it() {
-        let rows = |first: &str| {
-            (2..=FEATURES).fold(first.to_owned(), |page, id| format!("{page}| {id} | a | planned | – |\n"))
-        };
-        let says = |first: &str| features(&tree(&[(FEATURE_PAGE, &rows(first)), ("core/src/id.rs", "")]));
-        assert_eq!(says("| 1 | a | works | `core/src/id.rs` |\n"), []);
-        assert_eq!(says("| 1 | a | works | it does |\n").len(), 1);
-        assert_eq!(says("| 1 | a | partly | `core/src/gone.rs` |\n").len(), 1);
-        assert_eq!(says("| 1 | a | nearly | `core/src/id.rs` |\n").len(), 1);
     }
 
     #[test]

@@ -14,7 +14,7 @@
 //! **What that costs.** A close reads all rows and all files, an open after it does too. Any other start,
 //! after `kill -9` as after a power cut, rebuilds: it reads the group's snapshot file, writes its rows into an
 //! empty sled and applies the log from there. That is proportional to the snapshot, whatever was in the
-//! engine; docs/operations.md has figures.
+//! engine; docs/operate/members.md has figures.
 
 use std::{
     io,
