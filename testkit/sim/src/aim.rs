@@ -131,7 +131,9 @@ impl Aim {
                 params.skewed = false;
             }
             Self::Watch => {
-                params.kinds = vec![Kind::Partition, Kind::Stall, Kind::Reset, Kind::Reset, Kind::Reset];
+                // A watch takes a member that lags only while no other has a leader either.
+                params.kinds =
+                    vec![Kind::Partition, Kind::Stall, Kind::Stall, Kind::Reset, Kind::LeaderCrash];
                 (params.at_once, params.gap_ms) = (3, 200);
                 params.split = false;
             }
