@@ -25,8 +25,8 @@ pub enum Outcome {
     Paid,
     /// The account lacks so many coins.
     Missing(u64),
-    /// The account has not paid. The customer may try again.
-    NotPaid,
+    /// This attempt has not reached the account. An earlier one may have.
+    NotTried,
     /// The account may have paid. The customer must repeat the same order.
     Repeat,
 }
@@ -40,7 +40,7 @@ impl Cart {
             Ok(()) => {}
             Err(CallError::App(too_poor)) => return Outcome::Missing(too_poor.missing),
             Err(CallError::Platform(e)) => match e.ran() {
-                Ran::No => return Outcome::NotPaid,
+                Ran::No => return Outcome::NotTried,
                 Ran::Yes | Ran::Unknown => return Outcome::Repeat,
             },
         }
