@@ -2,9 +2,12 @@
 // `error`, `heartbeat`, `onKick`, `close`, `answer ID` and the pushes in `events`. It returns `send` and `close`.
 
 import { spawn } from "node:child_process";
+import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
+import { PassThrough } from "node:stream";
 import { fileURLToPath } from "node:url";
 import { runInNewContext } from "node:vm";
 
@@ -43,15 +46,35 @@ function page() {
   return runInNewContext(`var window = this; ${script}; require("boot"); window.pomelo`, globals);
 }
 
+/**
+ * pypomelo drops the packets that it has not handled yet when it sees the socket's end, so on a busy machine it loses
+ * the farewell. It therefore talks through a relay, which passes bytes on at once and the end after the farewell.
+ */
 function pypomelo({ host, port }, tell) {
-  const bridge = fileURLToPath(new URL("bridge.py", import.meta.url));
-  const child = spawn("python3", [bridge, host, port], { env: { ...process.env, PYTHONPATH: `${installed}/python` } });
-  createInterface(child.stdout).on("line", (line) => tell(...JSON.parse(line)));
-  // Shown if a test fails. The client logs a failed assertion of its own after every farewell.
-  child.stderr.on("data", (text) => tell("log", String(text)));
-  child.stdin.on("error", (error) => tell("log", error.message));
-  child.on("close", () => tell("close"));
-  return { send: (...command) => child.stdin.write(`${JSON.stringify(command)}\n`), close: () => child.stdin.end() };
+  const [commands, news] = [new PassThrough(), new EventEmitter()];
+  const kicked = once(news, "onKick");
+  const relay = createServer((client) => {
+    const node = connect(port, host);
+    for (const socket of [client, node]) socket.setNoDelay().on("error", (error) => tell("log", error.message));
+    client.pipe(node).pipe(client, { end: false });
+    node.on("close", () => kicked.then(() => client.end()));
+    relay.close();
+  });
+  relay.listen(0, host, () => {
+    const bridge = fileURLToPath(new URL("bridge.py", import.meta.url));
+    const env = { ...process.env, PYTHONPATH: `${installed}/python` };
+    const child = spawn("python3", [bridge, host, relay.address().port], { env });
+    createInterface(child.stdout).on("line", (line) => {
+      const [event, body] = JSON.parse(line);
+      tell(event, body);
+      news.emit(event);
+    });
+    // Shown if a test fails.
+    child.stderr.on("data", (text) => tell("log", String(text)));
+    commands.pipe(child.stdin).on("error", (error) => tell("log", error.message));
+    child.on("close", () => relay.close(() => tell("close")));
+  });
+  return { send: (...command) => commands.write(`${JSON.stringify(command)}\n`), close: () => commands.end() };
 }
 
 const ClientWebsocket = require("pomelo-client-websocket");
