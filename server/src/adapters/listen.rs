@@ -5,6 +5,7 @@
 //! - `routers`: the same for programs that serve a `Router` of tonic.
 
 mod connections;
+mod linger;
 mod protocol;
 mod routers;
 

@@ -4,7 +4,10 @@ use std::{
     future::{Future, pending},
     io,
     pin::pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -22,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{body::Body, transport::server::Connected as _};
 use tower::{Service, ServiceExt as _};
 
-use super::{Port, Speaks, protocol};
+use super::{Port, Speaks, linger::Lingering, protocol};
 use crate::world::{Accepted, Incoming, Listener};
 
 /// An error that nobody looks into.
@@ -121,7 +124,9 @@ async fn connection<S>(
     S::Future: Send + 'static,
     S::Error: Into<BoxError>,
 {
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    let in_peace = Arc::new(AtomicBool::new(false));
+    let io = TokioIo::new(Lingering::new(io, in_peace.clone()));
+    let mut serving = pin!(builder.serve_connection(io, service));
     let old = async {
         match age {
             Some(age) => tokio::time::sleep(age).await,
@@ -136,6 +141,7 @@ async fn connection<S>(
     let ended = match ended {
         Some(ended) => ended,
         None => {
+            in_peace.store(true, Ordering::Relaxed);
             serving.as_mut().graceful_shutdown();
             tokio::time::timeout(LAST_CALLS, serving).await.unwrap_or(Ok(()))
         }
@@ -180,7 +186,10 @@ mod tests {
     use super::*;
     use crate::world::{Net as _, OsNet};
 
+    const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    const DATA: u8 = 0;
     const HEADERS: u8 = 1;
+    const SETTINGS: u8 = 4;
     const PING: u8 = 6;
     const GOAWAY: u8 = 7;
     const WINDOW_UPDATE: u8 = 8;
@@ -225,8 +234,7 @@ mod tests {
         let serving = serve_service(port, service, listener, pending(), Duration::ZERO);
         let calling = async {
             let mut io = TcpStream::connect(addr).await.expect("connects");
-            let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-            io.write_all(&[&preface[..], &frame(HEADERS, 5, 1, REQUEST)].concat()).await.expect("open");
+            io.write_all(&[PREFACE, &frame(HEADERS, 5, 1, REQUEST)].concat()).await.expect("open");
             let last = next(&mut io, PING, 0).await;
             let late = [frame(HEADERS, 5, 3, REQUEST), frame(WINDOW_UPDATE, 0, 3, &[0, 0, 0, 9])].concat();
             let behind = [frame(PING, 1, 0, &last), late, frame(PING, 0, 0, b"have you")].concat();
@@ -239,6 +247,34 @@ mod tests {
             () = serving => panic!("nobody has stopped it"),
             () = calling => {}
         }
+    }
+
+    /// A client whose write fails does not read that its calls have not run.
+    #[tokio::test]
+    async fn a_client_may_still_write_after_the_last_goaway_but_does_not_hold_the_port() {
+        let listener = OsNet.bind("127.0.0.1:0").await.expect("a free port");
+        let addr = listener.local_addr().expect("bound");
+        let service = tower::service_fn(|_: Request<Body>| pending::<Result<Response<Body>, Infallible>>());
+        let (port, stop) = (Port::new("test", Speaks::Calls), CancellationToken::new());
+        let serving = serve_service(port, service, listener, stop.cancelled(), LAST_CALLS);
+        let calling = async {
+            let mut io = TcpStream::connect(addr).await.expect("connects");
+            io.set_nodelay(true).expect("open");
+            io.write_all(PREFACE).await.expect("open");
+            next(&mut io, SETTINGS, 1).await;
+            stop.cancel();
+            let last = next(&mut io, PING, 0).await;
+            let late = [frame(PING, 1, 0, &last), frame(HEADERS, 4, 1, REQUEST)].concat();
+            io.write_all(&late).await.expect("open");
+            assert_eq!(next(&mut io, GOAWAY, 0).await, [0; 8], "no stream was taken");
+            io.read_to_end(&mut Vec::new()).await.expect("the port has said all");
+            for _ in 0..10 {
+                io.write_all(&frame(DATA, 0, 1, b"body")).await.expect("no reset");
+            }
+            io
+        };
+        let both = tokio::time::timeout(LAST_CALLS / 2, async { tokio::join!(serving, calling) });
+        let ((), _still_open) = both.await.expect("the port ends by itself");
     }
 
     #[test]
