@@ -79,6 +79,19 @@ async fn r4_calls_are_refused_while_a_due_timer_waits_for_the_thaw() {
     until_async("the other fires", async || bench.get::<A>(1).get().await == Ok(1), LONG).await;
 }
 
+/// R4: a call does not queue behind a turn that is still at work, and knows nothing of the freeze yet.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r4_calls_are_refused_while_a_turn_is_at_work() {
+    let bench = Bench::of::<A>();
+    let (release, turn) = hold::<A>(&bench).await;
+    bench.owners.freeze();
+    let heard = bench.get::<A>(1).with_deadline(LONG).add(1).now_or_never().expect("answered at once");
+    assert!(matches!(kind(heard), ErrorKind::Unavailable { .. }));
+    bench.owners.thaw();
+    release.notify_one();
+    turn.await.expect("no panic").expect("runs");
+}
+
 /// R4: neither the call that begins an activation nor one behind it waits for the thaw with it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r4_calls_are_refused_while_a_birth_waits_for_the_thaw() {

@@ -276,6 +276,25 @@ async fn r2_a_sharded_grain_saves_after_its_cleared_row_was_swept() {
     assert_eq!(stored::<Stub>(&bench, 1, "one").await.as_deref(), Some("5"));
 }
 
+/// Only a sharded grain's row that was there can have been swept. Any other save that finds no row is not repeated.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r2_a_missing_row_that_no_sweep_explains_fails_the_save() {
+    use millet_core::store::Version;
+    let no_row = |given| (StoreError::Version { given: Version(given), stored: Version(0) }, false);
+
+    let leased = Bench::of::<Through>();
+    leased.get::<Through>(1).add(5).await.expect("runs");
+    leased.store.fail_saves.lock().push_back(no_row(1));
+    assert!(matches!(kind(leased.get::<Through>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_eq!(leased.store.count("save"), 2);
+
+    let sharded = Bench::of::<Stub>();
+    sharded.owners.sharded.lock().insert(Stub::NAME.into(), Grant { generation: 1, index: 50 });
+    sharded.store.fail_saves.lock().push_back(no_row(0));
+    assert!(matches!(kind(sharded.get::<Stub>(1).add(1).await), ErrorKind::Unknown { .. }));
+    assert_eq!(sharded.store.count("save"), 1);
+}
+
 /// The next owner has raised the shard's floor only, and never touched this grain.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r2_a_sharded_grains_save_is_fenced_by_its_shards_floor() {
