@@ -39,7 +39,7 @@ struct Field {
     message: Option<usize>,
 }
 
-include!(concat!(env!("OUT_DIR"), "/shapes.rs"));
+include!("../generated/shapes.rs");
 
 fn shape_of<M: Name>() -> Option<&'static Shape> {
     SHAPES.iter().find(|s| s.name.strip_prefix(M::PACKAGE).and_then(|n| n.strip_prefix('.')) == Some(M::NAME))

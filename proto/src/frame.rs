@@ -19,7 +19,7 @@ use crate::{
 /// Client and server of the service `Peer`, with frames of this kind.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod generated {
-    include!(concat!(env!("OUT_DIR"), "/millet.v1.Peer.rs"));
+    include!("../generated/millet.v1.Peer.rs");
 }
 pub use generated::{peer_client, peer_server};
 

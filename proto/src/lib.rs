@@ -22,17 +22,17 @@ pub use generated::{admin::v1 as admin, v1 as wire};
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod generated {
     pub mod v1 {
-        tonic::include_proto!("millet.v1");
+        include!("../generated/millet.v1.rs");
     }
     pub mod admin {
         pub mod v1 {
-            tonic::include_proto!("millet.admin.v1");
+            include!("../generated/millet.admin.v1.rs");
         }
     }
 }
 
 /// The descriptor set of every Millet contract, for reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/millet.bin"));
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/millet.bin");
 
 /// A wire value that no domain value stands for.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

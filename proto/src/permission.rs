@@ -2,7 +2,7 @@
 
 pub use crate::admin::Permission;
 
-include!(concat!(env!("OUT_DIR"), "/permissions.rs"));
+include!("../generated/permissions.rs");
 
 /// What the caller of this method (`/package.Service/Method`) must be allowed to do; `None`: nobody may call it
 /// on the admin listener.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use millet_core::{
     GrainType, KeyKind,
     control::{Rule, off},
 };
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use crate::{Farewell, Reason, protocol::ConnectionId, stream::Position};
 
@@ -18,8 +18,8 @@ pub struct SecretHash(pub [u32; 4]);
 impl SecretHash {
     /// Hashes a secret.
     pub fn of(secret: &str) -> Self {
-        let hash = digest(&SHA256, secret.as_bytes());
-        let (words, _) = hash.as_ref().as_chunks();
+        let hash = Sha256::digest(secret);
+        let (words, _) = hash.as_slice().as_chunks();
         Self(std::array::from_fn(|at| u32::from_be_bytes(words[at])))
     }
 }

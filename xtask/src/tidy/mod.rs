@@ -83,6 +83,7 @@ fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if name == "target"
             || name == "node_modules"
+            || path.ends_with("proto/generated")
             || (name.starts_with('.') && !matches!(name.as_str(), ".ci" | ".cargo" | ".github"))
         {
             continue;

@@ -23,7 +23,6 @@ const INSIDE: &[&str] = &[
 const OUTSIDE: &[(&str, &str)] = &[
     ("server/src/world", "the World implementation itself"),
     ("stub-gen/src", "runs in build scripts, never in a node"),
-    ("proto/build.rs", "runs at build time"),
     ("stub-gen/contracts", "what users write, and their build script"),
 ];
 

@@ -41,6 +41,7 @@ const TWICE: &[(&str, &str)] = &[
     ("logos-derive", "protox and prost-reflect"),
     ("parking_lot", "sled keeps 0.11"),
     ("parking_lot_core", "sled keeps 0.11"),
+    ("sha2", "the Raft library keeps 0.10"),
     ("siphasher", "hashring keeps 0.3"),
     ("syn", "derive macros of two generations"),
     ("untrusted", "aws-lc-rs names 0.7 for a feature that is off"),

@@ -1,33 +1,54 @@
-//! Compiles the wire contracts with protox, so that no protoc is needed, and writes down what of each
-//! message repeats (`src/codec.rs`).
-use std::fmt::Write as _;
+//! `generated/` is what the contracts in `proto/` compile to. It is checked in, so that no user builds a compiler for
+//! them. After a change of a contract: `MILLET_WRITE_WIRE=1 cargo test -p millet-proto --test generated`.
+
+use std::{collections::BTreeMap, ffi::OsString, fmt::Write as _, fs, path::Path};
 
 use prost::Message as _;
 use protox::prost_reflect::DescriptorPool;
 use tonic_prost_build::manual;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto");
+#[test]
+fn the_checked_in_code_is_what_the_contracts_compile_to() {
+    let (kept, fresh) = (Path::new("generated"), tempfile::tempdir().expect("a folder"));
+    if std::env::var_os("MILLET_WRITE_WIRE").is_some() {
+        generate(kept).expect("the contracts compile");
+    }
+    generate(fresh.path()).expect("the contracts compile");
+    let (kept, fresh) = (files(kept), files(fresh.path()));
+    assert!(kept.keys().eq(fresh.keys()), "{:?} are checked in, {:?} generated", kept.keys(), fresh.keys());
+    for (name, bytes) in &fresh {
+        let again = "MILLET_WRITE_WIRE=1 cargo test -p millet-proto --test generated";
+        assert!(kept[name] == *bytes, "generated/{} is out of date; write it again: {again}", name.display());
+    }
+}
+
+fn files(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
+    let entries = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry"));
+    entries.map(|entry| (entry.file_name(), fs::read(entry.path()).expect("a file"))).collect()
+}
+
+/// Compiles the contracts, and writes down which fields of each message repeat (`src/codec.rs`).
+fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let files = FILES.map(|f| format!("{f}.proto"));
     let mut compiler = protox::Compiler::new(["proto"])?;
     // With their comments: reflection and the documentation show them.
     compiler.include_imports(true).include_source_info(true).open_files(&files)?;
     let set = compiler.file_descriptor_set();
-    let out = std::path::PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is set by cargo")?);
     // Encoded by the compiler: prost would drop the permissions, which are extensions.
-    std::fs::write(out.join("millet.bin"), compiler.encode_file_descriptor_set())?;
-    std::fs::write(out.join("permissions.rs"), permissions(&compiler.descriptor_pool()))?;
-    std::fs::write(
+    fs::write(out.join("millet.bin"), compiler.encode_file_descriptor_set())?;
+    fs::write(out.join("permissions.rs"), permissions(&compiler.descriptor_pool()))?;
+    fs::write(
         out.join("shapes.rs"),
         shapes(&prost_types::FileDescriptorSet::decode(&*set.encode_to_vec())?),
     )?;
     let mut prost = tonic_prost_build::Config::new();
     prost.enable_type_names();
     tonic_prost_build::configure()
+        .out_dir(out)
         .bytes(".")
         .codec_path("crate::codec::Bounded")
         .compile_fds_with_config(set, prost)?;
-    lanes();
+    lanes(out);
     Ok(())
 }
 
@@ -50,13 +71,13 @@ const FILES: [&str; 15] = [
 ];
 
 /// The service `Peer` once more, with frames that the transport reads and writes itself (`src/frame.rs`).
-fn lanes() {
+fn lanes(out: &Path) {
     let frame = "crate::frame::Frame";
     let lane =
         manual::Method::builder().name("lane").route_name("Lane").client_streaming().server_streaming();
     let lane = lane.input_type(frame).output_type(frame).codec_path("crate::frame::Frames").build();
     let peer = manual::Service::builder().package("millet.v1").name("Peer").method(lane).build();
-    manual::Builder::new().compile(&[peer]);
+    manual::Builder::new().out_dir(out).compile(&[peer]);
 }
 
 /// Every method that declares what its caller must be allowed to do.
