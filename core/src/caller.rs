@@ -10,17 +10,17 @@ use crate::{BootTime, BoxFuture, GrainId, MethodId, Outcome, RequestId};
 /// A call made by name, arguments already encoded.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// To whom.
+    /// The grain that is called.
     pub target: GrainId,
-    /// Which method.
+    /// The id of the method to run.
     pub method: MethodId,
-    /// Encoded arguments.
+    /// The method's arguments, encoded as its interface says.
     pub args: Bytes,
-    /// Kept over retries.
+    /// The request's id, which stays the same over retries.
     pub request: RequestId,
     /// On this process's boot clock.
     pub deadline: BootTime,
-    /// Request context.
+    /// The request context: names and values that travel with the call.
     pub context: Arc<Vec<(String, String)>>,
 }
 

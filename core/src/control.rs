@@ -42,7 +42,7 @@ pub enum Rule {
     R23,
     /// One grant per grain and entry.
     R24,
-    /// The exit check.
+    /// The session is checked before an output leaves an activation (the exit check).
     Exit,
     /// Stores refuse lower tokens.
     Fence,
@@ -105,7 +105,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// All of them.
+    /// Every rule that can be switched off.
     pub const ALL: [Rule; 44] = [
         Rule::R1,
         Rule::R2,
@@ -203,7 +203,7 @@ pub enum Point {
 }
 
 impl Point {
-    /// All of them.
+    /// Every variant of this enum.
     pub const ALL: [Point; 8] = [
         Point::ExitChecked,
         Point::FrameChecked,
@@ -243,11 +243,11 @@ pub fn on_points(hook: fn(Point)) {
 pub struct Accepted<'a> {
     /// The log entry, and the operation's position in it: the same on every member.
     pub at: (u64, usize),
-    /// Whose state.
+    /// The grain whose state was opened or written.
     pub grain: &'a GrainId,
     /// Which of its states.
     pub slot: &'a str,
-    /// Under which token.
+    /// The fencing token that the operation carried.
     pub token: Token,
     /// The version that a write became; `None` for an open.
     pub version: Option<Version>,

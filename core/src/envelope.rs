@@ -48,13 +48,13 @@ impl Chain {
 /// One message to a grain.
 #[derive(Clone, Debug)]
 pub struct Envelope {
-    /// To whom.
+    /// The grain that is called.
     pub target: GrainId,
-    /// Which method.
+    /// The id of the method to run.
     pub method: MethodId,
-    /// Encoded arguments.
+    /// The method's arguments, encoded as its interface says.
     pub args: Bytes,
-    /// Kept over retries.
+    /// The request's id, which stays the same over retries.
     pub request: RequestId,
     /// No turn starts at or after this instant of the *receiver's* boot clock.
     pub deadline: BootTime,

@@ -20,7 +20,7 @@ pub struct Grant {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Epoch {
-    /// The lease.
+    /// The grant of the lease that the activation runs under.
     pub grant: Grant,
     /// A per-process counter: every activation has a new one.
     pub activation: u32,

@@ -50,7 +50,7 @@ pub enum ErrorKind {
     Overloaded {
         /// When to try again.
         retry_after: Duration,
-        /// Which queue.
+        /// Names the queue that is full.
         what: String,
     },
     /// The deadline passed before the turn started.
@@ -77,7 +77,7 @@ pub enum ErrorKind {
     },
     /// The type has no such method.
     NoSuchMethod {
-        /// Type and method.
+        /// The type and the method that were asked for.
         method: String,
     },
     /// The key is not one of this type's.
@@ -296,7 +296,7 @@ impl PlatformError {
         self.kind().ran()
     }
 
-    /// Takes it apart.
+    /// Splits it into its kind and the grain that failed, if there is one.
     pub fn into_parts(self) -> (ErrorKind, Option<GrainId>) {
         *self.0
     }
@@ -394,7 +394,7 @@ impl std::error::Error for Refusal {}
 /// An application error in wire form.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AppError {
-    /// Contract-first.
+    /// Contract-first: the refusal that the method returned.
     Refusal(Refusal),
     /// Rust-first: the method's own error type, named-field MessagePack.
     Encoded(Bytes),

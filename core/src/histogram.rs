@@ -86,7 +86,7 @@ impl Histogram {
 pub struct Distribution {
     /// How many fell into each bucket; not cumulative.
     pub counts: [u64; BUCKETS],
-    /// All durations together.
+    /// The sum of all recorded durations.
     pub sum: Duration,
 }
 

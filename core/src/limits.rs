@@ -43,7 +43,7 @@ pub const TELLS: usize = 65_536;
 pub const CHAIN_FRAMES: usize = 32;
 /// Entries and total bytes of a request's context.
 pub const CONTEXT_ENTRIES: usize = 16;
-/// See [`CONTEXT_ENTRIES`].
+/// Total bytes of a request's context.
 pub const CONTEXT_BYTES: usize = 4096;
 /// A call without a deadline of its own gets this one.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
@@ -87,7 +87,7 @@ pub const TOTAL_SHARDS: usize = 1_048_576;
 /// Shortest and longest time to live of a session; wishes beyond are cut. Below the shortest no
 /// failover of the metadata leader fits, beyond the longest a dead node's grains are gone too long.
 pub const SESSION_TTL_MIN: Duration = Duration::from_millis(500);
-/// See [`SESSION_TTL_MIN`].
+/// The longest time to live of a session; a longer wish is cut to this.
 pub const SESSION_TTL_MAX: Duration = Duration::from_secs(60);
 /// Snowflake worker ids: 10 bits.
 pub const WORKERS: u16 = 1024;

@@ -84,7 +84,7 @@ impl Tables {
         self.generations.insert(ty.clone(), token.epoch.grant.generation);
     }
 
-    /// See [`StateStore::open`].
+    /// Refuses a token below the floor, raises the floor to it, and returns the value and its version.
     pub fn open(&mut self, grain: &GrainId, slot: &str, token: Token) -> Result<Stored, StoreError> {
         self.admit(&grain.ty, None, token)?;
         let row = self.rows.entry((grain.clone(), slot.to_owned())).or_default();
@@ -97,7 +97,7 @@ impl Tables {
         Ok(stored)
     }
 
-    /// See [`StateStore::open_shard`].
+    /// Raises one floor for all keys of a shard.
     pub fn open_shard(
         &mut self,
         ty: &GrainType,
@@ -112,7 +112,7 @@ impl Tables {
         Ok(())
     }
 
-    /// See [`StateStore::load`].
+    /// Reads a value under its shard's floor, and writes nothing.
     pub fn load(
         &self,
         grain: &GrainId,

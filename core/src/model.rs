@@ -22,7 +22,7 @@ pub enum Ownership {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct TypeDecl {
-    /// The type.
+    /// The grain type that is declared.
     pub ty: GrainType,
     /// Its ownership mode and shard count: a node whose declaration differs from the cluster's row is
     /// not eligible for the type.
@@ -37,7 +37,7 @@ pub struct TypeDecl {
 pub struct NodeInfo {
     /// From its data directory.
     pub id: NodeId,
-    /// For people.
+    /// The name that people see for the node.
     pub name: String,
     /// Where other nodes reach it, `host:port`.
     pub peer_addr: String,
@@ -57,7 +57,7 @@ pub enum SessionState {
     Alive,
     /// Leaving: keeps what it holds, is chosen for nothing new.
     Draining,
-    /// Ended.
+    /// The session has ended for good.
     Dead,
 }
 
@@ -65,9 +65,9 @@ pub enum SessionState {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionInfo {
-    /// The session.
+    /// The session's id.
     pub id: SessionId,
-    /// Whose it is.
+    /// The node that holds the session.
     pub node: NodeInfo,
     /// How it stands; never `Dead` in a view.
     pub state: SessionState,
@@ -77,7 +77,7 @@ pub struct SessionInfo {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct TypeRow {
-    /// The type.
+    /// The grain type that this row describes.
     pub ty: GrainType,
     /// Mode and shard count in force.
     pub ownership: Ownership,
@@ -95,18 +95,18 @@ pub enum ShardState {
     Free,
     /// Held. An owner whose session has ended counts as none.
     Assigned {
-        /// By whom.
+        /// The session that holds the shard.
         session: SessionId,
-        /// Under which grant.
+        /// The grant under which the session holds the shard.
         grant: Grant,
     },
     /// Asked back from its holder, to be given to `to` once the holder has acknowledged.
     Revoking {
         /// Who still holds it.
         session: SessionId,
-        /// Under which grant.
+        /// The grant under which the session holds the shard.
         grant: Grant,
-        /// Who gets it.
+        /// The session that gets the shard next.
         to: SessionId,
     },
 }
@@ -134,9 +134,9 @@ pub enum Change {
     Type(TypeRow),
     /// A shard's row changed.
     Shard {
-        /// The type.
+        /// The grain type that the shard belongs to.
         ty: GrainType,
-        /// The shard.
+        /// The shard whose row changed.
         shard: ShardId,
         /// How it stands now.
         state: ShardState,
@@ -146,7 +146,7 @@ pub enum Change {
 /// Everything that one log entry changed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchEvent {
-    /// The entry.
+    /// The log entry that made these changes.
     pub revision: Revision,
     /// In the order they happened.
     pub changes: Vec<Change>,
@@ -159,7 +159,7 @@ pub struct ViewSnapshot {
     pub revision: Revision,
     /// Every living session.
     pub sessions: Vec<SessionInfo>,
-    /// Every type.
+    /// The row of every grain type.
     pub types: Vec<TypeRow>,
     /// Every shard that is not `Free`.
     pub shards: Vec<(GrainType, ShardId, ShardState)>,
@@ -184,7 +184,7 @@ pub struct OpenSession {
     pub incarnation: u128,
     /// Counts up with every session the process asks for.
     pub attempt: u32,
-    /// Who asks.
+    /// The node that asks for the session.
     pub node: NodeInfo,
     /// Wished time to live; fixed for the session's life.
     pub ttl: Duration,
@@ -194,7 +194,7 @@ pub struct OpenSession {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct WorkerLease {
-    /// 0 to 1023.
+    /// The worker id, from 0 to 1023.
     pub worker: u16,
     /// Ids may only be issued for wall-clock milliseconds *above* this: earlier ones may be taken.
     pub after_ms: u64,
@@ -214,7 +214,7 @@ pub struct OpenedSession {
 /// A node's sign of life.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Keepalive {
-    /// The session.
+    /// The session to renew.
     pub session: SessionId,
     /// Rises with every new keepalive; a hedged repeat keeps its number (R5).
     pub number: u64,
@@ -242,11 +242,11 @@ pub enum Verdict {
 /// The answer to a keepalive, made from the applied Tick (R6).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeepaliveAnswer {
-    /// The session.
+    /// The session that the keepalive was for.
     pub session: SessionId,
-    /// The keepalive answered.
+    /// The number of the keepalive that is answered.
     pub number: u64,
-    /// Renewed or Dead.
+    /// Whether the session was renewed, was not renewed, or has ended.
     pub verdict: Verdict,
     /// The revision of its Tick.
     pub revision: Revision,

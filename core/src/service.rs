@@ -59,17 +59,17 @@ pub trait Event {
 /// What is known of an interface without its types: for the gateway's registry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ServiceInfo {
-    /// [`Service::NAME`].
+    /// The declared grain type name, such as `realm.Player`.
     pub name: &'static str,
-    /// [`Service::KEYS`].
+    /// The kind of key that its grains have.
     pub keys: KeyKind,
-    /// [`Service::METHODS`].
+    /// Every method, in order of declaration.
     pub methods: &'static [MethodInfo],
-    /// [`Service::DESCRIPTORS`].
+    /// The protobuf `FileDescriptorSet` of a contract-first interface; `None` for a Rust-first one.
     pub descriptors: Option<&'static [u8]>,
-    /// [`Service::ARGUMENTS`].
+    /// The argument names of each method of a Rust-first interface.
     pub arguments: &'static [&'static [&'static str]],
-    /// [`Service::OUTSIDE`].
+    /// The names of the methods that callers outside a secured cluster may call.
     pub outside: &'static [&'static str],
 }
 
@@ -92,7 +92,7 @@ impl ServiceInfo {
 pub struct MethodInfo {
     /// As declared: `AddGold` (contract-first), `add_gold` (Rust-first).
     pub name: &'static str,
-    /// `MethodId::of(name)`.
+    /// The id that calls name it by: `MethodId::of(name)`.
     pub id: MethodId,
     /// A `&self` method: overlaps with other shared turns, changes nothing.
     pub shared: bool,
@@ -104,7 +104,7 @@ pub struct MethodInfo {
 pub trait Method: Sized + Send + Sync + 'static {
     /// The interface it belongs to.
     type Service: Service;
-    /// Its arguments.
+    /// The arguments that a caller passes.
     type Args: Send + 'static;
     /// What it returns when it succeeds.
     type Res: Send + 'static;

@@ -17,7 +17,7 @@ pub struct Version(pub u64);
 /// Who writes: the token and the session it was made under.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Token {
-    /// The writing activation.
+    /// The epoch of the activation that writes.
     pub epoch: Epoch,
     /// Its session; stores refuse sessions below the oldest living one they were told of.
     pub session: SessionId,
@@ -85,7 +85,7 @@ pub enum StoreError {
     TooLarge {
         /// Size of the value.
         bytes: usize,
-        /// The limit.
+        /// The most bytes that a value may have.
         limit: usize,
     },
     /// Nothing was done; try again.
@@ -146,13 +146,13 @@ pub trait StateStore: Send + Sync + 'static {
 /// What a write names.
 #[derive(Clone, Copy, Debug)]
 pub struct Write<'a> {
-    /// Whose state.
+    /// The grain whose state is written.
     pub grain: &'a GrainId,
     /// Which of the grain's named states.
     pub slot: &'a str,
     /// The shard, for grains of sharded types: its floor counts too.
     pub shard: Option<ShardId>,
-    /// Who writes.
+    /// The fencing token of the activation that writes.
     pub token: Token,
     /// The version last seen.
     pub version: Version,

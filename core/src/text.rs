@@ -19,7 +19,7 @@ pub enum NotText {
     /// Another encoding, or no text at all.
     #[error("is not UTF-8 in line {line}; save it as UTF-8")]
     Encoding {
-        /// Counted from 1.
+        /// The first line that is not UTF-8, counted from 1.
         line: usize,
     },
 }
