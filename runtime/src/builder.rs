@@ -28,7 +28,7 @@ use crate::{
 /// What the runtime takes from the World.
 #[derive(Clone)]
 pub struct RuntimeDeps {
-    /// Time.
+    /// The node's clocks.
     pub clock: Arc<dyn Clock>,
     /// Where tasks start.
     pub spawner: Arc<dyn Spawner>,
@@ -65,7 +65,7 @@ pub enum BuildError {
     /// A type cannot be hosted as declared.
     #[error("grain type {ty:?}: {why}")]
     BadType {
-        /// The type.
+        /// The name of the grain type.
         ty: String,
         /// What is wrong, and what to do.
         why: String,
@@ -73,7 +73,7 @@ pub enum BuildError {
 }
 
 impl RuntimeBuilder {
-    /// Starts with nothing.
+    /// A builder without grain types, resources or stores.
     pub fn new(deps: RuntimeDeps) -> Self {
         Self { deps, types: Vec::new(), resources: HashMap::new(), stores: HashMap::new() }
     }

@@ -44,7 +44,7 @@ pub(crate) enum System<G: Grain> {
     Flush,
     /// End it if nobody has used it since.
     Collect,
-    /// End it.
+    /// Ends the activation, for this reason.
     End(EndReason, Option<EndGuard>),
     /// End it, and give its lease to another session.
     Move(Destination),

@@ -45,7 +45,7 @@ pub struct Ctx<G: Grain> {
 /// can tell a repetition (R14).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct EffectKey {
-    /// Whose effect.
+    /// The grain that causes the effect.
     pub grain: GrainId,
     /// The request, as its first caller numbered it.
     pub request: RequestId,

@@ -145,7 +145,6 @@ fn fail(kind: ErrorKind, grain: &GrainId) -> Outcome {
 
 /// What a waiting caller hears.
 pub(crate) enum Heard<T> {
-    /// The answer.
     Answer(T),
     /// The other side was dropped.
     Nothing,

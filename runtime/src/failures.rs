@@ -13,7 +13,6 @@ const EACH: usize = 8;
 /// Bytes of what is remembered of one failure: an error may quote what a user sent.
 const TEXT_BYTES: usize = 256;
 
-/// One failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Failed {
     pub(crate) at: BootTime,

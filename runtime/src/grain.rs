@@ -118,7 +118,7 @@ pub enum EndReason {
     Operator,
     /// An operator moves it to another node.
     Migrated,
-    /// It panicked.
+    /// The grain's code panicked.
     Panicked,
     /// Its `activate` failed, or its state could not be loaded.
     ActivateFailed,

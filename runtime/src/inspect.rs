@@ -43,9 +43,9 @@ impl GrainFilter {
 pub enum GrainOrder {
     /// The most messages that wait.
     Mailbox,
-    /// The longest turn.
+    /// The grain whose current turn has run longest.
     Running,
-    /// The longest unused.
+    /// The grain that has been idle longest.
     Idle,
 }
 
@@ -56,18 +56,18 @@ pub enum GrainPhase {
     Claiming,
     /// Being made: states are loaded, `activate` runs.
     Loading,
-    /// Nothing to do.
+    /// Active, with no turn running and no message waiting.
     Idle,
     /// A turn runs, or messages wait for theirs.
     Running,
-    /// Ending.
+    /// The activation is ending.
     Draining,
     /// Not active, and not to be activated for a while: it panicked too often.
     Quarantined,
 }
 
 impl GrainPhase {
-    /// Its name.
+    /// The phase's name in lower case, as lists show it.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Claiming => "claiming",
@@ -92,11 +92,11 @@ pub struct Running {
 /// One grain in a list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GrainRow {
-    /// Which.
+    /// The grain's type and key.
     pub grain: GrainId,
-    /// Where it stands.
+    /// The phase that the grain is in.
     pub phase: GrainPhase,
-    /// Messages that wait.
+    /// How many messages wait in its mailbox.
     pub mailbox: usize,
     /// What it does; `None`: nothing, or it is between two turns.
     pub running: Option<Running>,
@@ -135,11 +135,11 @@ pub struct GrainPage {
 /// A failure of a grain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GrainFailure {
-    /// How long ago.
+    /// How long ago the failure happened.
     pub ago: Duration,
     /// In what: a method, or what else it did.
     pub method: &'static str,
-    /// What happened.
+    /// The text of the failure.
     pub what: String,
 }
 

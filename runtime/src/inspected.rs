@@ -22,7 +22,7 @@ pub(crate) trait Inspected {
     fn release(&self, key: &Key) -> bool;
     /// Rows of one part of the catalog, in no order; of grains in quarantine, all of them.
     fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows;
-    /// Without states.
+    /// What is known here of one grain, without its states.
     fn report(&self, key: &Key) -> GrainReport;
     fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>>;
 }

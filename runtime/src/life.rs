@@ -36,7 +36,6 @@ pub(crate) enum Stillborn {
     Unavailable(String),
     /// The grain's own code or state failed.
     Failed(String),
-    /// It panicked.
     Panicked(String),
 }
 

@@ -28,7 +28,7 @@ impl<T> Mailbox<T> {
         self.0.is_empty()
     }
 
-    /// How many wait.
+    /// How many messages wait.
     pub fn len(&self) -> usize {
         self.0.len()
     }

@@ -27,7 +27,7 @@ const LINE: usize = 16;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct TypeFigures {
-    /// The type.
+    /// The grain type that these figures count.
     pub ty: GrainType,
     /// Activations alive now.
     pub activations: u64,
@@ -59,7 +59,7 @@ pub struct TypeFigures {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct MethodFigures {
-    /// Its name.
+    /// The method's name, as declared.
     pub name: &'static str,
     /// Calls and tells whose turn started.
     pub calls: u64,

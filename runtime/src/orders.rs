@@ -33,7 +33,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// A state as it lies in its store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredState {
-    /// Its name.
+    /// The state's name within its grain.
     pub name: &'static str,
     /// Of the last write; 0: there was none.
     pub version: Version,
@@ -75,15 +75,15 @@ pub enum NotWritten {
     NoSuchState {
         /// What was asked for.
         state: String,
-        /// What there is.
+        /// The names of the grain's states, separated by commas, or `none`.
         known: String,
     },
     /// Somebody has written meanwhile.
     #[error("version {} is stored, not {}: look again, and decide anew", .stored.0, .wanted.0)]
     Version {
-        /// What is stored.
+        /// The version in the store.
         stored: Version,
-        /// What was wanted.
+        /// The version that the write expected.
         wanted: Version,
     },
     /// The grain could not load it.

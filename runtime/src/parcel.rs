@@ -7,7 +7,7 @@ use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformE
 
 use crate::{Hosted, measure::Waited, panics::said, service::caught_now, together::Together};
 
-/// Request context.
+/// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;
 
 /// What rides along with a message.

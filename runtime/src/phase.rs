@@ -30,7 +30,7 @@ pub enum Event {
     Claimed,
     /// The claim was refused.
     Refused,
-    /// `activate` succeeded.
+    /// The grain's `activate` has succeeded.
     Activated,
     /// State or `activate` failed, or the claim was lost while loading.
     Failed,

@@ -32,7 +32,7 @@ const STATES_SHOWN: usize = 1024 * 1024;
 /// Who looks at the states of a grain.
 pub(crate) type Look = oneshot::Sender<Shown>;
 
-/// What was seen.
+/// The states of one activation, as they are shown to an operator.
 #[derive(Default)]
 pub(crate) struct Shown {
     /// Name and JSON of every state that can be shown.

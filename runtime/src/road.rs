@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::{Hosted, deps::Deps, host::Deliver};
 
-/// See the module.
+/// What the references to one service share: the type, and its host on this node.
 pub(crate) struct Road<S: Hosted> {
     pub(crate) deps: Arc<Deps>,
     /// `None` where this node hosts none.

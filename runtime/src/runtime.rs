@@ -23,7 +23,7 @@ use crate::{
 pub struct Runtime {
     pub(crate) deps: Arc<Deps>,
     pub(crate) hosts: Hosts,
-    /// By stripe.
+    /// One set of roads for each stripe.
     pub(crate) roads: Vec<Arc<Roads>>,
     pub(crate) services: Vec<ServiceInfo>,
 }

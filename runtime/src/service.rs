@@ -132,7 +132,7 @@ enum ReplyTo<M: Method> {
     Caller(oneshot::Sender<Answer<M>>),
     /// A caller elsewhere.
     Wire(WireReply),
-    /// A tell.
+    /// Nobody waits for a reply: the message is a tell.
     Nobody,
 }
 
@@ -153,7 +153,7 @@ impl<M: Method> Reply<M> {
     pub fn wire(to: WireReply) -> Self {
         Self(ReplyTo::Wire(to))
     }
-    /// To nobody.
+    /// A reply that nobody waits for, as for a tell.
     pub fn nobody() -> Self {
         Self(ReplyTo::Nobody)
     }

@@ -11,7 +11,7 @@ pub struct Slot<const BOXED: bool>;
 pub trait Carry<T> {
     /// `T` or `Box<T>`.
     type As: Send;
-    /// Into the message.
+    /// Turns the arguments into the form that the message carries.
     fn pack(args: T) -> Self::As;
     /// Out of the message.
     fn unpack(args: Self::As) -> T;

@@ -50,7 +50,7 @@ pub struct RuntimeStats {
     pub activations: u64,
     /// Grains in quarantine now.
     pub quarantined: u64,
-    /// Turns started.
+    /// How many turns have started.
     pub turns: u64,
     /// Outputs (replies, calls, saves) that did not leave because their activation's lease had ended.
     pub fenced_outputs: u64,

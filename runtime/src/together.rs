@@ -25,7 +25,7 @@ type Runs = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 const WORTH_IT: usize = 4;
 
 thread_local! {
-    /// See [`woke`].
+    /// Whether a task was made ready on this thread during the current poll.
     static WOKE: Cell<bool> = const { Cell::new(false) };
 }
 

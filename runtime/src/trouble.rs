@@ -40,7 +40,7 @@ impl Troubles {
         Ok(())
     }
 
-    /// Its activation failed.
+    /// Notes a failed activation, and sets when the next one may be tried.
     pub(crate) fn failed(&mut self, key: &Key, why: &str, now: BootTime) {
         let t = self.entry(key, now);
         let wait = SHORTEST.saturating_mul(1 << t.failures.min(8)).min(LONGEST);
@@ -72,7 +72,7 @@ impl Troubles {
         too_often
     }
 
-    /// Grains remembered.
+    /// How many grains are remembered.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }

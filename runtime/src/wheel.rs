@@ -82,7 +82,6 @@ impl<T> Wheel<T> {
         self.next_slot().map(|(_, _, at)| at)
     }
 
-    /// Entries waiting.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
