@@ -236,9 +236,9 @@ impl<'a, T> Missing<'a, T> {
     }
 }
 
-/// See [`Missing`].
+/// Gives a field that was not sent its default, where the field's type has one.
 pub trait MissingDefault<T> {
-    /// The default.
+    /// Returns the default of the field's type.
     ///
     /// # Errors
     /// None.
@@ -250,7 +250,7 @@ impl<T: Default> MissingDefault<T> for Missing<'_, T> {
     }
 }
 
-/// See [`Missing`].
+/// Refuses a field that was not sent, where the field's type has no default.
 pub trait MissingRequired<T> {
     /// An error that names the field.
     ///
