@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 /// A remembered owner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Route {
-    /// Its session.
+    /// The session that was last known to hold the grain.
     pub session: SessionId,
     /// The grant it held.
     pub grant: Grant,
@@ -73,12 +73,12 @@ impl RouteCache {
         }
     }
 
-    /// Routes remembered.
+    /// How many routes are remembered.
     pub fn len(&self) -> usize {
         self.parts.iter().map(|p| p.lock()).map(|p| p.young.len() + p.old.len()).sum()
     }
 
-    /// Whether none is.
+    /// Whether no route is remembered.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -210,7 +210,7 @@ impl Directory {
         }
     }
 
-    /// One acquire.
+    /// Asks the metadata store for the grain's lease, once.
     async fn ask(&self, grain: &GrainId, session: &Arc<SessionLease>) -> Asked {
         let under_way = UnderWay::new(self, grain);
         let answer = match self.deps.meta.acquire(grain, session.id()).await {
@@ -335,7 +335,7 @@ pub(crate) struct HandBack {
     grain: GrainId,
     pub(crate) session: SessionId,
     grant: Grant,
-    /// `None`: to nobody.
+    /// Who is to get the lease; `None` if it is only released.
     to: Option<Receiver>,
 }
 

@@ -54,11 +54,11 @@ pub struct Deps {
     pub peers: Arc<dyn Peers>,
     /// Where shard floors are raised before a shard opens (R2).
     pub shard_store: Arc<dyn StateStore>,
-    /// Time.
+    /// The node's clocks.
     pub clock: Arc<dyn Clock>,
     /// Where tasks start.
     pub spawner: Arc<dyn Spawner>,
-    /// For jitter.
+    /// Random numbers for jitter.
     pub entropy: Arc<dyn Entropy>,
 }
 
@@ -74,7 +74,7 @@ pub struct TypeConfig {
 /// What a directory is told once.
 #[derive(Clone, Debug)]
 pub struct DirectoryConfig {
-    /// This node.
+    /// The id of this node.
     pub node: NodeId,
     /// The types it hosts.
     pub types: Vec<TypeConfig>,

@@ -90,9 +90,9 @@ pub enum KeeperEvent {
         /// Its snowflake worker, if one was free.
         worker: Option<WorkerLease>,
     },
-    /// Renewed again.
+    /// The session was renewed once more.
     Renewed {
-        /// The session.
+        /// The session that was renewed.
         session: SessionId,
         /// Snowflake milliseconds reserved (R33).
         reserved_ms: u64,
@@ -105,14 +105,14 @@ pub enum KeeperEvent {
     Ended(SessionId),
     /// Sessions known to have ended as of a revision (R17).
     EndedElsewhere {
-        /// Which.
+        /// The sessions that have ended.
         sessions: Vec<SessionId>,
-        /// As of when.
+        /// The revision as of which they are known to have ended.
         revision: Revision,
     },
     /// The watch must start over (R17).
     Resync,
-    /// For people.
+    /// A warning for operators, as text.
     Alarm(String),
 }
 
@@ -121,7 +121,7 @@ pub enum KeeperEvent {
 pub struct KeeperIdentity {
     /// Random per process start (R7).
     pub incarnation: u128,
-    /// The node.
+    /// How this node introduces itself to the metadata store.
     pub node: NodeInfo,
 }
 

@@ -19,7 +19,7 @@ pub enum Phase {
     Stopped,
 }
 
-/// What moves it.
+/// An event that moves the keeper from one phase to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Happening {
     /// `OpenSession` was answered.

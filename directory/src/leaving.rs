@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 const DRAINING: u8 = 1;
 const DEPARTING: u8 = 2;
 
-/// See the module's text.
+/// Whether this node is draining or departing, and so takes no new grains or shards.
 #[derive(Debug, Default)]
 pub struct Leaving(AtomicU8);
 

@@ -23,18 +23,18 @@ pub(crate) enum Target<P = PeerId> {
         /// Under which grant the grain is believed to be held, if that is known.
         grant: Option<Grant>,
     },
-    /// On another.
+    /// On another node.
     Peer {
-        /// Which.
+        /// The node to send the call to.
         peer: P,
-        /// As above.
+        /// The grant under which the grain is believed to be held, if that is known.
         grant: Option<Grant>,
     },
     /// Nowhere yet: wait for the view to change.
     Wait(String),
     /// This node's session is not valid: it does not guess (G7).
     NoSession,
-    /// Nowhere.
+    /// The call cannot go anywhere and fails with this error.
     Refuse(ErrorKind),
 }
 

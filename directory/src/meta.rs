@@ -28,7 +28,7 @@ pub enum MetaError {
 pub struct Holder {
     /// The holding session, alive as of the answer.
     pub session: SessionId,
-    /// Its node.
+    /// The node that holds that session.
     pub node: NodeId,
     /// The grant it holds.
     pub grant: Grant,
@@ -48,9 +48,9 @@ pub enum Acquired {
 /// What became of a shard acknowledgement.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShardAck {
-    /// The type.
+    /// The grain type that the shard belongs to.
     pub ty: GrainType,
-    /// The shard.
+    /// The shard that was asked back.
     pub shard: ShardId,
     /// Who gives it up.
     pub session: SessionId,

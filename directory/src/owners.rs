@@ -15,7 +15,7 @@ use crate::meta::Holder;
 pub struct Claim {
     /// The session the grant was made to: the activation's own, for ever (R12).
     pub session: Arc<SessionLease>,
-    /// The grant.
+    /// The grant of the grain's lease, or of its shard's.
     pub grant: Grant,
     /// The shard, for sharded types. The directory has opened it in the state store (`open_shard`).
     pub shard: Option<ShardId>,
@@ -28,7 +28,7 @@ pub struct Claim {
 pub struct Owner {
     /// The holding session.
     pub session: SessionId,
-    /// Under which grant.
+    /// The grant under which that session holds the grain.
     pub grant: Grant,
     /// The grain's shard, for sharded types.
     pub shard: Option<ShardId>,

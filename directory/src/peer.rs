@@ -13,12 +13,12 @@ use tokio::sync::oneshot;
 /// A node that can be sent to: one session of one node, at an address.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct PeerId {
-    /// The node.
+    /// The id of the node.
     pub node: NodeId,
     /// The session that must be behind the connection: checked in the hello, so that a message never
     /// reaches another incarnation (R12).
     pub session: SessionId,
-    /// `host:port`.
+    /// Where the node listens for other nodes, `host:port`.
     pub addr: String,
 }
 

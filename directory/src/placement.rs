@@ -9,7 +9,7 @@ use crate::view::View;
 
 /// Longest wait between two tries at an unreachable or missing owner, unless something wakes the call.
 pub const BACKOFF_MAX: Duration = Duration::from_millis(250);
-/// Shortest.
+/// Shortest wait between two tries at an unreachable or missing owner.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// The node for a grain: the first on the ring that may be chosen for its type, `avoid` left out. Every

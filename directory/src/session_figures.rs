@@ -28,7 +28,7 @@ pub(crate) struct SessionCounters {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct SessionFigures {
-    /// Sessions begun.
+    /// How many sessions have begun.
     pub sessions: u64,
     /// How long ago the newest one began; `None` before the first.
     pub age: Option<Duration>,
@@ -62,7 +62,7 @@ impl SessionCounters {
         self.frozen_ns.store(now.0.max(1), Ordering::Relaxed);
     }
 
-    /// Thawed, or over.
+    /// Notes that the session has thawed or ended, and adds up how long it was frozen.
     pub(crate) fn no_longer_frozen(&self, now: BootTime) {
         let since = self.frozen_ns.swap(0, Ordering::Relaxed);
         if since > 0 {

@@ -14,7 +14,7 @@ use millet_core::{
 
 use crate::meta::ShardAck;
 
-/// Which shard.
+/// Names one shard: its grain type and its number.
 pub type ShardKey = (GrainType, ShardId);
 
 /// How far a shard that is assigned here has come.
@@ -33,16 +33,16 @@ pub enum Stage {
 pub enum ShardEffect {
     /// Raise the shard's floor in the state store, then report to [`ShardBook::opened`].
     Open {
-        /// Which.
+        /// The shard to open.
         key: ShardKey,
-        /// Under which grant.
+        /// The grant under which the shard is assigned here.
         grant: Grant,
-        /// Of which session.
+        /// The session that the shard is assigned to.
         session: SessionId,
     },
     /// End every activation of the shard within the revoke bound, then report to [`ShardBook::closed`].
     Close {
-        /// Which.
+        /// The shard to close.
         key: ShardKey,
         /// The grant being given up.
         grant: Grant,

@@ -34,15 +34,15 @@ pub enum NoId {
     /// The next millisecond is not reserved yet: the first renewal is due, or the wall clock is far off.
     #[error("no snowflake: millisecond {wanted} is not reserved yet (up to {reserved} is)")]
     NotReserved {
-        /// Milliseconds since 1970.
+        /// The millisecond that the id needs, since 1970.
         wanted: u64,
-        /// Milliseconds since 1970.
+        /// The last millisecond that is reserved, since 1970.
         reserved: u64,
     },
     /// Before 2025 or after 2094.
     #[error("no snowflake: the wall clock says {wall_ms} ms since 1970; set it")]
     BadClock {
-        /// The wall clock.
+        /// What the wall clock says, in milliseconds since 1970.
         wall_ms: u64,
     },
 }

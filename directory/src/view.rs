@@ -16,7 +16,7 @@ use millet_placement::Ring;
 /// How a session stands, as this node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Standing<'a> {
-    /// Not ended.
+    /// The session has not ended.
     Alive(&'a SessionInfo),
     /// Ended: nothing from it is accepted, nothing is sent to it (G1c).
     Ended,

@@ -27,7 +27,7 @@ use super::{TTL, TestLink, World, pass, types};
 /// What a node's runtime does instead of running the turn, for tests of the road.
 #[derive(Clone, Debug, Default)]
 pub enum Behaviour {
-    /// Runs it.
+    /// Runs the turn as usual.
     #[default]
     Run,
     /// Answers so, without running it.

@@ -132,7 +132,7 @@ impl Store {
 /// One node's way to the store.
 pub struct TestLink {
     pub store: Arc<Store>,
-    /// Nothing passes.
+    /// While set, nothing passes in either direction.
     pub cut: Arc<AtomicBool>,
     /// Requests arrive, answers do not.
     pub deaf: AtomicBool,
