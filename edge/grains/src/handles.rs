@@ -95,7 +95,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// One user.
+/// A grain's handle on one user.
 #[derive(Clone)]
 pub struct UserHandle {
     calls: Calls,
@@ -167,7 +167,7 @@ impl UserHandle {
     }
 }
 
-/// One room.
+/// A grain's handle on one room.
 #[derive(Clone)]
 pub struct RoomHandle {
     calls: Calls,

@@ -22,9 +22,9 @@ use crate::{
 #[serde(default)]
 #[non_exhaustive]
 pub struct RoomOptions {
-    /// See [`RoomOptions::window`].
+    /// How long messages gather before they are sent, in milliseconds.
     pub window_ms: u64,
-    /// See [`RoomOptions::history`].
+    /// How many of the newest messages a new member gets.
     pub history: u32,
 }
 
@@ -49,7 +49,7 @@ impl RoomOptions {
 pub struct RoomStatus {
     /// The position after its newest message.
     pub head: Position,
-    /// Its options.
+    /// The options that the room has now.
     pub options: RoomOptions,
     /// The node sessions of the gateways that follow it.
     pub gateways: Vec<SessionId>,
