@@ -15,13 +15,13 @@ pub struct Budget {
 /// How much of a [`Budget`] is used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Pressure {
-    /// Up to half.
+    /// At most half is used.
     Low,
     /// Up to three quarters.
     Medium,
-    /// More.
+    /// More than three quarters, up to the limit.
     High,
-    /// More than all.
+    /// More than the limit is used.
     Over,
 }
 

@@ -31,7 +31,7 @@ pub const HOOK_TRIES: u8 = 12;
 pub const CALL_WAIT: Duration = Duration::from_secs(10);
 /// Calls of one connection without an answer, and the bytes of those that wait. Then reading stops: `too_many_calls`.
 pub const CALLS: usize = 64;
-/// See [`CALLS`].
+/// Bytes of one connection's waiting calls at which reading stops.
 pub const CALL_BYTES: usize = 128 * 1024;
 /// Grains that one connection calls at the same time.
 pub const CALLS_AT_ONCE: usize = 8;

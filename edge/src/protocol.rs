@@ -26,7 +26,7 @@ pub mod context {
     pub const USER: &str = "millet.user";
     /// The number of the user's session.
     pub const SESSION: &str = "millet.session";
-    /// The [`ConnectionId`](super::ConnectionId).
+    /// The id of the connection that the call came on.
     pub const CONNECTION: &str = "millet.connection";
     /// The call's number on its connection, for methods that may log a user in.
     pub const CALL: &str = "millet.call";
@@ -55,7 +55,7 @@ impl fmt::Display for ConnectionId {
     }
 }
 
-/// Whose stream.
+/// Names a stream: that of a user or that of a room.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum StreamName {
     /// What is pushed to one user.
@@ -106,7 +106,7 @@ impl StreamName {
 pub trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The method that takes it.
     const METHOD: MethodId;
-    /// What that answers.
+    /// What that method returns.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     /// The arguments of the call.
@@ -171,7 +171,7 @@ requests! {
 /// A connection has ended, and none of its calls can start any more.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Closed {
-    /// The connection.
+    /// The connection that has ended.
     pub connection: ConnectionId,
     /// The client has logged out: there is no grace period.
     pub is_final: bool,
@@ -180,16 +180,16 @@ pub struct Closed {
 /// A gateway wants a stream.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Attach {
-    /// Its node session.
+    /// The node session of the gateway.
     pub gateway: SessionId,
 }
 
 /// An order for one connection of a gateway.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ToConnection {
-    /// [`ConnectionId::number`].
+    /// The connection's number at its gateway.
     pub number: u64,
-    /// What to do.
+    /// What the connection is told to do.
     pub order: Order,
 }
 
@@ -206,7 +206,7 @@ pub enum Order {
     End(Farewell),
     /// Log `user` in if the call with this number succeeds.
     Name {
-        /// See [`context::CALL`].
+        /// The call's number on its connection.
         call: u64,
         /// The user's id.
         user: String,
@@ -247,9 +247,9 @@ pub enum Stage {
 /// An append for one stream of a gateway.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ToStream {
-    /// The stream.
+    /// The stream that the messages belong to.
     pub stream: StreamName,
-    /// The messages.
+    /// The messages for the gateway's copy.
     pub append: Append,
 }
 

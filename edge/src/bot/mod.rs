@@ -52,7 +52,7 @@ pub enum Heard {
         stream: String,
         /// The event's name.
         name: String,
-        /// Its body.
+        /// The event's body, as JSON.
         body: Value,
     },
     /// Messages of a stream are missing here.

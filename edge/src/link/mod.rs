@@ -36,7 +36,7 @@ const REPEAT: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy)]
 pub(crate) struct Now {
     pub(crate) boot: BootTime,
-    /// For tokens only.
+    /// Wall-clock milliseconds since 1970, used only for the times in tokens.
     pub(crate) wall_ms: u64,
     /// The gateway's node session is valid at `boot` (E6).
     pub(crate) is_valid: bool,
@@ -54,7 +54,7 @@ enum Handshake {
 /// A logout, with the id of its request.
 struct Logout(Option<Id>);
 
-/// One connection.
+/// The gateway's state of one client connection.
 pub(crate) struct Link {
     policy: Arc<Policy>,
     pub(crate) id: ConnectionId,

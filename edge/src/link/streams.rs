@@ -23,7 +23,7 @@ const FIXED: usize = 2;
 
 struct Heard {
     name: StreamName,
-    /// See [`Membership::joined`].
+    /// The version of the session's rooms that the join made.
     joined: u64,
     place: Place,
     /// Messages up to this offset were there before the connection heard the stream.

@@ -51,7 +51,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 pub struct Deps {
     /// Finds grains, and knows the node's session.
     pub directory: Arc<Directory>,
-    /// Time.
+    /// The node's clocks.
     pub clock: Arc<dyn Clock>,
     /// Secrets and request ids.
     pub entropy: Arc<dyn Entropy>,

@@ -48,7 +48,7 @@ pub struct Hook {
     pub keys: KeyKind,
     /// The method's name.
     pub method: Arc<str>,
-    /// LEFT, else JOINED.
+    /// Whether the method is marked LEFT; if not, it is marked JOINED.
     pub is_left: bool,
     /// Its arguments are protobuf, else MessagePack.
     pub is_protobuf: bool,
@@ -93,7 +93,7 @@ pub struct Record {
 /// The current connection.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Current {
-    /// Its id.
+    /// Names the connection and its gateway.
     pub connection: ConnectionId,
     pub(super) secret: SecretHash,
     /// The client came with a token, so a resume needs one too.
@@ -124,7 +124,7 @@ pub struct Membership {
     pub joined: u64,
 }
 
-/// A kick.
+/// What is remembered of a kick.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Kick {
     /// What the client is told.

@@ -76,7 +76,7 @@ impl Message {
         &self.0
     }
 
-    /// The body.
+    /// The message's body, as JSON.
     pub fn json(&self) -> &str {
         &self.1
     }
@@ -99,7 +99,7 @@ pub struct Append {
     pub is_oldest: bool,
     /// How many messages are kept whatever their age.
     pub history: u32,
-    /// In their order.
+    /// The messages, in the order of the stream.
     pub messages: Vec<Message>,
 }
 

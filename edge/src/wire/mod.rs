@@ -29,9 +29,9 @@ pub enum Kind {
     Ack = 2,
     /// A sign of life.
     Heartbeat = 3,
-    /// Holds a [`Data`].
+    /// Holds one message.
     Data = 4,
-    /// The farewell.
+    /// Tells the client why its connection ends.
     Kick = 5,
     /// To our own clients only: the position that the next pushes follow.
     Position = 6,
