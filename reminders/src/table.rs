@@ -16,7 +16,7 @@ const DEPTH: u32 = 14;
 /// The keys of the pages at the top.
 pub const ROOTS: Range<u64> = 0x10..0x20;
 
-/// Which reminder.
+/// Names a reminder: its grain, and its name within that grain.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Id {
     pub grain: GrainId,
@@ -35,14 +35,14 @@ impl Id {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Entry {
     pub method: String,
-    /// Base64.
+    /// The call's encoded arguments, in base64.
     pub args: String,
-    /// Since 1970.
+    /// When it is due next, in milliseconds since 1970.
     pub due_ms: u64,
     pub every_ms: Option<u64>,
 }
 
-/// One page.
+/// What one page stores: its reminders, and the pages below it.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Table {
     pub rows: Vec<(Id, Entry)>,
