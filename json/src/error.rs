@@ -36,7 +36,7 @@ enum What {
 /// A member that a type wants and the text does not have.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Missing {
-    /// Its name.
+    /// The name of the missing member.
     pub field: &'static str,
     /// Members beside it that the type does not know.
     pub unread: Vec<String>,

@@ -77,7 +77,7 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
     }
 }
 
-/// `{"Variant": value}`.
+/// Reads an enum variant that is written as `{"Variant": value}`.
 pub(crate) struct Variant<'a, 'de>(pub &'a mut Reader<'de>);
 
 impl<'de> EnumAccess<'de> for Variant<'_, 'de> {

@@ -41,7 +41,7 @@ enum Part {
         own: Vec<(String, String)>,
         /// Members in which there are some.
         inner: BTreeMap<String, Part>,
-        /// See [`mark`].
+        /// What the object has as long as it is the same one.
         mark: Option<u64>,
     },
     /// Items in which there are some.
@@ -238,7 +238,7 @@ impl Kept {
     }
 }
 
-/// See [`Kept::put_back`].
+/// The result of putting kept members back into a written value.
 pub(crate) struct Back<'a> {
     pub json: String,
     pub kept: Option<Kept>,

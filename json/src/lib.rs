@@ -56,7 +56,7 @@ const SOME: &str = "\"$some\"";
 /// What serde_json's `RawValue` says of itself: its one field is JSON, not text.
 const RAW: &str = "$serde_json::private::RawValue";
 
-/// Who reads it.
+/// Who will read the JSON, which decides how some values are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Form {
     /// The same type again, perhaps in another build.
@@ -129,13 +129,13 @@ impl Serialize for Any<'_> {
 
 /// A value that was loaded.
 pub struct Loaded<T> {
-    /// The value.
+    /// The value, as its type has read it.
     pub value: T,
     /// What its type does not know of it. Give it to [`save`].
     pub kept: Option<Kept>,
 }
 
-/// A stored value.
+/// Reads a stored value, and keeps what its type does not know.
 ///
 /// # Errors
 /// With the path of the field that is wrong.
@@ -149,7 +149,7 @@ pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loa
 
 /// A value as it is to be stored.
 pub struct Saved<'a> {
-    /// The JSON.
+    /// The JSON text to store.
     pub json: String,
     /// What its type does not know of it. Give it to the next [`save`], and no longer what this one got.
     pub kept: Option<Kept>,

@@ -14,7 +14,7 @@ pub const LEVELS: usize = 2048;
 
 /// A value as MessagePack.
 pub struct Written {
-    /// The bytes.
+    /// The encoded value.
     pub bytes: Vec<u8>,
     /// It holds `Some` of something that is written like `None`. Read it back and ask [`unchanged`].
     pub is_ambiguous: bool,
