@@ -11,7 +11,7 @@ use crate::{Move, Ring, join, place, rebalance};
 /// A grain type as it is placed now.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Hosted {
-    /// `GrainType::id`.
+    /// The grain type, by its `GrainType::id`.
     pub type_id: u64,
     /// The owner of every shard, where it has a living one; empty for leased types.
     pub owners: Vec<Option<NodeId>>,
@@ -26,7 +26,7 @@ pub struct Hosted {
 /// What would become of one type.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Forecast {
-    /// `GrainType::id`.
+    /// The grain type, by its `GrainType::id`.
     pub type_id: u64,
     /// Shards with an owner that another node gets at once.
     pub moves: usize,
@@ -123,7 +123,7 @@ fn least(owners: &[Option<NodeId>], hosts: &[NodeId], all: usize) -> usize {
     (owned - kept) + lack.saturating_sub(owners.len() - kept)
 }
 
-/// Fullest over mean.
+/// The shard count of the fullest node divided by the mean; 0 without shards or hosts.
 fn skew(owners: &[Option<NodeId>], hosts: &[NodeId]) -> f64 {
     let fullest = hosts.iter().map(|node| count(owners, *node)).max().unwrap_or_default();
     if owners.is_empty() || hosts.is_empty() {

@@ -8,7 +8,7 @@ use crate::Ring;
 /// A node that may be chosen.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Candidate {
-    /// Which.
+    /// The node's id.
     pub node: NodeId,
     /// Activations on it, as last reported.
     pub load: u64,
@@ -39,7 +39,7 @@ impl Ask<'_> {
 
 /// Chooses a node for a grain; `None` only if there are no candidates.
 pub trait Policy: Send + Sync + 'static {
-    /// See the trait.
+    /// The chosen node; `None` only if there are no candidates.
     fn choose(&self, ask: &Ask<'_>) -> Option<NodeId>;
 }
 
@@ -52,7 +52,7 @@ pub enum GrainPolicy {
     PreferLocal,
     /// By consistent hashing: the same node for everyone who knows the same members.
     Hash,
-    /// Anywhere, evenly.
+    /// Any candidate, each with the same chance.
     Random,
     /// The less loaded of two drawn at random: close to the best, without a herd running to one node.
     LeastLoaded,

@@ -13,20 +13,20 @@ use crate::{Ring, ring::shard_hash};
 /// A shard without an owner, and who gets it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Placement {
-    /// Which.
+    /// The shard that has no owner.
     pub shard: ShardId,
-    /// To whom.
+    /// The node that gets the shard.
     pub to: NodeId,
 }
 
 /// A shard that is to change hands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Move {
-    /// Which.
+    /// The shard that moves.
     pub shard: ShardId,
-    /// Who has it.
+    /// The node that has the shard now.
     pub from: NodeId,
-    /// Who gets it.
+    /// The node that gets the shard.
     pub to: NodeId,
 }
 
