@@ -12,7 +12,7 @@ use crate::descriptors::Descriptors;
 #[derive(Debug, thiserror::Error)]
 #[error("interface {name}: {why}")]
 pub struct InterfaceError {
-    /// Which interface.
+    /// The name of the interface.
     pub name: String,
     /// What is wrong.
     pub why: String,
@@ -27,7 +27,7 @@ pub struct Interfaces {
     descriptors: Descriptors,
 }
 
-/// One interface.
+/// One grain interface: its type, its kind of key and its methods.
 #[derive(Debug)]
 pub struct Interface {
     ty: GrainType,
@@ -47,7 +47,7 @@ pub(crate) struct Method {
 /// What is known of arguments and results.
 #[derive(Clone, Debug)]
 pub(crate) enum Types {
-    /// Protobuf messages.
+    /// Protobuf messages of these types.
     Protobuf { input: MessageDescriptor, output: MessageDescriptor },
     /// MessagePack with these argument names.
     Named(&'static [&'static str]),
@@ -132,7 +132,7 @@ impl Interfaces {
         self.by_name(service, method)
     }
 
-    /// By name.
+    /// Finds a method by the name of its interface and its own.
     pub(crate) fn by_name(&self, service: &str, method: &str) -> Result<(&Interface, &Method), ErrorKind> {
         let interface = self.by_name.get(service);
         let found = interface.and_then(|i| Some((i, i.methods.iter().find(|m| m.info.name == method)?)));

@@ -201,7 +201,7 @@ impl Drop for Gateway {
     }
 }
 
-/// See [`Gateway::connection`].
+/// A bare HTTP/2 connection to the gateway.
 #[derive(Clone)]
 pub struct Connection {
     send: hyper::client::conn::http2::SendRequest<Full<Bytes>>,
