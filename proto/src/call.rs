@@ -27,7 +27,7 @@ use crate::{
 /// A call as it came: who waits for it is told by its id, whatever is wrong with the rest.
 #[derive(Debug)]
 pub struct Call {
-    /// Of its lane.
+    /// The call's number on its lane.
     pub id: u64,
     /// On the sender's boot clock (R15).
     pub deadline_ms: u64,

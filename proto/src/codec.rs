@@ -45,7 +45,7 @@ fn shape_of<M: Name>() -> Option<&'static Shape> {
     SHAPES.iter().find(|s| s.name.strip_prefix(M::PACKAGE).and_then(|n| n.strip_prefix('.')) == Some(M::NAME))
 }
 
-/// More than [`ELEMENTS`].
+/// A message has more elements than `ELEMENTS` allows.
 struct TooMany;
 
 /// Counts the elements in `bytes` against `left`. What cannot be read is not counted: prost stops there.
@@ -142,7 +142,7 @@ where
     }
 }
 
-/// See [`Bounded`].
+/// Decodes messages, and refuses one that has too many elements.
 #[derive(Clone, Debug)]
 pub struct Decoder<U>(PhantomData<U>);
 

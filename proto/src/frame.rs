@@ -23,7 +23,7 @@ mod generated {
 }
 pub use generated::{peer_client, peer_server};
 
-/// See the module.
+/// One frame between nodes, with its calls and replies still encoded.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Frame {
     /// Everything but calls and replies: it has none.
@@ -46,7 +46,7 @@ impl Messages {
     pub fn new(bytes: Bytes, count: usize) -> Self {
         Self { bytes, count }
     }
-    /// How many.
+    /// How many messages there are.
     pub fn len(&self) -> usize {
         self.count
     }

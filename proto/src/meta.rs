@@ -22,38 +22,38 @@ use crate::{
 pub enum Op {
     /// Asks for a grain's lease.
     Acquire {
-        /// Whose.
+        /// The grain whose lease is asked for.
         grain: GrainId,
-        /// For whom.
+        /// The session that asks for the lease.
         session: SessionId,
     },
     /// Gives a lease back.
     Release {
-        /// Whose.
+        /// The grain whose lease is given up.
         grain: GrainId,
-        /// By whom.
+        /// The session that gives the lease up.
         session: SessionId,
         /// The grant given up.
         grant: Grant,
     },
     /// Gives a lease up in favour of another session (R23).
     Move {
-        /// Whose.
+        /// The grain whose lease is given up.
         grain: GrainId,
-        /// By whom.
+        /// The session that gives the lease up.
         session: SessionId,
         /// The grant given up.
         grant: Grant,
-        /// To whom.
+        /// The session that is to get the lease.
         to: SessionId,
     },
     /// Answers a revoke (R8).
     AckShard {
-        /// The type.
+        /// The grain type that the shard belongs to.
         ty: GrainType,
-        /// Its shard.
+        /// The shard that was asked back.
         shard: ShardId,
-        /// By whom.
+        /// The session that answers the revoke.
         session: SessionId,
         /// The grant given up, or kept.
         grant: Grant,
@@ -62,19 +62,19 @@ pub enum Op {
     },
     /// The session is leaving.
     Drain {
-        /// Which.
+        /// The session that is leaving.
         session: SessionId,
     },
     /// Ends the caller's own session, or that of a process that is proven dead (R18).
     Close {
-        /// Which.
+        /// The session to end.
         session: SessionId,
-        /// Its process died.
+        /// Whether the session's process has died.
         died: bool,
     },
     /// The session that was leaving stays.
     Undrain {
-        /// Which.
+        /// The session that stays.
         session: SessionId,
     },
 }
@@ -84,7 +84,7 @@ pub enum Op {
 pub enum OpResult {
     /// The asking session (after a move: the new one) holds the grain.
     Granted {
-        /// Under this grant.
+        /// The grant under which the session holds the grain.
         grant: Grant,
         /// Which replaced this one by a move (R23).
         previous: Option<Grant>,
@@ -104,9 +104,9 @@ pub enum OpResult {
 /// Who holds a grain.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Held {
-    /// The session.
+    /// The session that holds the grain.
     pub session: SessionId,
-    /// Its node.
+    /// The node that holds that session.
     pub node: NodeId,
     /// The grant it holds.
     pub grant: Grant,

@@ -28,9 +28,9 @@ pub struct Hello {
     pub cluster: String,
     /// Protocol versions spoken, lowest and highest.
     pub protocol: (u32, u32),
-    /// Who speaks.
+    /// The node that sends this hello.
     pub node: NodeId,
-    /// Under which session.
+    /// The session of the sending node.
     pub session: SessionId,
     /// Which node is meant.
     pub target_node: NodeId,

@@ -18,48 +18,48 @@ use crate::{
 pub enum Op {
     /// Raises the floor and reads.
     Open {
-        /// Whose state.
+        /// The grain whose state is opened.
         grain: GrainId,
         /// Which of its named states.
         slot: String,
-        /// Who opens.
+        /// The fencing token of the activation that opens the state.
         token: Token,
     },
     /// Raises the floor of a shard.
     OpenShard {
-        /// The type.
+        /// The grain type that the shard belongs to.
         ty: GrainType,
-        /// Its shard.
+        /// The shard whose floor is raised.
         shard: ShardId,
         /// The owner's grant.
         grant: Grant,
-        /// The owner.
+        /// The session that owns the shard.
         session: SessionId,
     },
     /// Reads under a shard's floor.
     Load {
-        /// Whose state.
+        /// The grain whose state is read.
         grain: GrainId,
         /// Which of its named states.
         slot: String,
-        /// The shard.
+        /// The shard that the grain belongs to.
         shard: ShardId,
-        /// Who reads.
+        /// The fencing token of the activation that reads.
         token: Token,
     },
     /// Saves, or clears where there is no value.
     Write {
-        /// Whose state.
+        /// The grain whose state is written.
         grain: GrainId,
         /// Which of its named states.
         slot: String,
         /// The shard, for sharded types.
         shard: Option<ShardId>,
-        /// Who writes.
+        /// The fencing token of the activation that writes.
         token: Token,
         /// The version last seen.
         version: Version,
-        /// What.
+        /// The new value; `None` clears the state.
         value: Option<Bytes>,
     },
 }
@@ -67,11 +67,11 @@ pub enum Op {
 /// What an operation gave.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Done {
-    /// `Open`, `Load`.
+    /// `Open` and `Load`: the value and its version.
     Stored(Stored),
     /// `Write`: the new version.
     Written(Version),
-    /// `OpenShard`.
+    /// `OpenShard`: the shard's floor is raised.
     Opened,
 }
 
@@ -177,7 +177,7 @@ pub fn result_to_wire(result: Result<Done, StoreError>) -> Option<wire::StateOpR
     Some(wire::StateOpResult { kind: Some(kind) })
 }
 
-/// Reads [`result_to_wire`].
+/// Converts the wire form of a result back: the reverse of `result_to_wire`.
 pub fn result_from_wire(result: wire::StateOpResult) -> Result<Result<Done, StoreError>, WireError> {
     use state_op_result::Kind;
     let epoch =

@@ -15,7 +15,7 @@ const EACH: usize = 32;
 
 const MESSAGE: &str = "grpc-message";
 const DETAILS: &str = "grpc-status-details-bin";
-/// `…`, percent-encoded.
+/// An ellipsis (`…`), percent-encoded.
 const MARK: &str = "%E2%80%A6";
 
 fn bytes(headers: &HeaderMap) -> usize {
