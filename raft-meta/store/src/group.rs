@@ -18,7 +18,7 @@ pub struct Applied {
 /// One entry to apply.
 #[derive(Clone, Debug)]
 pub struct ApplyEntry {
-    /// Its position.
+    /// The entry's index in the log.
     pub index: u64,
     /// The adapter's log id, encoded.
     pub log_id: Bytes,

@@ -18,7 +18,7 @@ const BLOCK: usize = 4096;
 /// Blocks read at once when a file is opened.
 const CHUNK: usize = 256;
 
-/// The file.
+/// A file whose blocks are checked against checksums in memory.
 pub(super) struct Blocks {
     file: Box<dyn DiskFile>,
     /// Of all blocks, in order.

@@ -24,7 +24,7 @@ const LARGE: usize = 1 << 20;
 /// What a row costs in memory besides its bytes, about.
 const ROW_BYTES: usize = 192;
 
-/// See the module.
+/// An engine that keeps the newest changes in memory and writes them to the engine below in batches.
 pub struct Memtable {
     below: Arc<dyn Engine>,
     limit: usize,
@@ -35,7 +35,7 @@ pub struct Memtable {
 
 #[derive(Default)]
 struct Rows {
-    /// `None`: removed.
+    /// The new value of each changed key; `None` if it was removed.
     changed: BTreeMap<Bytes, Option<Bytes>>,
     bytes: usize,
     mark: Option<Bytes>,

@@ -36,7 +36,7 @@ pub struct RedbEngine {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     cache_bytes: usize,
-    /// `None` once closed.
+    /// The database; `None` once it is closed.
     db: RwLock<Option<Open>>,
     /// Since the last synced commit: commits and bytes.
     unsynced: Mutex<(usize, usize)>,

@@ -11,7 +11,7 @@ use crate::machine::Command;
 pub struct Holder {
     /// The node; 0 where it is not known any more.
     pub node: NodeId,
-    /// Its name.
+    /// The name of the node.
     pub name: Arc<str>,
 }
 
@@ -44,7 +44,7 @@ impl Cause {
         }
     }
 
-    /// In words.
+    /// The cause as a phrase for people.
     pub fn text(self) -> &'static str {
         match self {
             Self::Expired => "not renewed within its time to live",
@@ -61,9 +61,9 @@ pub enum Became {
     Opened,
     /// Renewed for the first time.
     Alive,
-    /// Leaving.
+    /// The session is leaving: it is chosen for nothing new.
     Draining,
-    /// Ended.
+    /// The session has ended, for this cause.
     Ended(Cause),
 }
 
@@ -72,7 +72,7 @@ pub enum Became {
 pub enum LeaseChange {
     /// Nobody living held it.
     Granted,
-    /// Given back.
+    /// Its holder gave it back.
     Released,
     /// Given by its holder to another session (R23).
     Moved,
@@ -95,11 +95,11 @@ impl LeaseChange {
 /// What one event is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
-    /// Sessions.
+    /// The state of a session.
     Session,
-    /// Leases of grains.
+    /// The lease of a grain.
     Lease,
-    /// Shards.
+    /// The row of a shard.
     Shard,
     /// Who leads the groups.
     Leader,
@@ -110,14 +110,14 @@ pub enum Kind {
 /// Kinds that are asked for; empty: all.
 pub type Kinds = BTreeSet<Kind>;
 
-/// See [`Event`].
+/// What an event reports, with the details of its kind.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum What {
-    /// A session.
+    /// A session has changed its state.
     Session {
-        /// Which.
+        /// The session that changed.
         session: SessionId,
-        /// Whose.
+        /// The node that the session belongs to.
         of: Holder,
         /// What it became.
         became: Became,
@@ -126,22 +126,22 @@ pub enum What {
     Lease {
         /// The grain's type, if it is known.
         ty: Option<GrainType>,
-        /// What happened.
+        /// How the lease changed.
         change: LeaseChange,
         /// Who holds it now; where it was released, who held it.
         session: SessionId,
         /// Whose session that is.
         of: Holder,
-        /// Its grant.
+        /// The grant of that session's lease.
         grant: Grant,
         /// Where it was moved, from whom.
         from: Option<Holder>,
     },
     /// A shard's row.
     Shard {
-        /// The type.
+        /// The grain type that the shard belongs to.
         ty: GrainType,
-        /// Which shard.
+        /// The shard whose row changed.
         shard: ShardId,
         /// How it stands since.
         state: ShardState,
@@ -156,20 +156,20 @@ pub enum What {
         group: &'static str,
         /// The leader's member id and address; `None`: none is known.
         leader: Option<(u64, String)>,
-        /// Raft's term.
+        /// The Raft term in which this was learnt.
         term: u64,
     },
     /// A change of members.
     Member {
         /// begun, given up, ended.
         step: &'static str,
-        /// Which change.
+        /// Describes the change, for people.
         text: String,
     },
 }
 
 impl What {
-    /// Its kind.
+    /// The kind of event, by which readers filter.
     pub fn kind(&self) -> Kind {
         match self {
             Self::Session { .. } => Kind::Session,
@@ -194,7 +194,7 @@ pub struct Event {
     /// Wall clock of this member when it applied the entry, milliseconds since 1970; 0: in the log already
     /// when it started.
     pub time_ms: u64,
-    /// What.
+    /// What happened, with its details.
     pub what: What,
 }
 
@@ -225,17 +225,17 @@ pub struct Page {
 /// One event in the life of a grain's lease.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaseEvent {
-    /// The entry.
+    /// The log entry that the event comes from.
     pub revision: Revision,
-    /// See [`Event::time_ms`].
+    /// When this member applied the entry, in milliseconds since 1970; 0 if it was in the log at the start.
     pub time_ms: u64,
-    /// What happened.
+    /// How the lease changed.
     pub change: LeaseChange,
     /// Who holds it since; where it expired or was released, who held it.
     pub session: SessionId,
     /// Whose session that is.
     pub of: Holder,
-    /// Its grant.
+    /// The grant of that session's lease.
     pub grant: Grant,
     /// More about it, for people; may be empty.
     pub why: String,

@@ -9,7 +9,7 @@ use crate::machine::LeaseKey;
 /// Rows that are looked at in one piece: some 20 µs.
 const PIECE: usize = 4_096;
 
-/// See the module.
+/// The rows of one lease that have been gathered from a history so far.
 pub(super) struct Life {
     key: LeaseKey,
     /// Rows up to this number have been looked at.

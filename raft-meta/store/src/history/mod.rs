@@ -76,7 +76,7 @@ struct LeaseRow {
     ty: u64,
     from: Held,
     to: Held,
-    /// See [`Event::index`].
+    /// The event's place among the events of its entry, from 1 on.
     index: u32,
     by_move: bool,
 }
@@ -155,7 +155,7 @@ pub(crate) struct Entry {
     pub(crate) member: Option<(&'static str, String)>,
 }
 
-/// See the module.
+/// The recent events that this member has applied, bounded in number.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     leases: VecDeque<LeaseRow>,
@@ -171,7 +171,6 @@ pub struct History {
     types: BTreeMap<u64, GrainType>,
 }
 
-/// How it grows.
 impl History {
     /// Nothing is known of what happened up to `revision`; these live.
     pub fn restart(

@@ -80,7 +80,7 @@ impl Notes {
     }
 }
 
-/// See the module.
+/// A member's history behind a lock, shared by those who feed it and those who read it.
 pub struct Record {
     history: Mutex<History>,
     told: watch::Sender<u64>,

@@ -41,7 +41,7 @@ pub enum IdentityError {
         "data directory {dir} is locked by process {process}; stop that process or use another directory"
     )]
     Locked {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
         /// The process, as far as known.
         process: String,
@@ -51,9 +51,9 @@ pub enum IdentityError {
         "data directory {dir} belongs to cluster {found}, not to cluster {wanted}; use the directory of this cluster, or an empty one"
     )]
     OtherCluster {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Its cluster.
+        /// The cluster that the directory belongs to.
         found: String,
         /// The cluster it was to serve.
         wanted: String,
@@ -63,11 +63,11 @@ pub enum IdentityError {
         "data directory {dir} belonged to member {member} of cluster {cluster}, which has left it for good; use an empty directory"
     )]
     Left {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Who it was.
+        /// The id of the member that used the directory.
         member: u64,
-        /// Its cluster.
+        /// The cluster that the member has left.
         cluster: String,
     },
     /// The identity file cannot be read.
@@ -75,7 +75,7 @@ pub enum IdentityError {
         "{file} is damaged ({why}); restore it from a backup, or replace this member with an empty directory"
     )]
     Damaged {
-        /// The file.
+        /// The path of the identity file.
         file: PathBuf,
         /// What is wrong.
         why: String,
@@ -85,17 +85,17 @@ pub enum IdentityError {
         "data directory {dir} has lost its log/: member {member} would forget its votes and what it has acknowledged; put log/ back, or replace this member with an empty directory"
     )]
     LogGone {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// Whose it is.
+        /// The id of the member that used the directory.
         member: u64,
     },
     /// Written by a newer build.
     #[error("{file} has format {found}, this build reads up to {FORMAT}; upgrade")]
     Newer {
-        /// The file.
+        /// The path of the identity file.
         file: PathBuf,
-        /// Its format.
+        /// The format version found in the file.
         found: u32,
     },
     /// Its log may hold what this build does not know.
@@ -103,15 +103,15 @@ pub enum IdentityError {
         "data directory {dir} is used at feature level {found}, this build knows up to {FEATURE_LEVEL}; upgrade"
     )]
     NewerLevel {
-        /// The directory.
+        /// The path of the data directory.
         dir: PathBuf,
-        /// The level.
+        /// The feature level that the directory is used at.
         found: u32,
     },
     /// The disk refused.
     #[error("{path}: {source}; check that the directory exists, is writable and not full")]
     Io {
-        /// What was touched.
+        /// The file or folder that could not be used.
         path: PathBuf,
         /// What the disk said.
         source: io::Error,
@@ -235,7 +235,7 @@ impl DataDir {
         has_segments(&*self.disk, &path).map_err(|source| IdentityError::Io { path, source })
     }
 
-    /// What it says.
+    /// The identity that is stored in the directory.
     pub fn identity(&self) -> &Identity {
         &self.identity
     }

@@ -27,9 +27,9 @@ pub struct Start {
 /// How far a directory's log of one group is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogEnd {
-    /// Of its vote.
+    /// The term of its vote.
     pub term: u64,
-    /// Its last entry.
+    /// The index of its last entry.
     pub last: u64,
     /// It has all entries up to here for good: they are committed, and on disk.
     pub kept: u64,

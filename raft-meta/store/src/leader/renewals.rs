@@ -53,7 +53,7 @@ type Set<W> = BTreeMap<SessionId, Pending<W>>;
 pub enum Offered<W> {
     /// It waits for the next Tick. `dropped`: the oldest repeat, over its limit; let go of it unanswered.
     Queued {
-        /// See above.
+        /// The waiter of the oldest repeat, if the limit pushed one out.
         dropped: Option<W>,
     },
     /// Answered at once: not renewed (R22), or dead already.
@@ -94,7 +94,7 @@ fn answer(
 }
 
 impl<W> Renewals<W> {
-    /// None yet.
+    /// An empty set, with no keepalive waiting.
     pub fn new() -> Self {
         Self::default()
     }
@@ -137,7 +137,7 @@ impl<W> Renewals<W> {
     pub fn len(&self) -> usize {
         self.open.len()
     }
-    /// Whether none was.
+    /// Whether no session was heard from since the last close.
     pub fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
@@ -198,7 +198,7 @@ pub struct Proposal<W> {
 }
 
 impl<W> Proposal<W> {
-    /// The Tick.
+    /// The Tick command to propose.
     pub fn command(&self) -> &Command {
         &self.command
     }

@@ -12,9 +12,9 @@ use crate::machine::{Decision, Machine, Pinning, ShardSet, TypeEntry};
 /// What an administrator wants.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Steering {
-    /// The type.
+    /// The grain type that the shard belongs to.
     pub ty: GrainType,
-    /// Its shard.
+    /// The shard that is to move.
     pub shard: ShardId,
     /// Who shall have it.
     pub to: SessionId,

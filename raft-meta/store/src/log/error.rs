@@ -11,7 +11,7 @@ pub enum LogError {
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// What it said.
+        /// The error that the disk returned.
         source: io::Error,
     },
     /// Another process has the log open.
@@ -19,7 +19,7 @@ pub enum LogError {
     Locked {
         /// The lock file.
         path: PathBuf,
-        /// Names the process.
+        /// The error of the lock, which names the process.
         source: io::Error,
     },
     /// Acknowledged records are damaged: not a torn tail, which would have been cut (R20).
@@ -28,7 +28,7 @@ pub enum LogError {
         file = file.display()
     )]
     Damaged {
-        /// The segment.
+        /// The path of the segment file.
         file: PathBuf,
         /// Where the first bad record starts.
         offset: u64,
@@ -38,11 +38,11 @@ pub enum LogError {
     /// Written by a later release.
     #[error("{file} has log format {found}, this release reads up to {known}; run the release that wrote it, or a later one", file = file.display())]
     Version {
-        /// The segment.
+        /// The path of the segment file.
         file: PathBuf,
-        /// Its format.
+        /// The format version found in the segment.
         found: u32,
-        /// The latest known.
+        /// The latest format version that this release reads.
         known: u32,
     },
 }

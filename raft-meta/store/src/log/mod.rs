@@ -30,7 +30,7 @@ pub struct GroupId(pub u32);
 pub struct LogEntry {
     /// Position, rising by one.
     pub index: u64,
-    /// Opaque here.
+    /// The entry's bytes, which the log does not interpret.
     pub payload: Bytes,
 }
 
@@ -41,7 +41,7 @@ pub struct LogState {
     pub purged: Option<(u64, Bytes)>,
     /// The last entry, if any is kept.
     pub last: Option<LogEntry>,
-    /// The vote.
+    /// The vote last saved, if any.
     pub vote: Option<Bytes>,
     /// The committed position last saved (may lag).
     pub committed: Option<Bytes>,
@@ -54,7 +54,7 @@ pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// A log shared by several groups. Operations of one group take effect in the order of the calls;
 /// `Done` is called in that order too. Calls do not wait for the disk.
 pub trait LogStore: Send + Sync + 'static {
-    /// What is there.
+    /// What the group's log holds.
     fn state(&self, group: GroupId) -> LogState;
     /// Adds entries behind the last one (indexes must follow it, or start anywhere in an empty log).
     fn append(&self, group: GroupId, entries: Vec<LogEntry>, done: Done);

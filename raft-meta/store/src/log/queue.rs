@@ -88,7 +88,7 @@ pub(super) struct Memory {
     writer_gone: bool,
 }
 
-/// See the module.
+/// The log's index and write queue, shared by callers and the writer thread.
 pub(super) struct Shared {
     memory: Mutex<Memory>,
     /// Callers wait here for room, and the last one for the writer's end.

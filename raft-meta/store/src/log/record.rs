@@ -29,7 +29,7 @@ pub(super) enum Kind {
     Truncate = 3,
     /// Forgets up to `index`; the payload is the mark.
     Purge = 4,
-    /// The vote.
+    /// Saves the group's vote.
     Vote = 5,
     /// The committed position.
     Committed = 6,

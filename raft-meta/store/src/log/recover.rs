@@ -21,7 +21,7 @@ use super::{
 /// it is durable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TornTail {
-    /// The segment.
+    /// The path of the segment file.
     pub file: PathBuf,
     /// Where it was cut.
     pub offset: u64,

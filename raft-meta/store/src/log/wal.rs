@@ -34,7 +34,7 @@ pub type OnFatal = Arc<dyn Fn(&Path, &io::Error) + Send + Sync>;
 /// How long the log's syncs take, and the clock that says so.
 #[derive(Clone)]
 pub struct SyncTimes {
-    /// For measuring only.
+    /// The clock that times the syncs; it decides nothing.
     pub clock: Arc<dyn Clock>,
     /// One duration for each batch: written and synced.
     pub times: Arc<Histogram>,

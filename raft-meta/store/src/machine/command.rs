@@ -18,13 +18,13 @@ pub const FORMAT: u8 = 1;
 /// Why bytes are not a command, a reply or a snapshot of this build's format.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CodecError {
-    /// Nothing there.
+    /// There are no bytes at all.
     #[error("an empty {0}")]
     Empty(&'static str),
     /// Written by another format version.
     #[error("{what} of format {found}, this build reads {FORMAT}; upgrade this member")]
     Version {
-        /// What was read.
+        /// Names what was being read, such as a command or a reply.
         what: &'static str,
         /// The version byte found.
         found: u8,
@@ -32,7 +32,7 @@ pub enum CodecError {
     /// The content cannot be read.
     #[error("damaged {what}: {why}")]
     Damaged {
-        /// What was read.
+        /// Names what was being read, such as a command or a reply.
         what: &'static str,
         /// What is wrong.
         why: String,
@@ -93,17 +93,17 @@ pub enum Command {
 }
 
 impl Command {
-    /// To log form.
+    /// Encodes the command for the log.
     pub fn encode(&self) -> Vec<u8> {
         encode(self)
     }
-    /// From log form.
+    /// Decodes a command from the log.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         decode("command", bytes)
     }
 }
 
-/// See [`Command::Init`].
+/// The command that makes the cluster, once.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Init {
     /// The cluster's id, in every request.
@@ -121,7 +121,7 @@ pub struct Open {
     pub incarnation: u128,
     /// Counts up with every session the process asks for.
     pub attempt: u32,
-    /// Who asks.
+    /// The node that asks for the session.
     pub node: NodeInfo,
     /// Wished time to live, milliseconds.
     pub ttl_ms: u64,
@@ -151,9 +151,9 @@ pub struct Tick {
 /// One renewal within a [`Tick`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Renewed {
-    /// Whose.
+    /// The session that is renewed.
     pub session: SessionId,
-    /// The keepalive.
+    /// The number of the keepalive that renews it.
     pub number: u64,
     /// Snowflake times wished up to here (0: none; R33).
     pub reserve_ms: u64,
@@ -166,44 +166,44 @@ pub struct Renewed {
 pub enum Op {
     /// Asks for a grain's lease.
     Acquire {
-        /// Which row.
+        /// The key of the grain's lease row.
         key: LeaseKey,
-        /// `GrainType::id`.
+        /// The grain type, by its `GrainType::id`.
         ty: u64,
-        /// For whom.
+        /// The session that asks for the lease.
         session: SessionId,
     },
     /// Gives a lease back.
     Release {
-        /// Which row.
+        /// The key of the grain's lease row.
         key: LeaseKey,
-        /// `GrainType::id`.
+        /// The grain type, by its `GrainType::id`.
         ty: u64,
-        /// By whom.
+        /// The session that gives the lease up.
         session: SessionId,
         /// The grant given up.
         grant: Grant,
     },
     /// Gives `grant` up and grants the grain to `to`, in one entry (R23).
     Move {
-        /// Which row.
+        /// The key of the grain's lease row.
         key: LeaseKey,
-        /// `GrainType::id`.
+        /// The grain type, by its `GrainType::id`.
         ty: u64,
-        /// By whom.
+        /// The session that gives the lease up.
         session: SessionId,
         /// The grant given up.
         grant: Grant,
-        /// To whom.
+        /// The session that is to get the lease.
         to: SessionId,
     },
     /// Answers a revoke (R8).
     AckShard {
-        /// `GrainType::id`.
+        /// The grain type, by its `GrainType::id`.
         ty: u64,
-        /// Which shard.
+        /// The shard that was asked back.
         shard: ShardId,
-        /// By whom.
+        /// The session that answers the revoke.
         session: SessionId,
         /// The grant given up, or kept.
         grant: Grant,
@@ -212,38 +212,38 @@ pub enum Op {
     },
     /// The session is leaving: chosen for nothing new.
     Drain {
-        /// Which.
+        /// The session that is leaving.
         session: SessionId,
     },
     /// Ends a session, on proof of death only (R18).
     Close {
-        /// Which.
+        /// The session to end.
         session: SessionId,
     },
     /// A session that was leaving stays (feature level 4).
     Undrain {
-        /// Which.
+        /// The session that stays.
         session: SessionId,
     },
     /// Ends a session whose process is proven dead (R18), which counts as an expiry does (feature level 5).
     Died {
-        /// Which.
+        /// The session whose process is dead.
         session: SessionId,
     },
 }
 
-/// See [`Command::Pin`].
+/// The command that pins a shard to a node, or takes its pin off.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Pinning {
-    /// `GrainType::id`.
+    /// The grain type, by its `GrainType::id`.
     pub ty: u64,
-    /// Which shard.
+    /// The shard that is pinned or unpinned.
     pub shard: ShardId,
     /// The name of its node; `None`: the pin comes off.
     pub node: Option<String>,
 }
 
-/// See [`Command::Label`].
+/// The command that changes the labels of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Labelling {
     /// The node's name.
@@ -255,29 +255,29 @@ pub struct Labelling {
 /// One decision about one shard; applied only if the row still is as it was decided on (R8).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Decision {
-    /// `GrainType::id`.
+    /// The grain type, by its `GrainType::id`.
     pub ty: u64,
     /// The type's generation.
     pub generation: u32,
-    /// Which shard.
+    /// The shard that is decided on.
     pub shard: ShardId,
     /// The row it replaces.
     pub expect: ShardState,
-    /// What to do.
+    /// The change to make to the row.
     pub set: ShardSet,
 }
 
-/// See [`Decision`].
+/// The change that a decision makes to a shard's row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ShardSet {
     /// Gives a shard without a living owner to a session.
     Assign {
-        /// To whom.
+        /// The session that is to get the shard.
         to: SessionId,
     },
     /// Asks the owner to hand the shard over; also redirects a revoke under way.
     Revoke {
-        /// To whom.
+        /// The session that is to get the shard.
         to: SessionId,
     },
     /// Takes a revoke back: the owner keeps the shard under its grant, unless it has given it up.

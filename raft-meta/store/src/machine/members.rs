@@ -23,11 +23,11 @@ pub struct MemberChange {
     pub id: u64,
     /// Who comes: its new id and its address.
     pub add: Option<(u64, String)>,
-    /// Who goes.
+    /// The id of the member that leaves, if one does.
     pub remove: Option<u64>,
 }
 
-/// See [`Command::Members`](super::Command::Members).
+/// One step of a change of members, as the log holds it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MemberStep {
     /// Begins a change, unless another one is under way. The same one again is answered with what it is.
@@ -36,23 +36,23 @@ pub enum MemberStep {
         above: u64,
         /// The address of who comes.
         add: Option<String>,
-        /// Who goes.
+        /// The id of the member that leaves, if one does.
         remove: Option<u64>,
     },
     /// Gives a change up: from here on its new member goes, and nobody comes.
     Cancel {
-        /// Which.
+        /// The id of the change.
         id: u64,
     },
     /// All groups have it. Written below [`OUTCOMES_LEVEL`], where [`MemberStep::Ended`] says more.
     End {
-        /// Which.
+        /// The id of the change.
         id: u64,
     },
     /// From here on groups get their new voters, so that it can only be completed: given up, it might leave
     /// the groups with different voters.
     NoReturn {
-        /// Which.
+        /// The id of the change.
         id: u64,
         /// The address of who goes, so that it can be told.
         leaver: Option<String>,
@@ -65,7 +65,7 @@ pub enum MemberStep {
     /// Which data directory comes: the first one named, and no other for this change. Noted before it is
     /// brought in, and again before every further step with it.
     Comes {
-        /// The change.
+        /// The id of the change.
         id: u64,
         /// The directory's own id.
         node: u64,

@@ -67,9 +67,9 @@ pub const DEATHS_LEVEL: u32 = 5;
 pub struct LeaseHolder {
     /// A living session.
     pub session: SessionId,
-    /// Its node.
+    /// The node that holds that session.
     pub node: NodeId,
-    /// Its grant.
+    /// The grant under which that session holds the grain.
     pub grant: Grant,
     /// The grant it replaced by a Move (R23).
     pub previous: Option<Grant>,

@@ -22,9 +22,9 @@ pub enum Owned {
 /// One change of ownership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Transition {
-    /// The entry.
+    /// The log entry that changed the owner.
     pub revision: Revision,
-    /// What.
+    /// The lease or shard that changed hands.
     pub owned: Owned,
     /// Its type (by `GrainType::id`).
     pub ty: u64,

@@ -49,7 +49,7 @@ impl Machine {
 }
 
 impl State {
-    /// See [`Machine::is_quiet`].
+    /// Whether nothing may be granted yet, because less than one TTL has passed since a recovery (R16).
     pub(super) fn is_quiet(&self) -> bool {
         self.head.time_ms < self.more.quiet_until_ms
     }

@@ -16,17 +16,17 @@ use super::{
 pub enum Reply {
     /// Done (`Init`, `FeatureLevel`, `TypeSet`, `Pin`).
     Done,
-    /// `OpenSession`.
+    /// `OpenSession`: the session that was opened.
     Opened(Opened),
-    /// `Tick`.
+    /// `Tick`: what became of its renewals.
     Ticked(Ticked),
     /// `Batch`: as many as ops, in order.
     Batch(Vec<OpResult>),
     /// `ShardDecisions`: which of them were applied, in order.
     Decided(Vec<bool>),
-    /// `Sweep`.
+    /// `Sweep`: how much it has deleted.
     Swept {
-        /// Rows deleted.
+        /// How many rows were deleted.
         deleted: u32,
     },
     /// Nothing was done, and why.
@@ -36,11 +36,11 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// To bytes.
+    /// Encodes the reply for the proposer.
     pub fn encode(&self) -> Vec<u8> {
         encode(self)
     }
-    /// From bytes.
+    /// Decodes a reply that `encode` has written.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         decode("reply", bytes)
     }
@@ -71,9 +71,9 @@ pub struct Ticked {
 /// What became of one renewal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TickAnswer {
-    /// Whose.
+    /// The session that the renewal was for.
     pub session: SessionId,
-    /// The keepalive.
+    /// The number of the keepalive that is answered.
     pub number: u64,
     /// False: the session is dead, for ever.
     pub alive: bool,
@@ -93,18 +93,18 @@ impl TickAnswer {
 pub enum OpResult {
     /// `Acquire`: the asking session holds the grain. `Move`: the new session does.
     Granted {
-        /// The grant.
+        /// The grant under which the session holds the grain.
         grant: Grant,
         /// The grant it replaced by a Move (R23).
         previous: Option<Grant>,
     },
     /// Another living session holds it.
     Held {
-        /// Which.
+        /// The session that holds the grain.
         session: SessionId,
-        /// Its node.
+        /// The node that holds that session.
         node: NodeId,
-        /// Under which grant.
+        /// The grant under which that session holds the grain.
         grant: Grant,
     },
     /// Ask again: not in this entry (R24), or leases of an older generation are still out (R11).
@@ -113,12 +113,12 @@ pub enum OpResult {
     Done,
     /// This session is not alive, or not yet renewed (R7): nothing was granted to it.
     NotAlive {
-        /// Which.
+        /// The session that is not alive.
         session: SessionId,
     },
     /// The request is wrong.
     Refused {
-        /// Why.
+        /// What is wrong with the request.
         why: String,
     },
 }

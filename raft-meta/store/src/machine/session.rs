@@ -22,7 +22,7 @@ use super::command::{Open, millis};
 pub struct Session {
     /// The log index that opened it.
     pub id: SessionId,
-    /// Whose it is.
+    /// The node that holds the session.
     pub node: Arc<NodeInfo>,
     /// `Opened`, `Alive` or `Draining`.
     pub state: SessionState,

@@ -37,7 +37,7 @@ pub struct Unreadable {
 }
 
 impl StateCommand {
-    /// For the log.
+    /// Encodes the command for the log.
     pub fn encode(&self) -> Bytes {
         let form = match self {
             Self::Batch(ops) => CommandForm::Batch(ops.iter().map(OpForm::from).collect()),
@@ -46,7 +46,7 @@ impl StateCommand {
         encode(&form)
     }
 
-    /// From the log.
+    /// Decodes a command from the log.
     pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         Ok(match decode(bytes, "state command")? {
             CommandForm::Batch(ops) => Self::Batch(ops.into_iter().map(Op::from).collect()),
@@ -56,7 +56,7 @@ impl StateCommand {
 }
 
 impl StateReply {
-    /// For the proposer.
+    /// Encodes the reply for the proposer.
     pub fn encode(&self) -> Bytes {
         encode(&self.0.iter().map(ResultForm::from).collect::<Vec<_>>())
     }

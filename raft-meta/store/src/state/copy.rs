@@ -35,7 +35,7 @@ const SUPERSEDED: io::ErrorKind = io::ErrorKind::ResourceBusy;
 /// An engine that copies can be taken of.
 pub(super) struct Copied {
     pub engine: Arc<dyn Engine>,
-    /// See [`BEFORE`].
+    /// The most bytes of old values that a copy may hold in memory.
     before_bytes: usize,
     /// Copies under way.
     copies: Mutex<BTreeMap<u64, Copy>>,

@@ -15,7 +15,7 @@ use super::{
 pub struct StateSurvey {
     /// Rows of all kinds.
     pub rows: u64,
-    /// Grains' values.
+    /// How many values of grains it holds.
     pub values: u64,
     /// Bytes of keys and values.
     pub bytes: u64,

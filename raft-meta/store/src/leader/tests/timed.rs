@@ -36,7 +36,7 @@ impl Rng {
 #[derive(Clone, Copy)]
 struct Local {
     start_ms: u64,
-    /// Per thousand.
+    /// The clock's milliseconds per thousand real ones.
     rate: u64,
 }
 impl Local {
