@@ -64,7 +64,7 @@ struct Shared {
     version: AtomicU64,
 }
 
-/// See the module. Clones share what they know.
+/// Where members and nodes are now, by their stable addresses. Clones share what they know.
 #[derive(Clone, Default)]
 pub struct AddressBook {
     shared: Arc<Shared>,
@@ -201,7 +201,7 @@ impl AddressBook {
         new.flat_map(|(name, row)| row.told.iter().rev().map(|told| to_wire(name, *told))).collect()
     }
 
-    /// Where members are.
+    /// The known addresses of metadata members, without those of other nodes.
     pub(crate) fn members_places(&self) -> Vec<wire::Whereabouts> {
         self.since(0).into_iter().filter(|place| place.member != 0).collect()
     }

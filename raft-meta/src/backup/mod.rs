@@ -21,11 +21,11 @@ pub struct Survey {
     pub bytes: u64,
     /// The last entry of the `meta` group in it.
     pub meta_index: u64,
-    /// Sessions, types, leases.
+    /// The `meta` group's state: sessions, types and leases.
     pub meta: Machine,
     /// The last entry of the `state` group in it.
     pub state_index: u64,
-    /// Grain state.
+    /// Counts of what the `state` group holds.
     pub state: StateSurvey,
 }
 

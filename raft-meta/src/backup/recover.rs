@@ -41,26 +41,26 @@ pub struct NewMember {
     /// Its generation; `None`: the seconds since 1970, which no other recovery has. Needed where the old cluster's
     /// own is not below them.
     pub generation: Option<u32>,
-    /// Files.
+    /// The file system that holds the data directory.
     pub disk: Arc<dyn Disk>,
-    /// The log's threads.
+    /// Starts the threads of the log.
     pub threads: Arc<dyn Threads>,
-    /// Randomness.
+    /// The source of random numbers.
     pub entropy: Arc<dyn Entropy>,
-    /// Time.
+    /// The node's clocks.
     pub clock: Arc<dyn Clock>,
 }
 
-/// What was made.
+/// The new cluster that a recovery has made.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// The new cluster's id.
     pub cluster: String,
-    /// The old one's.
+    /// The old cluster's id.
     pub old: String,
     /// Its generation: above every one of the old cluster.
     pub generation: u32,
-    /// Grains' values.
+    /// How many values of grains it holds.
     pub values: u64,
     /// The last entries in it: of `meta`, of `state`.
     pub indexes: (u64, u64),

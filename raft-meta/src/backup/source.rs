@@ -115,7 +115,7 @@ pub fn verify(disk: &dyn Disk, path: &Path) -> io::Result<Survey> {
 
 /// A copy that can be read twice.
 pub(super) trait Source {
-    /// Reads it through.
+    /// Reads the whole copy, checks it, and says what it holds.
     fn survey(&mut self) -> io::Result<Survey>;
     /// The `state` group's content.
     fn state(&mut self) -> io::Result<Box<dyn Read + Send>>;
@@ -142,7 +142,7 @@ impl Source for File {
 /// The data directory of a member that does not run; its lock is held by the caller.
 pub(super) struct Directory {
     machine: Machine,
-    /// Whose it was.
+    /// The identity of the member that used the directory.
     identity: Identity,
     state: SnapshotFile,
     state_index: u64,

@@ -17,7 +17,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 /// An open waits for a commit; one member is not waited for longer.
 const OPEN: Duration = Duration::from_millis(1500);
 
-/// See the module. Its connections live on the runtime that first uses them.
+/// The session keeper's client of the members. Its connections live on the runtime that first uses them.
 pub struct KeeperClient {
     road: Road,
 }

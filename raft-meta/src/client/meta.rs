@@ -39,7 +39,7 @@ const FOR_BETTER: Duration = Duration::from_millis(100);
 pub enum Acquired {
     /// The asking session holds the grain. May be a grant given before: check it against R1.
     Granted {
-        /// Under this grant.
+        /// The grant under which the session holds the grain.
         grant: Grant,
         /// Which replaced this one by a move (R23).
         previous: Option<Grant>,
@@ -57,7 +57,7 @@ pub struct ClusterStatus {
     pub cluster: String,
     /// The member that answers.
     pub member: u64,
-    /// Its groups.
+    /// How each Raft group stands at that member.
     pub groups: Vec<GroupStatus>,
     /// All members, as it knows.
     pub members: Vec<MemberRow>,
@@ -70,7 +70,7 @@ pub struct GroupStatus {
     pub group: u32,
     /// The leading member; 0: none known.
     pub leader: u64,
-    /// Raft's term.
+    /// The Raft term that the member is in.
     pub term: u64,
     /// Last applied entry.
     pub applied: u64,
@@ -80,12 +80,12 @@ pub struct GroupStatus {
     pub last_log: u64,
 }
 
-/// One member.
+/// One metadata member, as the status lists it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberRow {
     /// Its id, never used again.
     pub id: u64,
-    /// `host:port`.
+    /// Where the member is reached, `host:port`.
     pub addr: String,
     /// Whether it votes.
     pub voter: bool,
@@ -326,7 +326,7 @@ fn rising(answers: tonic::Streaming<wire::WatchResponse>, from: Revision, book: 
     stream::unfold(Some((answers, from, book)), next).boxed()
 }
 
-/// `Meta.Batch`.
+/// Operations that are sent together through `Meta.Batch`.
 struct Ops(Arc<Road>);
 
 impl Request for Ops {
@@ -358,7 +358,7 @@ impl Request for Ops {
     }
 }
 
-/// `Meta.Lookup`.
+/// Look-ups of holders that are sent together through `Meta.Lookup`.
 struct Lookups(Arc<Road>);
 
 impl Request for Lookups {

@@ -27,7 +27,7 @@ pub struct ClientOptions {
     pub cluster: String,
     /// Addresses of the metadata members, `host:port`; at least one.
     pub members: Vec<String>,
-    /// Makes connections.
+    /// Opens the connections to members.
     pub dial: Dial,
     /// Runs the client's tasks; they end when the client is dropped.
     pub spawner: Arc<dyn Spawner>,

@@ -18,7 +18,7 @@ pub(super) const ATTEMPT: Duration = Duration::from_secs(1);
 const ATTEMPT_MAX: Duration = Duration::from_secs(4);
 /// Waits between attempts: short enough to find a new leader at once, then no storm.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
-/// See [`BACKOFF_MIN`].
+/// The longest wait between two attempts.
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 /// Why an attempt did not give an answer.

@@ -113,7 +113,7 @@ impl StateStore for StateClient {
     }
 }
 
-/// `State.Batch`.
+/// Operations that are sent together through `State.Batch`.
 struct Ops(Arc<Road>);
 
 impl Request for Ops {

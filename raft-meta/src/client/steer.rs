@@ -19,13 +19,13 @@ const ATTEMPTS: u32 = 8;
 /// A shard that changes hands.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Moving {
-    /// Its type.
+    /// The grain type that the shard belongs to.
     pub ty: GrainType,
-    /// Which.
+    /// The shard that moves.
     pub shard: ShardId,
     /// Who gives it up.
     pub from: SessionId,
-    /// Who gets it.
+    /// The session that gets the shard.
     pub to: SessionId,
 }
 

@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 
 /// Answers that are remembered of each member: the quickest of them tells how far it is, the others how busy.
 const ANSWERS: usize = 8;
-/// Between two warnings.
+/// The least time between two warnings.
 const AGAIN: Duration = Duration::from_secs(300);
 
-/// See the module.
+/// The latest answer times of the other members.
 pub(super) struct Distances {
     heartbeat: Duration,
     answers: Mutex<BTreeMap<String, VecDeque<Duration>>>,

@@ -47,7 +47,7 @@ pub(crate) struct KeepaliveIn {
     pub(crate) to: oneshot::Sender<KeepaliveAnswer>,
 }
 
-/// See the module.
+/// Carries out the duties of the `meta` leader while this member leads.
 pub(super) struct Driver {
     pub(super) meta: Group,
     pub(super) state: Group,
@@ -77,7 +77,7 @@ enum Outcome {
 type Proposed = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 type InFlight = FuturesUnordered<Proposed>;
 
-/// One leadership.
+/// What the driver keeps during one term as leader.
 struct Duty {
     term: u64,
     clock: LeaderClock,

@@ -10,7 +10,7 @@ use crate::Dial;
 /// So many are kept.
 const FORWARDS: usize = 64;
 
-/// See the module.
+/// Connections to other members by address, for passing requests on.
 pub(crate) struct Forward {
     dial: Dial,
     channels: Mutex<HashMap<String, Channel>>,

@@ -18,7 +18,7 @@ const ELECT: Duration = Duration::from_secs(15);
 const FOUNDERS: usize = 9;
 
 impl Shared {
-    /// See [`super::Member::init`].
+    /// Makes a cluster of these members; running it again finishes one that was interrupted.
     pub(crate) async fn init(self: &Arc<Self>, members: &[String]) -> Result<Membership, MemberError> {
         let _one = self.changing.lock().await;
         let list = founders(members, &self.options.addr)?;

@@ -15,13 +15,13 @@ use crate::{
 pub struct LeaseCount {
     /// The session; it lives.
     pub session: SessionId,
-    /// Its node.
+    /// The node that holds that session.
     pub node: NodeId,
     /// The node's name.
     pub name: String,
-    /// The type.
+    /// The grain type that is counted.
     pub ty: GrainType,
-    /// How many.
+    /// How many leases of that type the session holds.
     pub leases: u64,
 }
 
@@ -50,11 +50,11 @@ pub struct Holders {
 pub struct PinnedShards {
     /// As of this entry.
     pub revision: Revision,
-    /// All pins.
+    /// Every pinned shard, with its pin.
     pub pins: Vec<(GrainType, ShardId, Pin)>,
     /// When a pin came off last, whichever it was.
     pub unpinned: Revision,
-    /// All labels.
+    /// The labels of every node that has some.
     pub labels: Labels,
 }
 

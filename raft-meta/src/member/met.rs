@@ -19,7 +19,7 @@ pub(super) enum Judgement {
     Same,
     /// It may be the next one, if the one that spoke until now has ended.
     Next,
-    /// It never can.
+    /// It can never speak for that member, for this reason.
     Never(String),
 }
 

@@ -54,11 +54,11 @@ pub struct MemberOptions {
     pub addr: String,
     /// The cluster's id or name: refuse a directory of any other, and name it so at `init`.
     pub cluster: Option<String>,
-    /// Time.
+    /// The node's clocks.
     pub clock: Arc<dyn Clock>,
-    /// Randomness.
+    /// The source of random numbers.
     pub entropy: Arc<dyn Entropy>,
-    /// Files.
+    /// The file system that holds the data directory.
     pub disk: Arc<dyn Disk>,
     /// Threads of its own: Raft, log writer, leader, apply.
     pub threads: Arc<dyn Threads>,
@@ -70,7 +70,7 @@ pub struct MemberOptions {
     pub snapshot_every: u64,
     /// Bytes of a segment of the log.
     pub log_segment_bytes: u64,
-    /// Cluster-wide times.
+    /// The times that all members of the cluster share.
     pub timing: Timing,
     /// The first generation of grants at `init`: above the largest in any store that is configured (R16).
     pub generation: u32,
@@ -125,7 +125,7 @@ pub enum MemberError {
     Storage {
         /// The data directory.
         dir: PathBuf,
-        /// What failed.
+        /// The error of the disk, the log or the group.
         source: io::Error,
     },
     /// `init` or an adoption is refused, and what to do.

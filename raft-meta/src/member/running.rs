@@ -69,15 +69,15 @@ pub(crate) struct Tide {
     pub(crate) revision: Revision,
     /// Entries that told watchers something.
     pub(crate) events: u64,
-    /// Snapshots installed.
+    /// How many snapshots have been installed.
     pub(crate) restores: u64,
 }
 
-/// See the module.
+/// The log and the Raft groups of a member that belongs to a cluster.
 pub(crate) struct Running {
     pub(crate) cluster: Arc<str>,
     pub(crate) member: u64,
-    /// Its data directory.
+    /// The id of its data directory.
     pub(super) node: NodeId,
     /// What it calls itself.
     pub(super) name: String,

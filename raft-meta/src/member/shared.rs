@@ -20,10 +20,10 @@ use crate::{
 /// Between two attempts to note that this member has left, on a disk that fails.
 const LEAVE_PAUSE: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// What the services and the member's handle share.
 pub(crate) struct Shared {
     pub(super) options: MemberOptions,
-    /// `None` once stopped.
+    /// The data directory; `None` once the member has stopped.
     dir: Mutex<Option<DataDir>>,
     identity: Mutex<Identity>,
     running: watch::Sender<Option<Arc<Running>>>,

@@ -74,7 +74,7 @@ pub(super) fn put_vote(vote: &Vote) -> Bytes {
     b.freeze()
 }
 
-/// Reads [`put_vote`].
+/// Decodes a vote that `put_vote` has encoded.
 pub(super) fn vote(bytes: &[u8]) -> io::Result<Vote> {
     let mut b = bytes;
     if take::<1>(&mut b, "vote")? != [VERSION] {
@@ -126,7 +126,7 @@ pub(super) fn entry_log_id(entry: &LogEntry) -> io::Result<LogId> {
     Ok(LogId { leader_id: LeaderId { term, node_id }, index })
 }
 
-/// Reads [`put_entry`].
+/// Decodes an entry that `put_entry` has encoded.
 pub(super) fn entry(kept: &LogEntry) -> io::Result<Entry> {
     let log_id = entry_log_id(kept)?;
     let rest = kept.payload.slice(ENTRY_HEAD..);
@@ -146,7 +146,7 @@ pub(super) fn put<T: Serialize>(value: &T) -> io::Result<Bytes> {
     Ok(out.into())
 }
 
-/// Reads [`put`].
+/// Decodes a message that `put` has encoded.
 pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     match bytes {
         [VERSION, rest @ ..] => postcard::from_bytes(rest).map_err(|_| bad("message")),

@@ -107,7 +107,7 @@ pub(crate) struct GroupOptions {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Leadership {
     pub(crate) term: u64,
-    /// Id and address.
+    /// The leader's member id and address; `None` if none is known.
     pub(crate) leader: Option<(u64, String)>,
     /// This member leads.
     pub(crate) own: bool,
@@ -134,7 +134,7 @@ pub(crate) struct GroupMetrics {
     pub(crate) applied: u64,
     pub(crate) committed: u64,
     pub(crate) last_log: u64,
-    /// Id, address, votes.
+    /// Each member's id, its address, and whether it votes.
     pub(crate) members: Vec<(u64, String, bool)>,
     /// Why it stopped, if it did.
     pub(crate) failed: Option<String>,
@@ -319,7 +319,7 @@ impl Group {
         Arc::clone(&self.port) as Arc<dyn Port>
     }
 
-    /// How it stands.
+    /// The group's leader, term, log positions and members, as this member sees them.
     pub(crate) fn metrics(&self) -> GroupMetrics {
         let metrics = self.raft.metrics();
         let m = metrics.borrow_watched();

@@ -29,7 +29,7 @@ use crate::{
 
 /// Entries and bytes applied in one go: one engine transaction. More only makes the first ones wait.
 const APPLY_ENTRIES: usize = 256;
-/// See [`APPLY_ENTRIES`].
+/// The most bytes applied in one go.
 const APPLY_BYTES: usize = 4 * 1024 * 1024;
 /// Jobs waiting for an apply thread: openraft has at most one apply and one other job under way.
 const JOBS: usize = 8;

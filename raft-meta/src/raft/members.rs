@@ -88,7 +88,7 @@ impl Look {
 pub(crate) trait Roster: Send + Sync + 'static {
     /// Who leads, from now on.
     fn leadership(&self) -> watch::Receiver<Leadership>;
-    /// How it stands.
+    /// The group's members and how far each is, as this member sees them.
     fn look(&self) -> Look;
     /// Sends the log to a new member, which does not vote yet. Nothing, if it is known.
     fn add_learner(&self, id: u64, addr: String) -> BoxFuture<'_, Result<(), ProposeError>>;
@@ -106,7 +106,7 @@ pub(crate) trait Roster: Send + Sync + 'static {
     fn log_end(&self) -> LogEnd;
     /// Whether the group's leader has reached this member, and it has caught up.
     fn contact(&self) -> Contact;
-    /// See [`Group::read_index`].
+    /// Confirms with a quorum that this member leads, and waits until all that was committed is applied here.
     fn read(&self) -> BoxFuture<'_, Result<(), ProposeError>>;
 }
 

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::identity::Start;
 
-/// See the module.
+/// The start that speaks for each member, this one included.
 pub(crate) struct Speakers {
     own: Start,
     others: Mutex<BTreeMap<u64, Start>>,

@@ -13,7 +13,7 @@ use crate::{
     member::{MemberError, Shared},
 };
 
-/// See the module.
+/// Serves `Bootstrap` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
 
 fn failed(e: &MemberError) -> Status {

@@ -27,9 +27,9 @@ const LIMIT: Duration = Duration::from_secs(600);
 /// The leader of `meta` notes a change within this.
 const BEGIN: Duration = Duration::from_secs(20);
 
-/// `Members`.
+/// Serves `Members`, which administrators call.
 pub(super) struct Service(pub(super) Arc<Shared>);
-/// `MemberSteps`.
+/// Serves `MemberSteps`, which other members call.
 pub(super) struct Steps(pub(super) Arc<Shared>);
 
 pub(super) fn failed(e: &MemberError) -> Status {

@@ -32,7 +32,7 @@ const COMMIT: Duration = Duration::from_secs(5);
 /// A keepalive not answered by a Tick after this has lost its leader; the node has sent others.
 const TICK: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// Serves `Meta` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
 
 fn bad(e: WireError) -> Status {

@@ -16,7 +16,7 @@ use crate::{
     raft::{LEFT_HEADER, Port, Speakers, somebody_else},
 };
 
-/// See the module.
+/// Serves `Raft` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
 
 /// The envelope, apart from its payload.

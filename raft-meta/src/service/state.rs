@@ -30,7 +30,7 @@ const ENTRY_PLACE: usize = 128 * 1024;
 /// Bytes of values in one answer, unless one alone is longer; the client asks for the rest again.
 const ANSWER_BYTES: usize = MESSAGE_BYTES / 2;
 
-/// See the module.
+/// Serves `State` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
 
 fn late() -> Status {

@@ -22,7 +22,7 @@ use crate::{
 /// The leader takes it up between two Ticks, and commits at most one entry.
 const ANSWER: Duration = Duration::from_secs(2);
 
-/// See the module.
+/// Serves `Steer` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
 
 /// Asks the leader's thread of this member.

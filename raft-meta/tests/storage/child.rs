@@ -40,7 +40,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// All of them.
+    /// Every subject that a child can run.
     pub const ALL: [Subject; 6] = [
         Self::Log,
         Self::Member(EngineKind::Sled),

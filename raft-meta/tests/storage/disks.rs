@@ -11,11 +11,11 @@ pub enum FileSystemSync {
     Real,
     /// `fdatasync` of sled's own file: what one might think is enough (R19).
     SledFileOnly,
-    /// Nothing.
+    /// Does nothing.
     None,
 }
 
-/// See the module.
+/// A disk with some operations altered; the others go to the disk below.
 pub struct Odd<D> {
     pub disk: D,
     pub file_system: FileSystemSync,

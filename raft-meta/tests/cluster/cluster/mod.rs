@@ -27,7 +27,7 @@ use crate::{real::RealDisk, slow};
 /// For waits that end as soon as something is so: generous, for machines that do much else.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// Real time.
+/// A clock that reads real time.
 pub struct Real(Instant);
 impl Clock for Real {
     fn boottime(&self) -> BootTime {
