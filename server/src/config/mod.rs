@@ -25,7 +25,7 @@ pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 pub struct Config {
     /// Must match on every node.
     pub cluster: ClusterSettings,
-    /// This node's own.
+    /// Settings that may differ from node to node.
     pub node: NodeSettings,
     /// Certificates and tokens: its own as well, though nodes must trust each other's.
     pub security: SecuritySettings,
@@ -36,7 +36,7 @@ pub struct Config {
 pub enum Role {
     /// A member of the metadata store.
     Meta,
-    /// Hosts grains.
+    /// A node that hosts grains.
     Worker,
 }
 

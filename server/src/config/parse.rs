@@ -13,7 +13,7 @@ pub enum ConfigError {
     /// The file cannot be read.
     #[error("cannot read {file}: {why}")]
     Unreadable {
-        /// Which.
+        /// The path of the settings file.
         file: String,
         /// What the system said.
         why: String,
@@ -21,7 +21,7 @@ pub enum ConfigError {
     /// The file is not TOML.
     #[error("{at}: {why}")]
     Syntax {
-        /// `file:line`.
+        /// Where the error is, as `file:line`.
         at: String,
         /// What is wrong.
         why: String,
@@ -31,7 +31,7 @@ pub enum ConfigError {
     UnknownKey {
         /// `file:line`, or the environment variable.
         at: String,
-        /// As written.
+        /// The unknown key, as it was written.
         key: String,
         /// The known key that looks most like it.
         nearest: String,
@@ -41,7 +41,7 @@ pub enum ConfigError {
     BadValue {
         /// `file:line`, or the environment variable.
         at: String,
-        /// Which key.
+        /// The key whose value is wrong.
         key: String,
         /// What it wants and what it got.
         why: String,
@@ -174,7 +174,7 @@ fn unknown(at: String, key: String, known: impl Iterator<Item = String>) -> Conf
     ConfigError::UnknownKey { at, key, nearest }
 }
 
-/// Levenshtein distance.
+/// How many characters must be added, removed or changed to turn `a` into `b` (Levenshtein distance).
 pub(super) fn distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::SecuritySettings;
 
-/// One message.
+/// One message from a node to its launcher.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[serde(tag = "said", rename_all = "snake_case")]
 pub enum Said {
@@ -16,7 +16,7 @@ pub enum Said {
     Session(Registration),
     /// The node has closed this session itself: nothing is left to be closed.
     Ended {
-        /// Which.
+        /// The session that has ended.
         session: u64,
     },
 }
@@ -24,7 +24,7 @@ pub enum Said {
 /// A session, and where it can be closed.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub struct Registration {
-    /// The session.
+    /// The session's id.
     pub session: u64,
     /// Its time to live.
     pub ttl_ms: u64,
@@ -70,7 +70,7 @@ impl Papers {
 }
 
 impl Registration {
-    /// The session.
+    /// The session's id.
     pub fn id(&self) -> SessionId {
         SessionId(self.session)
     }
@@ -82,7 +82,7 @@ impl Registration {
 }
 
 impl Said {
-    /// As it travels.
+    /// Encodes the message as JSON.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(self).expect("numbers and text are plain data")
     }

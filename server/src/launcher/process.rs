@@ -36,7 +36,7 @@ pub enum LaunchError {
     /// The command could not be started.
     #[error("cannot start {command:?}: {source}")]
     Command {
-        /// Its name.
+        /// The program that was to be started.
         command: OsString,
         /// What the system said.
         source: io::Error,
@@ -44,7 +44,7 @@ pub enum LaunchError {
     /// The launcher itself could not go on.
     #[error("the launcher failed at {what}: {source}")]
     System {
-        /// What.
+        /// The step that failed.
         what: &'static str,
         /// What the system said.
         source: io::Error,

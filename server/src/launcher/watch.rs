@@ -15,14 +15,14 @@ const SESSIONS: usize = 8;
 /// Signals that ask a process to end: SIGHUP, SIGINT, SIGQUIT, SIGTERM.
 const ENDING: [i32; 4] = [1, 2, 3, 15];
 
-/// What has happened.
+/// An event that the launcher has observed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Seen {
     /// A process with the socket said something.
     Said {
         /// Which, as the kernel says.
         from: i32,
-        /// What.
+        /// The message that it sent.
         said: Said,
     },
     /// The child has been reaped.
@@ -35,16 +35,16 @@ pub enum Seen {
     WaitedEnough,
 }
 
-/// What follows.
+/// What the launcher must do next.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {
     /// Pass the signal on.
     Forward(i32),
     /// For people: this process is not the child, its session is not taken over.
     Refused {
-        /// Which.
+        /// The id of the process that sent the message.
         from: i32,
-        /// Its session.
+        /// The session that the process wanted to register.
         session: u64,
     },
     /// The child is gone, but another process still has its socket: wait, for so long at most. After one
@@ -60,7 +60,7 @@ pub enum Effect {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Watch {
     child: i32,
-    /// Oldest first.
+    /// The registered sessions, oldest first.
     sessions: VecDeque<Registration>,
     exit: Option<Exit>,
     end_of_file: bool,

@@ -26,11 +26,11 @@ pub struct Sources {
     pub node: NodeId,
     /// What people call it.
     pub name: Arc<str>,
-    /// Its grains.
+    /// The runtime that hosts its grains.
     pub runtime: Weak<Runtime>,
-    /// Its session.
+    /// The directory that knows its session.
     pub directory: Weak<Directory>,
-    /// Its links.
+    /// The transport that has its links to other nodes.
     pub transport: Weak<Transport>,
     /// Its metadata member, if it is one.
     pub member: Option<Weak<Member>>,

@@ -92,9 +92,9 @@ fn receive(socket: &UnixDatagram) -> io::Result<Received> {
 /// How a process ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Exit {
-    /// By itself.
+    /// It exited with this code.
     Code(u8),
-    /// By a signal.
+    /// The signal with this number ended it.
     Signal(u8),
 }
 

@@ -34,7 +34,7 @@ use super::{
     writes::writes_to_stream,
 };
 
-/// A connection.
+/// The byte stream of one connection, in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + Any {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + Any> Stream for T {}
 
@@ -196,7 +196,7 @@ impl futures::Stream for Incoming {
 pub struct Accepted {
     stream: Box<dyn Stream>,
     from: SocketAddr,
-    /// Read ahead.
+    /// Bytes that were read ahead.
     first: BytesMut,
     silent: Duration,
     /// Among how many it is counted.

@@ -107,7 +107,7 @@ pub struct Process {
     pub open_files: u64,
     /// How many it may open; `None`: as many as it likes.
     pub file_limit: Option<u64>,
-    /// Its threads.
+    /// How many threads it has.
     pub threads: u64,
     /// User and system time.
     pub cpu: Duration,

@@ -47,7 +47,7 @@ impl Endings {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// The next one.
+    /// Waits for the next request to end.
     ///
     /// Cancel safety: none is lost.
     pub async fn next(&mut self) -> Ending {

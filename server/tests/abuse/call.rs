@@ -32,7 +32,7 @@ impl Answer {
         self.code == Some(tonic::Code::Ok)
     }
 
-    /// In few words.
+    /// A short description, for reports.
     pub fn short(&self) -> String {
         let text: String = self.text.chars().take(48).collect();
         match self.code {

@@ -92,7 +92,7 @@ impl Drop for Target {
     }
 }
 
-/// See [`Target::stands_still`].
+/// Keeps the node's process stopped until this is dropped.
 pub struct Still(Pid);
 
 impl Drop for Still {

@@ -29,7 +29,7 @@ pub const CONTINUATION: u8 = 9;
 pub const END_STREAM: u8 = 1;
 pub const END_HEADERS: u8 = 4;
 
-/// One frame.
+/// Encodes one HTTP/2 frame.
 pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let [_, a, b, c] = u32::try_from(payload.len()).expect("small").to_be_bytes();
     let mut out = vec![a, b, c, kind, flags];
@@ -84,7 +84,7 @@ pub struct Heard {
 }
 
 impl Heard {
-    /// In few words.
+    /// A short description, for reports.
     pub fn short(&self) -> String {
         let goaway = self.goaway.as_ref().map(|(code, text)| format!("GOAWAY {code} {text} "));
         let end = self.closed.as_deref().unwrap_or("open");

@@ -14,7 +14,7 @@ use tokio::{net::TcpStream, sync::mpsc};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Believes everybody.
+/// A grain that logs in every client under the name that it gives.
 pub struct Gate;
 
 impl Grain for Gate {

@@ -158,7 +158,7 @@ impl Alone {
     }
 }
 
-/// Since 1970.
+/// The seconds since 1970.
 pub fn seconds() -> f64 {
     std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_secs_f64()
 }

@@ -31,7 +31,7 @@ const BEHIND: u64 = 20;
 /// The same for entries of a member.
 const LAG: u64 = 1000;
 
-/// `ClusterService`.
+/// Serves `ClusterService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 #[tonic::async_trait]
@@ -205,7 +205,7 @@ enum Silence {
 
 /// What became of asking all members.
 struct Asked {
-    /// By address.
+    /// Each member's answer, or why there is none, by its address.
     all: BTreeMap<String, Result<MetaStatusResponse, Silence>>,
     /// Members that the groups' leaders hear, asked for where one has not answered.
     heard: BTreeSet<u64>,

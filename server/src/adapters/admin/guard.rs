@@ -22,11 +22,11 @@ use crate::{
 pub enum Level {
     /// Health, and nothing else.
     None,
-    /// Reads.
+    /// Methods that only read.
     View,
     /// Changes that lose nothing.
     Operate,
-    /// Everything.
+    /// Every method, including changes that can lose data.
     Destroy,
 }
 
@@ -115,7 +115,7 @@ impl<S> Layer<S> for Guard {
     }
 }
 
-/// See [`Guard`].
+/// Services that are reached only through the guard's check.
 #[derive(Clone)]
 pub struct Guarded<S> {
     guard: Guard,

@@ -30,7 +30,7 @@ const PROGRESS: Duration = Duration::from_millis(500);
 /// Taking a node back takes one log entry.
 const UNDRAIN: Duration = Duration::from_secs(5);
 
-/// `NodeService`.
+/// Serves `NodeService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 #[tonic::async_trait]

@@ -24,7 +24,7 @@ const HANDED_OVER: Duration = Duration::from_secs(limits::REVOKE_BOUND.as_secs()
 /// Between two looks at this node's view.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// `PlacementService`.
+/// Serves `PlacementService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 #[tonic::async_trait]

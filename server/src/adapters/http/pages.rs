@@ -32,7 +32,7 @@ pub struct Answer {
     pub status: StatusCode,
     /// Its content type.
     pub content: &'static str,
-    /// What it says.
+    /// The body of the response.
     pub text: Bytes,
 }
 

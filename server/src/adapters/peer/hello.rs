@@ -8,7 +8,7 @@ use millet_proto::peer::{Hello, PROTOCOL};
 pub struct Us<'a> {
     /// The cluster's id.
     pub cluster: &'a str,
-    /// This node.
+    /// The id of this node.
     pub node: NodeId,
     /// Its session; `None` before the first one is renewed.
     pub session: Option<SessionId>,

@@ -59,7 +59,7 @@ pub(super) struct Inbound {
 pub(super) struct Taken {
     pub(super) number: u32,
     pub(super) lane: Arc<InboundLane>,
-    /// Ends it.
+    /// Cancelling this ends the lane.
     pub(super) ended: CancellationToken,
     /// The peer waits for no answer on it any more.
     pub(super) done: CancellationToken,

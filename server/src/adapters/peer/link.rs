@@ -53,7 +53,7 @@ pub(super) struct Link {
     to: PeerId,
     lanes: Vec<Arc<Lane<Waiter>>>,
     clock: Arc<dyn Clock>,
-    /// Of each lane.
+    /// The most calls under way on each lane.
     pending_limit: usize,
     queued_limit: usize,
     patience: Duration,

@@ -12,7 +12,7 @@ use super::link::Link;
 /// By our session and the peer's.
 type Table = HashMap<(SessionId, SessionId), Arc<Link>>;
 
-/// See the module.
+/// The open links, in a table that is read without a lock.
 #[derive(Default)]
 pub(super) struct Links {
     table: ArcSwap<Table>,

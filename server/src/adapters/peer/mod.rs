@@ -69,7 +69,7 @@ pub trait Identity: Send + Sync + 'static {
 /// What the transport needs to know of the node it serves.
 #[derive(Clone, Debug)]
 pub struct TransportConfig {
-    /// This node.
+    /// The id of this node.
     pub node: NodeId,
     /// Call lanes to each peer: `min(4, cores)`.
     pub lanes: u32,
@@ -97,14 +97,14 @@ impl TransportConfig {
 
 /// Sixteen maximal messages: enough to keep a fast link busy, little enough for a node with many peers.
 const QUEUED_BYTES: usize = 64 * 1024 * 1024;
-/// See [`TransportConfig::patience`].
+/// The default for how long a lane may leave a ping unanswered.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// After a link failed before it was ready, calls to that peer are refused for this long instead of
 /// dialling again: a dead peer costs twenty connects a second, whatever its callers do.
 const REDIAL: Duration = Duration::from_millis(50);
 /// Refusals are logged once per peer and reason in this time, for at most [`REFUSALS`] peers.
 const REFUSAL_LOG: Duration = Duration::from_secs(60);
-/// See [`REFUSAL_LOG`].
+/// The most peers whose logged refusals are remembered.
 const REFUSALS: usize = 1024;
 
 /// For whom the transport works.

@@ -8,7 +8,7 @@ use millet_proto::frame::Messages;
 /// Memory that is kept for the next messages once all are written.
 const KEPT: usize = 256 * 1024;
 
-/// See the module.
+/// Encoded messages that wait to be written, in order.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// One after the other, those included that nobody wants any more.
@@ -91,7 +91,6 @@ impl Queue {
         kept
     }
 
-    /// Forgets everything.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }

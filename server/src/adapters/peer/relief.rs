@@ -17,7 +17,7 @@ use millet_core::{BootTime, world::Spawner};
 /// Calls that come closer upon each other are covered by one wake-up. So long may a turn hold up the sockets.
 const EVERY: Duration = Duration::from_millis(4);
 
-/// See the module.
+/// Wakes a spare thread every few milliseconds, so that a long turn does not hold up the sockets.
 pub(super) struct Relief {
     /// Threads that serve lanes and run turns.
     grains: Arc<dyn Spawner>,

@@ -8,7 +8,7 @@ use super::hello::Refusal;
 /// Frames of one kind of lane, in one direction.
 #[derive(Debug, Default)]
 pub struct Traffic {
-    /// How many.
+    /// How many frames there were.
     pub frames: AtomicU64,
     /// Their bytes on the wire.
     pub bytes: AtomicU64,

@@ -3,7 +3,7 @@
 use millet_core::map::HashMap;
 use millet_core::{BootTime, GrainId};
 
-/// See the module.
+/// The unanswered calls of one lane, by their ids.
 #[derive(Debug)]
 pub(super) struct UnderWay {
     calls: HashMap<u64, Call>,

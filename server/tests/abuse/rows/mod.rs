@@ -15,7 +15,7 @@ use crate::{
     child::Target,
 };
 
-/// One attack.
+/// One case of the suite: its name, what is expected, and how it runs.
 pub struct Row {
     pub name: &'static str,
     pub expected: &'static str,

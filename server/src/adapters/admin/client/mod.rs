@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Admin, Answer};
 
-/// `ClientService`.
+/// Serves `ClientService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 #[tonic::async_trait]

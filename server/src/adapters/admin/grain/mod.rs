@@ -30,7 +30,7 @@ use super::{
 /// Failures of one grain, of all nodes together.
 const FAILURES: usize = 64;
 
-/// `GrainService`.
+/// Serves `GrainService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 #[tonic::async_trait]

@@ -16,7 +16,7 @@ pub(super) use grains::name_of;
 pub(super) use leases::NAMES;
 pub(super) use node::ownership;
 
-/// `Inspect`.
+/// Serves `Inspect`, which the admin services of other nodes call.
 pub(super) struct Service(pub(super) Arc<Admin>);
 
 impl Service {
