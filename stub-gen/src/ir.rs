@@ -76,7 +76,7 @@ pub enum Host {
 pub enum KeyKind {
     /// A 64-bit unsigned integer.
     Int,
-    /// Text.
+    /// A string.
     Text,
 }
 
@@ -89,7 +89,7 @@ pub enum Encoding {
     Named,
 }
 
-/// One method.
+/// One method of a grain interface.
 pub struct Method {
     /// As declared and on the wire: `AddGold`, `report`.
     pub name: String,
@@ -97,7 +97,7 @@ pub struct Method {
     pub function: Ident,
     /// The type that stands for it, in the interface's module: `AddGold`.
     pub marker: Ident,
-    /// Its arguments.
+    /// The arguments that the method takes.
     pub args: Args,
     /// What it returns when it succeeds.
     pub result: syn::Type,

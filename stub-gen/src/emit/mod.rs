@@ -90,7 +90,7 @@ pub(crate) fn may_hold_code(line: &str) -> bool {
     ["```", "~~~", "    ", "\t"].iter().any(|sign| line.contains(sign))
 }
 
-/// `player::AddGold`
+/// The path of a method's marker type, such as `player::AddGold`.
 fn method_type(interface: &Whole<'_>, m: &Method) -> TokenStream {
     let (module, marker) = (&interface.module, &m.marker);
     quote!(#module::#marker)

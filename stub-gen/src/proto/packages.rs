@@ -19,7 +19,7 @@ static WRITTEN: Mutex<BTreeMap<PathBuf, Written>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Default)]
 struct Written {
-    /// Rust modules.
+    /// The Rust module path of each package.
     packages: BTreeSet<Vec<String>>,
     /// Messages, enums and services of files that a call named, with the file that has them.
     asked: BTreeMap<String, PathBuf>,
@@ -106,7 +106,7 @@ fn keep(
     )))
 }
 
-/// `game.lobby.rs`
+/// The file that holds a module's code, such as `game.lobby.rs`.
 fn file(module: &[String]) -> String {
     format!("{}.rs", if module.is_empty() { "_".to_owned() } else { module.join(".") })
 }

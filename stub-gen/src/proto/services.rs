@@ -21,7 +21,7 @@ pub(crate) struct Wishes {
 
 /// A service that becomes a grain interface.
 pub(crate) struct Service {
-    /// `game.Lobby`
+    /// The service's full name, such as `game.Lobby`.
     pub(crate) name: String,
     pub(crate) package: String,
     pub(crate) keys: KeyKind,

@@ -21,7 +21,7 @@ pub(crate) const OPTIONS: (&str, &str) =
 /// What a call of `compile` is about: its files and everything that they import.
 pub(crate) struct Contract {
     pub(crate) pool: DescriptorPool,
-    /// With comments.
+    /// The files' descriptors, with their comments.
     pub(crate) set: FileDescriptorSet,
     /// What travels in the binary: with custom options, without comments.
     pub(crate) encoded: Vec<u8>,

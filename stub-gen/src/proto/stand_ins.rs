@@ -30,7 +30,7 @@ impl StandIns {
         self.add(StandIn::Name { upper: upper.into(), lower: String::new(), text: declared.into() })
     }
 
-    /// A comment.
+    /// Returns a stand-in for a doc comment.
     pub(super) fn docs(&mut self, attributes: String) -> String {
         self.add(StandIn::Docs(attributes))
     }

@@ -23,7 +23,7 @@ use crate::proto::Error;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Module {
-    /// Its source.
+    /// The module's TypeScript source.
     pub code: String,
     /// How many methods clients can call.
     pub routes: usize,

@@ -71,9 +71,9 @@ pub(super) struct Route {
 /// A type may have two forms: the gateway always writes some fields that a client may leave out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Direction {
-    /// Results and events.
+    /// What the gateway sends: results and events.
     Output,
-    /// Arguments.
+    /// What a client sends: arguments.
     Input,
 }
 
