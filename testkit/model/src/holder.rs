@@ -11,11 +11,11 @@ use millet_core::{BootTime, SessionId, SessionLease};
 /// Whether outputs may leave, as `runtime::fence` tells it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Standing {
-    /// They may.
+    /// Outputs may leave.
     Valid,
     /// Past the local deadline: they wait (R4).
     Frozen,
-    /// Never again.
+    /// The session has ended: no output leaves any more.
     Ended,
 }
 
@@ -24,7 +24,7 @@ pub enum Standing {
 pub struct Holder(SessionLease);
 
 impl Holder {
-    /// See [`SessionLease::opened`].
+    /// A session that has been opened but not yet renewed.
     pub fn opened(session: SessionId, ttl: Duration) -> Self {
         Self(SessionLease::opened(session, ttl))
     }

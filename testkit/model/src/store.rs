@@ -97,11 +97,11 @@ pub enum Action {
     ShardMoves,
 }
 
-/// G1(a).
+/// The name of a property that checks G1(a).
 pub const STALE_WRITE: &str = "g1a: no write below the token of a later open";
-/// G1(a).
+/// The name of a property that checks G1(a).
 pub const BEHIND: &str = "g1a: no write lands behind a live activation";
-/// G2.
+/// The name of a property that checks G2.
 pub const LOST_WRITE: &str = "g2: an acknowledged write is found by the next activation";
 
 impl Model for Stores {

@@ -25,7 +25,7 @@ const LONGEST_RUN: usize = 200;
 pub trait Scenario: Sized {
     /// The product's parts, their drivers, and what the properties need to remember.
     type State: Clone + Eq + Hash;
-    /// One step.
+    /// One step from a state to the next.
     type Action: Debug;
 
     /// The first state.

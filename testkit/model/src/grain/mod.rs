@@ -18,7 +18,7 @@ pub use node::{Activation, Node, Slot, Stage};
 /// Bounds and features of one run: the test's name states them.
 #[derive(Clone, Copy, Debug)]
 pub struct Grains {
-    /// Nodes.
+    /// How many nodes there are.
     pub nodes: usize,
     /// Messages in flight.
     pub in_flight: usize,
@@ -49,9 +49,9 @@ pub struct Grains {
 /// Whether turns save. Saves that travel are `store`'s.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Saves {
-    /// They do not.
+    /// Turns do not save.
     No,
-    /// At once.
+    /// A turn's save reaches the store at once.
     AtOnce,
 }
 
@@ -251,17 +251,17 @@ impl Model for Grains {
     }
 }
 
-/// G1(b).
+/// The name of a property that checks G1(b).
 pub const OVERLAP: &str = "g1b: leases never overlap";
-/// G1(b).
+/// The name of a property that checks G1(b).
 pub const LATE_OUTPUT: &str = "g1b: no output of an ended lease leaves";
 /// G1(a): what an activation knows is what is stored.
 pub const BEHIND: &str = "g1a: no write lands behind a live activation";
-/// R24.
+/// The name of a property that checks R24.
 pub const MONOTONE: &str = "r24: every grant is above all before it";
-/// G2, R23.
+/// The name of a property that checks G2 and R23.
 pub const LOST_WRITE: &str = "r23: an acknowledged write stays in view";
-/// R6.
+/// The name of a property that checks R6.
 pub const DEAD_IS_FINAL: &str = "r6: dead is final";
 
 impl State {

@@ -30,13 +30,13 @@ pub enum Stage {
 pub struct Activation {
     /// The session it was born under, as its holder sees it: its own, for ever (R12).
     pub session: SessionId,
-    /// Its grant.
+    /// The grant that it runs under.
     pub grant: Grant,
     /// The grant that a Move replaced by this one.
     pub previous: Option<Grant>,
     /// Its number within the process (R3).
     pub number: u32,
-    /// See [`Stage`].
+    /// Whether it is opening, idle or in a turn.
     pub stage: Stage,
     /// The version it has loaded or saved last.
     pub version: u64,
@@ -56,18 +56,18 @@ impl Activation {
 /// The catalog's place for the grain: there is never a second (R12).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Slot {
-    /// Nothing.
+    /// The node has no activation and asks for none.
     Empty,
     /// An acquire is under way.
     Claiming(AcquireId),
-    /// Somebody.
+    /// The grain is active on this node.
     Active(Activation),
 }
 
-/// A node.
+/// One node of the model.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Node {
-    /// Its place.
+    /// The node's index among the model's nodes.
     pub n: usize,
     /// Process starts so far.
     pub starts: u32,
@@ -83,9 +83,9 @@ pub struct Node {
     pub heard_dead: bool,
     /// Sessions it was told are dead.
     pub past: Vec<SessionId>,
-    /// The product's.
+    /// The product's own book of leases.
     pub book: LeaseBook,
-    /// See [`Slot`].
+    /// What the node's catalog holds for the grain.
     pub slot: Slot,
     /// Activations made by this process.
     numbers: u32,

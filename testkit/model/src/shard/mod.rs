@@ -155,11 +155,11 @@ pub enum Action {
     Join(usize),
 }
 
-/// G1(b).
+/// The name of a property that checks G1(b).
 pub const OVERLAP: &str = "g1b: shard leases never overlap";
-/// G1(c).
+/// The name of a property that checks G1(c).
 pub const ENDED_STAYS_ENDED: &str = "g1c: a session known to have ended is never believed again";
-/// R24.
+/// The name of a property that checks R24.
 pub const MONOTONE: &str = "r24: every grant is above all before it";
 
 impl Model for Shards {

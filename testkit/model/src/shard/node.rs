@@ -28,7 +28,7 @@ use crate::{
 /// A turn under way: the grant and the session it was claimed under.
 pub type Work = (Grant, SessionId);
 
-/// A node.
+/// One node of the model.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Node {
     n: usize,
@@ -36,7 +36,7 @@ pub struct Node {
     holder: Option<Holder>,
     /// Past the local deadline.
     pub frozen: bool,
-    /// The product's.
+    /// The product's own view of the cluster.
     pub view: View,
     book: ShardBook,
     /// `open_shard` under way.
@@ -51,7 +51,7 @@ pub struct Node {
     knew: BTreeSet<SessionId>,
     /// Whether it has ever served, and given the shard up.
     pub has_served: bool,
-    /// See `has_served`.
+    /// Whether it has ever given the shard up.
     pub has_given_up: bool,
 }
 
@@ -178,7 +178,7 @@ impl Node {
         self.announce(&delta, net);
     }
 
-    /// As `Directory::announce`.
+    /// Does what `Directory::announce` does in the product.
     fn announce(&mut self, delta: &Delta, net: &mut Vec<Message>) {
         self.knew.extend(&delta.ended);
         if self.session().is_some_and(|mine| delta.ended.contains(&mine)) {
@@ -189,7 +189,7 @@ impl Node {
         }
     }
 
-    /// As `Directory::feed_shards`.
+    /// Does what `Directory::feed_shards` does in the product.
     fn feed(&mut self, net: &mut Vec<Message>) {
         let row = self.view.shard(sharded(), SHARD);
         let effects = self.book.row(&key(), row);

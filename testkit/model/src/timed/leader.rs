@@ -18,7 +18,7 @@ use millet_store::{
 use super::{Message, Timed, clock};
 use crate::meta::Meta;
 
-/// Who leads.
+/// The model's metadata leader.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Leader {
     rate: u64,

@@ -152,17 +152,17 @@ pub enum Action {
     Crash(usize),
 }
 
-/// G1(b).
+/// The name of a property that checks G1(b).
 pub const OVERLAP: &str = "g1b: leases of a grain never overlap";
 /// G1(b): what the untimed models rest on.
 pub const OUTLIVES: &str = "g1b: no holder outlives its session";
-/// R4, G4.
+/// The name of a property that checks R4 and G4.
 pub const DROPPED: &str = "g4: only the end of its session drops what a node runs";
-/// R21, G4.
+/// The name of a property that checks R21 and G4.
 pub const NEEDLESS: &str = "g4: no session ends while its keepalive lies at the leader";
-/// R22, G3.
+/// The name of a property that checks R22 and G3.
 pub const DEAF: &str = "g3: a session that its holder cannot use ends";
-/// R4.
+/// The name of a property that checks R4.
 pub const THAWED: &str = "r4: nothing goes on under a session that has ended";
 
 impl Model for Timed {

@@ -17,17 +17,17 @@ use crate::{holder::Holder, meta::Meta};
 /// Which way a node is cut off from the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Cut {
-    /// Not at all.
+    /// The node is not cut off.
     Whole,
     /// It hears nothing.
     Deaf,
     /// It is not heard.
     Mute,
-    /// Both.
+    /// It hears nothing and is not heard.
     Off,
 }
 
-/// A node.
+/// One node of the model.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Node {
     pub(super) n: usize,
@@ -166,7 +166,7 @@ impl Node {
         self.perform(effects, now, meta, out)
     }
 
-    /// As `keeper_loop::Driver::perform`.
+    /// Does what `keeper_loop::Driver::perform` does in the product.
     fn perform(
         &mut self,
         effects: Vec<Effect>,

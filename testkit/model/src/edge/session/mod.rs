@@ -15,21 +15,21 @@ use stateright::Property;
 
 use super::{Scenario, Search, those};
 
-/// C1.
+/// The name of a property that checks C1.
 pub const STILL_SERVED: &str = "an older connection is served after the newer login was answered";
 /// C1. What a gateway had sent before its node session ended is the promise's exception.
 pub const LATE_CALL: &str = "an older connection's call can start after the newer login was answered";
-/// C1.
+/// The name of a property that checks C1.
 pub const CAME_BACK: &str = "a session that was taken over is resumed";
-/// C1, at rest.
+/// The name of a property that checks C1 in states at rest.
 pub const TWO_STAY: &str = "two connections stay";
-/// C1, at rest.
+/// The name of a property that checks C1 in states at rest.
 pub const NONE_STAYS: &str = "no connection stays";
-/// C4.
+/// The name of a property that checks C4.
 pub const DISORDER: &str = "JOINED and LEFT come out of order";
-/// C4.
+/// The name of a property that checks C4.
 pub const UNANNOUNCED: &str = "a client is served before JOINED or after LEFT";
-/// C4, at rest.
+/// The name of a property that checks C4 in states at rest.
 pub const NEVER_LEFT: &str = "the user is gone and LEFT never comes";
 
 /// The bounds of one search.
@@ -39,7 +39,7 @@ pub struct Sessions {
     pub connections: &'static [(char, u64)],
     /// Whether the reminder, JOINED and LEFT take steps of their own. If not, they succeed at once.
     pub slow_hooks: bool,
-    /// What else happens.
+    /// How often each thing may happen.
     pub budget: Budget,
 }
 

@@ -15,13 +15,13 @@ use stateright::Property;
 
 use super::{Scenario, Search, those};
 
-/// C2.
+/// The name of a property that checks C2.
 pub const DISORDER: &str = "a message arrives twice or out of order";
-/// C2.
+/// The name of a property that checks C2.
 pub const SKIPPED: &str = "a message is skipped and no gap is told";
-/// C2, at rest.
+/// The name of a property that checks C2 in states at rest.
 pub const NEVER_ARRIVES: &str = "the last message never arrives and no gap is told";
-/// C2 and C6.
+/// The name of a property that checks C2 and C6.
 pub const FALSE_GAP: &str = "a gap is told although nothing was lost";
 
 /// The bounds of one search.
@@ -31,7 +31,7 @@ pub struct Streams {
     pub gateways: usize,
     /// The ways in which the client may join, at any moment. With none, it is a member from the beginning.
     pub starts: &'static [Start],
-    /// What happens.
+    /// How often each thing may happen.
     pub budget: Budget,
 }
 
@@ -100,11 +100,11 @@ pub enum Action {
     TrimCopy(usize),
     /// A gateway drops its copy.
     Drop(usize),
-    /// See [`Budget::crashes`].
+    /// The owner's node crashes.
     Crash,
-    /// See [`Budget::restarts`].
+    /// The owner's activation fails, and the next one has the same grant.
     Restart,
-    /// See [`Budget::moves`].
+    /// The owner ends in order and goes on elsewhere.
     Move,
 }
 
