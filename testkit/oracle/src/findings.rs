@@ -18,7 +18,7 @@ const OPS: usize = 12;
 /// A broken promise.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Violation {
-    /// Which invariant.
+    /// The invariant that is broken.
     pub invariant: Invariant,
     /// The run's seed.
     pub seed: u64,

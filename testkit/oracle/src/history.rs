@@ -22,15 +22,15 @@ pub type Micros = u64;
 /// Numbers the operations of one history; never used twice.
 pub type OpId = u64;
 
-/// One line.
+/// One line of a history.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "line", rename_all = "snake_case")]
 pub enum Line {
-    /// The first one.
+    /// The first line, which says what the run was.
     Header(Header),
     /// A client is about to send an operation.
     Invoke {
-        /// When.
+        /// When the client was about to send it.
         at: Micros,
         /// Which client; it has one operation under way at a time.
         client: u32,
@@ -47,19 +47,19 @@ pub enum Line {
     Ok {
         /// When the answer was there.
         at: Micros,
-        /// Which operation.
+        /// The operation that this line ends.
         op: OpId,
         /// Which activation answered; `None` where no grain is involved.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         served: Option<Served>,
-        /// The answer.
+        /// What the operation returned.
         value: Value,
     },
     /// It surely did not run, and will not (`Ran::No`).
     Fail {
-        /// When.
+        /// When the client learnt of the failure.
         at: Micros,
-        /// Which operation.
+        /// The operation that this line ends.
         op: OpId,
         /// What the client was told.
         why: String,
@@ -68,7 +68,7 @@ pub enum Line {
     Unknown {
         /// When the client gave up.
         at: Micros,
-        /// Which operation.
+        /// The operation that this line ends.
         op: OpId,
         /// What the client was told.
         why: String,
@@ -77,12 +77,12 @@ pub enum Line {
     Observation {
         /// When it was seen.
         at: Micros,
-        /// What.
+        /// What was observed.
         saw: Observed,
     },
     /// The last one: a history without it is of a run that did not finish.
     End {
-        /// When.
+        /// When the run ended.
         at: Micros,
     },
 }
@@ -90,7 +90,7 @@ pub enum Line {
 /// What a run was.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Header {
-    /// [`FORMAT`].
+    /// The version of the history format.
     pub format: u32,
     /// What everything about the run was derived from.
     pub seed: u64,
@@ -160,7 +160,7 @@ impl Default for Limits {
     }
 }
 
-/// The workloads.
+/// The kinds of load that clients make.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Workload {
@@ -176,7 +176,7 @@ pub enum Workload {
     Singleton,
     /// Ledgers in grains that are collected when idle and come back.
     Idle,
-    /// Snowflake issuers.
+    /// Grains that issue snowflake ids.
     Snowflake,
     /// Ledgers that are saved some time after the answer, several entries at once.
     WriteBehind,
@@ -192,9 +192,9 @@ pub enum Call {
     Ledger,
     /// Pay `amount` to another account, under the operation's own number.
     Transfer {
-        /// To whom.
+        /// The account that is paid.
         to: String,
-        /// How much.
+        /// The amount that is paid.
         amount: u64,
     },
     /// Read the whole account.
@@ -203,7 +203,7 @@ pub enum Call {
     Read,
     /// Write the register.
     Write {
-        /// What.
+        /// The value to write.
         value: u64,
     },
     /// Write `to` if the register holds `from`.
@@ -213,9 +213,9 @@ pub enum Call {
         /// What is written.
         to: u64,
     },
-    /// Issue ids.
+    /// Issue snowflake ids.
     Ids {
-        /// How many.
+        /// How many ids to issue.
         count: u32,
     },
     /// End the activation, so that the next call makes a new one.
@@ -230,7 +230,7 @@ pub enum Value {
     Done,
     /// The grain ran and refused; nothing has changed.
     Refused {
-        /// Why.
+        /// The reason that the grain gave.
         why: String,
     },
     /// The op stands in the ledger.
@@ -240,14 +240,14 @@ pub enum Value {
         /// Saved as this version.
         version: u64,
     },
-    /// The ledger.
+    /// The whole ledger, as it was read.
     Ledger {
         /// The entries in order.
         entries: Vec<Entry>,
     },
     /// The register's value; 0 before the first write.
     Register {
-        /// The value.
+        /// What the register held.
         value: u64,
     },
     /// How a compare-and-set went.
@@ -257,11 +257,11 @@ pub enum Value {
         /// What the register held before.
         seen: u64,
     },
-    /// An account.
+    /// The whole account, as it was read.
     Account(Account),
     /// Ids, in the order they were issued.
     Ids {
-        /// The ids.
+        /// The issued ids.
         ids: Vec<u64>,
     },
 }
@@ -275,7 +275,7 @@ pub struct Entry {
     pub version: u64,
     /// The token of the activation that wrote it.
     pub epoch: Epoch,
-    /// That activation.
+    /// The number that identifies the activation that wrote it.
     pub life: u64,
 }
 
@@ -299,18 +299,18 @@ pub struct Account {
 pub struct Sent {
     /// The operation that asked for it.
     pub op: OpId,
-    /// To whom.
+    /// The account that is paid.
     pub to: String,
-    /// How much.
+    /// The amount that is paid.
     pub amount: u64,
 }
 
 /// What an account has got from another one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Received {
-    /// Transfers.
+    /// How many transfers have arrived.
     pub count: u64,
-    /// Their sum.
+    /// The sum of their amounts.
     pub amount: u64,
 }
 
@@ -347,7 +347,7 @@ impl fmt::Display for Epoch {
 pub struct Served {
     /// The session of its node.
     pub session: u64,
-    /// Its token.
+    /// The activation's fencing token.
     pub epoch: Epoch,
     /// Itself: drawn once when the grain is made, from a counter that no two processes share.
     pub life: u64,
@@ -359,20 +359,20 @@ pub struct Served {
 pub enum Observed {
     /// A part of the run begins.
     Phase {
-        /// Which.
+        /// The phase that begins.
         phase: Phase,
     },
     /// A fault, written when it is over (or never got to start).
     Fault(Fault),
     /// A store accepted a write or an open, in the order of acceptance.
     Write {
-        /// Whose state.
+        /// The grain whose state was written or opened.
         grain: String,
         /// Which of its states.
         slot: String,
-        /// Under which session.
+        /// The session that the operation was made under.
         session: u64,
-        /// Under which token.
+        /// The fencing token that the operation carried.
         epoch: Epoch,
         /// The version it became; `None` for an open.
         version: Option<u64>,
@@ -381,7 +381,7 @@ pub enum Observed {
     },
     /// A session, written when it will not be valid again.
     Session {
-        /// Which.
+        /// The session's id.
         session: u64,
         /// The last instant at which its node took it for valid.
         valid_until: Micros,
@@ -390,18 +390,18 @@ pub enum Observed {
     Lease {
         /// `Type/key`, or `Type#shard`.
         of: String,
-        /// Whose.
+        /// The session that held the lease.
         session: u64,
         /// From when its holder might run turns.
         from: Micros,
-        /// Until when.
+        /// When the lease ended for its holder.
         until: Micros,
     },
     /// Memory of a process.
     Rss {
-        /// Which.
+        /// The name of the process.
         process: String,
-        /// Resident bytes.
+        /// Its resident memory, in bytes.
         bytes: u64,
     },
     /// How the cluster stands once all is quiet.
@@ -420,7 +420,7 @@ pub enum Observed {
     },
     /// For the reader of a timeline.
     Note {
-        /// What.
+        /// The text of the note.
         text: String,
     },
 }
@@ -435,9 +435,9 @@ pub struct Fault {
     /// The session that the target held when it began, where there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
-    /// From when.
+    /// When the fault began.
     pub start: Micros,
-    /// Until when.
+    /// When the fault was over.
     pub end: Micros,
     /// Whether it did what it is for: the killed process was leader, the cut link had carried frames, …
     pub took_effect: bool,

@@ -80,7 +80,7 @@ impl Invariant {
     /// Those that only a run with players can judge.
     pub const OF_PLAYERS: [Self; 3] = [Self::OneSession, Self::Streams, Self::Presence];
 
-    /// For people.
+    /// The invariant's number and name, as reports show them.
     pub fn title(self) -> &'static str {
         match self {
             Self::SingleActivation => "I1  single activation in stores",

@@ -10,7 +10,7 @@ pub const LINE_BYTES: u64 = 16 * 1024 * 1024;
 /// Why a history cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// The file.
+    /// Reading the file failed.
     #[error("line {line}: cannot be read: {source}")]
     Io {
         /// Counted from 1.

@@ -16,11 +16,11 @@ pub type GrainNo = u32;
 /// How an operation ended.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Outcome {
-    /// Answered.
+    /// It was answered.
     Ok {
         /// By which activation.
         served: Option<Served>,
-        /// What.
+        /// What the operation returned.
         value: Value,
     },
     /// Surely not run.
@@ -31,12 +31,12 @@ pub enum Outcome {
     Pending,
 }
 
-/// One operation.
+/// One operation, from its invoke line to its end.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Op {
-    /// Its number.
+    /// The operation's number in the history.
     pub id: OpId,
-    /// Whose.
+    /// The client that sent it.
     pub client: u32,
     /// Of which workload.
     pub workload: Workload,
@@ -48,7 +48,7 @@ pub struct Op {
     pub invoked: Micros,
     /// When its end was known.
     pub ended: Option<Micros>,
-    /// Its end.
+    /// How it ended.
     pub outcome: Outcome,
 }
 
@@ -75,13 +75,13 @@ impl Op {
 pub struct Write {
     /// When it was seen.
     pub at: Micros,
-    /// Whose state.
+    /// The grain whose state was written or opened.
     pub grain: GrainNo,
-    /// Which state.
+    /// The name of the grain's state.
     pub slot: String,
-    /// Under which session.
+    /// The session that the operation was made under.
     pub session: u64,
-    /// Under which token.
+    /// The fencing token that the operation carried.
     pub epoch: Epoch,
     /// The version it became; `None` for an open.
     pub version: Option<u64>,
@@ -92,20 +92,20 @@ pub struct Write {
 /// A lease as it was held.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lease {
-    /// Of what.
+    /// The grain or shard that was leased: `Type/key` or `Type#shard`.
     pub of: String,
-    /// Whose.
+    /// The session that held the lease.
     pub session: u64,
-    /// From when.
+    /// From when its holder might run turns.
     pub from: Micros,
-    /// Until when.
+    /// When the lease ended for its holder.
     pub until: Micros,
 }
 
 /// How the cluster stood at the end.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settled {
-    /// Leading members.
+    /// How many members lead the metadata group.
     pub leaders: u32,
     /// Hashes of the applied state.
     pub state_hashes: Vec<String>,
@@ -116,17 +116,17 @@ pub struct Settled {
 /// A whole history.
 #[derive(Clone, Default, Debug)]
 pub struct Run {
-    /// What it was.
+    /// The history's header, which says what the run was.
     pub header: Header,
     /// Every operation, in the order of the invoke lines.
     pub ops: Vec<Op>,
     /// Accepted writes, in the order of acceptance.
     pub writes: Vec<Write>,
-    /// Leases.
+    /// Every lease that was observed.
     pub leases: Vec<Lease>,
     /// When each session was last valid.
     pub valid_until: HashMap<u64, Micros>,
-    /// Faults.
+    /// Every fault that was recorded.
     pub faults: Vec<Fault>,
     /// Memory samples: when, which process, how many bytes.
     pub rss: Vec<(Micros, String, u64)>,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Spread(BTreeMap<u64, u64>);
 
 impl Spread {
-    /// Adds one.
+    /// Adds one value, in milliseconds.
     pub fn add(&mut self, ms: u64) {
         *self.0.entry(ms).or_default() += 1;
     }
@@ -37,7 +37,7 @@ impl Spread {
         })
     }
 
-    /// The largest.
+    /// The largest value; `None` if there is none.
     pub fn max(&self) -> Option<u64> {
         self.0.keys().next_back().copied()
     }

@@ -17,16 +17,16 @@ use crate::{
 /// A kind of fault: how often it was scheduled, and did what it is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Effects {
-    /// Scheduled.
+    /// How many faults of this kind were scheduled.
     pub scheduled: u64,
-    /// Of these effective.
+    /// How many of them took effect.
     pub effective: u64,
 }
 
 /// Operations by outcome.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Outcomes {
-    /// Answered.
+    /// How many operations were answered.
     pub ok: u64,
     /// Surely not run.
     pub fail: u64,
@@ -34,18 +34,18 @@ pub struct Outcomes {
     pub unknown: u64,
 }
 
-/// The judgement.
+/// The judgement on one run, or on several merged.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Verdict {
-    /// Runs.
+    /// How many runs it covers.
     pub seeds: u64,
     /// The time they covered.
     pub time_us: Micros,
-    /// Operations.
+    /// The operations, counted by outcome.
     pub ops: Outcomes,
     /// Faults by kind.
     pub faults: BTreeMap<String, Effects>,
-    /// Per invariant.
+    /// The tally of each invariant.
     pub invariants: BTreeMap<Invariant, Tally>,
     /// Broken promises, the first [`KEPT`] with timelines.
     pub violations: Vec<Violation>,

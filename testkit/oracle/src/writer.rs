@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use crate::history::{Header, Line};
 
-/// Writes lines.
+/// Writes a history as JSON lines.
 pub struct Writer<W: Write>(W);
 
 impl<W: Write> Writer<W> {

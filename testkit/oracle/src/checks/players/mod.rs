@@ -30,7 +30,7 @@ struct Players<'a> {
     requests: BTreeMap<u64, Request>,
     /// The messages that were sent to each stream.
     streams: BTreeMap<&'a str, Vec<u64>>,
-    /// By user.
+    /// Each user's journal of turns.
     journals: BTreeMap<u64, &'a [Turn]>,
 }
 
