@@ -45,7 +45,7 @@ pub enum Aim {
 }
 
 impl Aim {
-    /// All of them.
+    /// Every aim that a run can have.
     pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,

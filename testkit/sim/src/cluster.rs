@@ -31,7 +31,7 @@ pub enum Stage {
     ReadBack,
     /// All is read: the members come to stand at the same entry.
     Settle,
-    /// They do.
+    /// The members stand at the same entry: the run is over.
     Over,
 }
 
@@ -67,7 +67,7 @@ pub struct NodeHost {
     seen: Seen,
 }
 
-/// See the module.
+/// All machines of a simulated run.
 pub struct Cluster {
     pub nodes: Vec<NodeHost>,
     /// The callers' machine.

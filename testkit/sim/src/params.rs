@@ -14,16 +14,16 @@ use crate::{aim::Aim, nemesis::Kind};
 /// A part of every run. One that lacks it shows nothing, and must not pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Part {
-    /// Callers.
+    /// Callers make calls.
     Load,
-    /// Faults.
+    /// Faults are injected.
     Faults,
     /// Everything is read once more at the end.
     ReadBack,
 }
 
 impl Part {
-    /// All of them.
+    /// Every part of a run.
     pub const ALL: [Self; 3] = [Self::Load, Self::Faults, Self::ReadBack];
 
     /// As the command line names it.
@@ -44,9 +44,9 @@ impl Part {
 /// Everything about a run that is not an event.
 #[derive(Clone, Debug)]
 pub struct Params {
-    /// The seed.
+    /// The seed that the run is derived from.
     pub seed: u64,
-    /// Metadata members.
+    /// How many metadata members there are.
     pub metas: usize,
     /// Nodes that host grains; the members may be among them.
     pub workers: usize,

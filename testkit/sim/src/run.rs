@@ -37,7 +37,7 @@ pub struct Outcome {
     pub broken: Vec<String>,
     /// The trace's hash, and its events.
     pub trace: String,
-    /// See `trace`.
+    /// How many events the trace has.
     pub events: u64,
     /// The kinds of faults that many seeds with the same arguments must have seen.
     pub kinds: Vec<&'static str>,

@@ -42,7 +42,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
+    /// Every kind of fault.
     pub const ALL: [Self; 18] = [
         Self::Partition,
         Self::OneWay,

@@ -26,17 +26,17 @@ pub use net::{Conns, SimNet};
 pub use stall::{Arm, running, watch_points};
 pub use tasks::{Gated, SimTasks};
 
-/// See the module.
+/// One simulated machine.
 pub struct Machine {
     /// Its host name.
     pub name: String,
     /// Its number in traces.
     pub number: usize,
-    /// Its clocks.
+    /// The machine's simulated clocks.
     pub clock: SimClock,
     /// Its disk; survives crashes.
     pub disk: SimDisk,
-    /// Its sockets.
+    /// The machine's simulated sockets.
     pub conns: Conns,
     entropy: Arc<SeededEntropy>,
     /// A poll of a thread that writes files waits so long first: what a slow disk costs.

@@ -16,13 +16,13 @@ use super::Machine;
 
 /// Which machine runs now. There is one thread, and machines take turns on it.
 static RUNNING: AtomicUsize = AtomicUsize::new(usize::MAX);
-/// By their numbers.
+/// Every machine, indexed by its number.
 static MACHINES: OnceLock<Mutex<Vec<Arc<Machine>>>> = OnceLock::new();
 
 /// A stall that waits for its place.
 #[derive(Clone, Copy, Debug)]
 pub struct Arm {
-    /// Where.
+    /// The point in the product's code at which the machine stops.
     pub at: Point,
     /// After being there so many times more.
     pub after: u64,
