@@ -25,7 +25,7 @@ const AGAIN: Duration = Duration::from_millis(20);
 /// A question waits inside the cluster for an owner; then it is asked again, through another worker.
 const DEADLINE: Duration = Duration::from_millis(1_500);
 
-/// The grain.
+/// A grain that only says where it lives.
 pub struct Probe {
     seen: Persistent<u64>,
 }

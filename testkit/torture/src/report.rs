@@ -12,7 +12,7 @@ use crate::{
 
 /// A fault that cannot be made here.
 pub struct Skipped {
-    /// Which.
+    /// The name of the fault.
     pub fault: &'static str,
     /// What is missing.
     pub needs: String,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// One node process.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 pub struct NodeSpec {
-    /// For logs.
+    /// The node's name, for logs.
     pub name: String,
     /// Its data directory.
     pub dir: PathBuf,
@@ -38,7 +38,7 @@ pub struct NodeSpec {
 pub enum Line {
     /// It has had its first valid session.
     Ready {
-        /// Which.
+        /// The id of that session.
         session: u64,
         /// The cluster's id, as a member knows it.
         cluster: String,
@@ -57,7 +57,7 @@ pub struct Stats {
     pub session: u64,
     /// Whether that session is valid.
     pub valid: bool,
-    /// Activations alive.
+    /// How many activations are alive on the node.
     pub activations: u64,
     /// Outputs that an ended or frozen session held back.
     pub fenced: u64,

@@ -48,7 +48,7 @@ pub struct Equipment {
     pub images: Need<()>,
     /// The shim's library.
     pub shim: Need<PathBuf>,
-    /// libfaketime.
+    /// The path of libfaketime, which gives a process wrong clocks.
     pub clocks: Need<PathBuf>,
 }
 
@@ -65,7 +65,7 @@ impl Equipment {
 pub struct Cluster {
     /// What the machine has.
     pub equipment: Equipment,
-    /// The proxies.
+    /// The proxies that carry the traffic to each node.
     pub links: Links,
     nodes: Vec<Process>,
     images: Vec<Image>,
@@ -234,7 +234,7 @@ impl Cluster {
         }
     }
 
-    /// Every position.
+    /// The indexes of all nodes.
     pub fn all(&self) -> std::ops::Range<usize> {
         0..NODES
     }
@@ -245,5 +245,5 @@ pub fn name(i: usize) -> String {
     if i < MEMBERS.end { format!("m{}", i + 1) } else { format!("w{}", i - MEMBERS.end + 1) }
 }
 
-/// A shared cluster.
+/// A cluster that several tasks share.
 pub type Shared = Arc<Cluster>;

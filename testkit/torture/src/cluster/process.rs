@@ -46,9 +46,9 @@ pub struct Heard {
 /// A process that ended by itself.
 #[derive(Debug)]
 pub struct Ending {
-    /// Which node.
+    /// The index of the node.
     pub node: usize,
-    /// How.
+    /// The process's exit status.
     pub status: ExitStatus,
     /// Whether a fault that was to end it is under way.
     pub expected: bool,
@@ -67,7 +67,7 @@ struct Life {
     clocks: Clocks,
 }
 
-/// One node.
+/// The process of one node, over all its restarts.
 pub struct Process {
     index: usize,
     dir: PathBuf,
@@ -97,7 +97,7 @@ impl Process {
         self.dir.join(format!("{}.{what}", name(self.index)))
     }
 
-    /// Starts it.
+    /// Starts the node's process.
     pub fn start(&self, clocks: Clocks, start: u32, equipment: &Equipment) -> Result<()> {
         let file = self.file("spec.json");
         let spec = {
@@ -246,7 +246,7 @@ impl Process {
         Some(Ending { node: self.index, status, expected: life.expected, log: self.log_tail() })
     }
 
-    /// Resident bytes.
+    /// The process's resident memory in bytes; `None` if it cannot be read.
     pub fn rss_bytes(&self) -> Option<u64> {
         let text = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
         let line = text.lines().find_map(|l| l.strip_prefix("VmRSS:"))?;

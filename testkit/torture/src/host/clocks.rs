@@ -24,7 +24,7 @@ pub fn library() -> Need<PathBuf> {
 /// The clocks of one life of a process. Both kinds need a new process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Clocks {
-    /// The machine's.
+    /// The machine's real clocks.
     #[default]
     True,
     /// The wall clock reads what a file says, `+3600s` say; the others are the machine's.

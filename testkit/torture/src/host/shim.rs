@@ -13,7 +13,7 @@ use super::{Need, find, text, tool};
 
 const SOURCE: &str = include_str!("shim.c");
 
-/// What fails.
+/// The kinds of system calls that can be made to fail.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Call {
     /// fsync, fdatasync, syncfs: EIO.

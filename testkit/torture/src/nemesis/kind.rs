@@ -58,9 +58,9 @@ pub enum Kind {
 /// What a fault must have for itself: faults that share none of these may overlap.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Ground {
-    /// The metadata members.
+    /// The fault needs the metadata members for itself.
     pub members: bool,
-    /// The workers.
+    /// The fault needs the workers for itself.
     pub workers: bool,
     /// Links and wall clocks.
     pub mild: bool,
@@ -79,7 +79,7 @@ pub enum Series {
     Members,
     /// Faults of workers.
     Workers,
-    /// Mild ones.
+    /// Mild faults, of links and wall clocks.
     Mild,
 }
 
@@ -112,7 +112,7 @@ const TABLE: [(Kind, &str, u64, Ground, Series); 21] = [
 ];
 
 impl Kind {
-    /// All of them.
+    /// Every kind of fault.
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|row| row.0)
     }

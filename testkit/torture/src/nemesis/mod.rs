@@ -78,11 +78,11 @@ pub struct Record {
 /// What a fault works with.
 #[derive(Clone)]
 pub struct Stage {
-    /// The nodes.
+    /// The cluster that the fault hits.
     pub cluster: Shared,
-    /// Measures.
+    /// Measures how long a crash is felt.
     pub prober: Arc<Prober>,
-    /// Remembers.
+    /// The record of what each fault did.
     pub record: Arc<Record>,
     /// Writes the history.
     pub recorder: Arc<Recorder>,
