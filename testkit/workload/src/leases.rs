@@ -36,7 +36,7 @@ struct Held {
 }
 
 impl Leases {
-    /// None so far.
+    /// An empty record of leases.
     pub fn new(recorder: Arc<Recorder>) -> Arc<Self> {
         Arc::new(Self {
             recorder,

@@ -6,7 +6,7 @@ use millet_oracle::history::Workload;
 
 use crate::dice::Dice;
 
-/// One client.
+/// One client's number and workload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Role {
     /// Its number: differs between all clients of a run, those that were restarted included.

@@ -23,16 +23,16 @@ pub struct Left {
     pub op: OpId,
     /// To this account.
     pub to: u64,
-    /// So much.
+    /// The amount that is paid.
     pub amount: u64,
 }
 
 /// What a transfer answers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Transferred {
-    /// Why not.
+    /// Why the transfer was refused; `None` if it was made.
     pub refused: Option<String>,
-    /// By whom.
+    /// The activation that answered.
     pub by: Served,
 }
 
@@ -47,7 +47,7 @@ pub struct Statement {
     pub received: BTreeMap<u64, Received>,
     /// Debts not yet paid.
     pub pending: u64,
-    /// By whom.
+    /// The activation that answered.
     pub by: Served,
 }
 
@@ -66,7 +66,7 @@ impl Default for State {
     }
 }
 
-/// The grain.
+/// A sharded grain that holds a balance and pays other accounts.
 pub struct Account {
     state: Persistent<State>,
     paying: bool,

@@ -10,7 +10,7 @@ use super::ledger::{Appended, Ledger, Pages};
 /// Long enough for a fault to begin before the timer fires.
 const LATER: Duration = Duration::from_millis(1_500);
 
-/// The grain.
+/// A leased grain that keeps a ledger.
 pub struct Counter {
     ledger: Ledger,
 }

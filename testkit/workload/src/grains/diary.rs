@@ -11,7 +11,7 @@ use super::ledger::{Appended, Ledger, Pages};
 /// Long enough for most hand-overs to find something unsaved.
 const WINDOW: Duration = Duration::from_secs(2);
 
-/// The grain.
+/// A leased grain that keeps a ledger and saves it with write-behind.
 pub struct Diary {
     ledger: Ledger,
 }

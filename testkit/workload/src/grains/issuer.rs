@@ -10,18 +10,18 @@ use crate::host::{Host, Life};
 /// Ids in one answer.
 pub const AT_ONCE: u32 = 256;
 
-/// An answer.
+/// The ids that one call was given.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Issued {
     /// In the order they were issued.
     pub ids: Vec<u64>,
     /// Why there are fewer than were asked for.
     pub refused: Option<String>,
-    /// By whom.
+    /// The activation that answered.
     pub by: Served,
 }
 
-/// The grain.
+/// A leased grain that issues ids from its node's generator.
 pub struct Issuer {
     host: std::sync::Arc<Host>,
     life: Life,

@@ -16,7 +16,7 @@ pub struct Appended {
     pub position: u64,
     /// The version it is saved as.
     pub version: u64,
-    /// By whom.
+    /// The activation that answered.
     pub by: Served,
 }
 

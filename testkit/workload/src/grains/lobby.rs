@@ -12,7 +12,7 @@ struct News {
     message: u64,
 }
 
-/// The grain.
+/// A grain without state that logs players in and sends them messages.
 pub struct Lobby;
 
 impl Grain for Lobby {

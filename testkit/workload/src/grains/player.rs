@@ -6,7 +6,7 @@ use millet_oracle::history::Turn;
 /// The room that all players enter.
 pub const HALL: &str = "hall";
 
-/// The grain.
+/// A user's own grain, which stores each of its turns.
 pub struct Player {
     journal: Persistent<Vec<Turn>>,
 }

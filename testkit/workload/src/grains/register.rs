@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::{Host, Life};
 
-/// An answer.
+/// What an operation on a register returns.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Held {
     /// What the register held before the operation.
     pub value: u64,
-    /// By whom.
+    /// The activation that answered.
     pub by: Served,
 }
 
-/// The grain.
+/// A leased grain that holds one number.
 pub struct Register {
     value: Persistent<u64>,
     host: std::sync::Arc<Host>,

@@ -5,7 +5,7 @@ use millet_oracle::history::{OpId, Served};
 
 use super::ledger::{Appended, Ledger, Pages};
 
-/// The grain.
+/// A grain with a ledger, of a type that has one shard.
 pub struct Singleton {
     ledger: Ledger,
 }

@@ -10,7 +10,7 @@ pub const IDLE: Duration = Duration::from_millis(400);
 
 use super::ledger::{Appended, Ledger, Pages};
 
-/// The grain.
+/// A grain with a ledger that is collected after a moment without calls.
 pub struct Sleeper {
     ledger: Ledger,
 }
