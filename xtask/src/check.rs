@@ -14,7 +14,7 @@ use crate::{OTLP, tidy};
 /// One part of the gate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// `cargo fmt --check`.
+    /// Checks the formatting with `cargo fmt --check`.
     Fmt,
     /// The rules of [`crate::tidy`].
     Tidy,

@@ -24,9 +24,9 @@ pub const USAGE: &str = "       cargo xtask fuzz [--seconds N] [--only TARGET]..
 /// What is asked for.
 #[derive(PartialEq, Eq, Debug)]
 struct Plan {
-    /// For each target.
+    /// How long each target runs.
     time: Duration,
-    /// Empty: all.
+    /// The targets to run; empty for all.
     only: Vec<String>,
     asan: bool,
     stable: bool,

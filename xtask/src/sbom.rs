@@ -9,7 +9,7 @@ use std::{
 use anyhow::Result;
 use serde_json::{Value, json};
 
-/// What ships.
+/// The packages whose programs are shipped.
 const PROGRAMS: [&str; 2] = ["millet", "millet-ctl"];
 
 /// Prints the document.

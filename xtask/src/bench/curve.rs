@@ -13,7 +13,7 @@ use super::{
 /// How one figure grows.
 pub struct Curve {
     pub name: String,
-    /// Rising.
+    /// The figure at each size, by rising size.
     pub points: Vec<(u64, Spread)>,
 }
 
@@ -25,7 +25,7 @@ const RIGHT: f64 = WIDTH - 40.0;
 /// From here on a panel from zero would show its largest value only.
 const WIDE: f64 = 20.0;
 
-/// The picture.
+/// Draws a sweep as SVG, with a panel for each curve.
 pub fn svg(name: &str, axis: &str, curves: &[Curve]) -> String {
     let mut text = open(GAP + (PANEL + GAP) * curves.len() as f64);
     put(&mut text, 8.0, 18.0, &format!("{name}: over {axis}"), " font-weight=\"bold\"");

@@ -15,7 +15,7 @@ use super::{
     sweeps::{Measured, Sweep},
 };
 
-/// The whole result.
+/// The result of all sweeps, as it is printed and saved.
 #[derive(Serialize)]
 pub struct Growth<'a> {
     machine: Machine,
@@ -29,7 +29,7 @@ struct SweepReport<'a> {
     name: &'a str,
     work: &'a str,
     axis: &'a str,
-    /// Rising.
+    /// One report for each size, by rising size.
     points: Vec<PointReport>,
 }
 
@@ -42,7 +42,7 @@ struct PointReport {
 }
 
 impl<'a> Growth<'a> {
-    /// Sums up.
+    /// Builds the report from what the sweeps measured.
     pub fn new(machine: Machine, sweeps: &'a [Sweep], measured: &Measured, runs: usize) -> Self {
         let sweeps = sweeps.iter().map(|sweep| SweepReport::new(sweep, measured)).collect();
         Self { machine, runs, failures: measured.failures, sweeps }

@@ -64,7 +64,7 @@ pub fn said(root: &Path, program: &str, args: &[&str]) -> String {
     out.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default()
 }
 
-/// What is built.
+/// The short hash of HEAD, with " and changes" if the tree has any.
 pub fn commit(root: &Path) -> String {
     let changed = !said(root, "git", &["status", "--porcelain"]).is_empty();
     said(root, "git", &["rev-parse", "--short", "HEAD"]) + if changed { " and changes" } else { "" }

@@ -56,9 +56,9 @@ pub const USAGE: &str =
 struct Options {
     filters: Vec<String>,
     sweeps: bool,
-    /// As asked for.
+    /// The number of runs, if the command line gives one.
     runs: Option<usize>,
-    /// As asked for.
+    /// The cargo profile, if the command line gives one.
     profile: Option<String>,
     system_allocator: bool,
     peers: bool,

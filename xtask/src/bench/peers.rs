@@ -19,7 +19,7 @@ use super::{
 /// A peer's run that takes longer has hung; some take a million actors of 8 KB.
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// The harness.
+/// Where the peers' harness and its programs are.
 pub struct Peers {
     folder: PathBuf,
     bin: PathBuf,

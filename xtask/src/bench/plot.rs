@@ -10,7 +10,7 @@ pub struct Row {
     pub bars: Vec<(String, f64)>,
 }
 
-/// Of every picture.
+/// The width of every picture, in SVG units.
 pub const WIDTH: f64 = 760.0;
 /// Of what is ours.
 pub const OURS: &str = "#b45309";
@@ -21,7 +21,7 @@ const LINE: f64 = 18.0;
 /// A bar this many times shorter than the longest has no length left.
 const SPAN: f64 = 1000.0;
 
-/// The picture.
+/// Draws the rows as an SVG bar chart.
 pub fn svg(rows: &[Row]) -> String {
     let lines: usize = rows.iter().map(|row| row.bars.len() + 2).sum();
     let height = LINE * (lines as f64 + 1.0);

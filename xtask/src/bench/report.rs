@@ -16,7 +16,7 @@ use super::{
     rows::{Goal, Row},
 };
 
-/// The whole result.
+/// The result of all rows, as it is printed and saved.
 #[derive(Serialize)]
 pub struct Report<'a> {
     machine: Machine,
@@ -44,7 +44,7 @@ struct SideReport<'a> {
 }
 
 impl<'a> Report<'a> {
-    /// Sums up.
+    /// Builds the report from what the rows measured.
     pub fn new(machine: Machine, rows: &'a [Row], measured: &Measured, runs: usize) -> Self {
         let rows = rows.iter().map(|row| RowReport::new(row, &measured.samples)).collect();
         Self { machine, runs, failures: measured.failures, rows }

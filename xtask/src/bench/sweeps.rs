@@ -8,12 +8,12 @@ use serde::Deserialize;
 
 use super::{figures::Samples, passes};
 
-/// One plot.
+/// One kind of work, measured at rising sizes.
 #[derive(Deserialize)]
 pub struct Sweep {
     pub name: String,
     pub work: String,
-    /// What grows.
+    /// The quantity that grows from point to point.
     pub axis: String,
     pub points: Vec<u64>,
 }

@@ -36,7 +36,7 @@ const KUBERNETES: [&str; 3] = ["1.27", "1.31", "1.37"];
 struct Chart {
     root: PathBuf,
     helm: Helm,
-    /// For renders.
+    /// The folder for rendered charts.
     dir: PathBuf,
     save: bool,
 }
@@ -104,7 +104,7 @@ pub fn build(root: &Path) -> Result<PathBuf> {
     Ok(programs(root))
 }
 
-/// Where they are.
+/// The folder that holds the built programs.
 pub fn programs(root: &Path) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     target.join("debug")

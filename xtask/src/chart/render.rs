@@ -97,7 +97,7 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["gateway.maxUnavailable=100%"], "maxUnavailable"),
 ];
 
-/// The program.
+/// Runs the `helm` program from the project's root.
 pub struct Helm {
     program: PathBuf,
     root: PathBuf,
@@ -114,7 +114,7 @@ impl Helm {
         Ok(helm)
     }
 
-    /// What it prints.
+    /// Runs helm and returns its standard output.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = Command::new(&self.program).args(arguments).current_dir(&self.root).output()?;
         if !output.status.success() {

@@ -36,7 +36,7 @@ pub fn run(root: &Path, dir: &Path) -> Result<bool> {
 
 /// A release `game` in a namespace of its own, where Pod Security `restricted` is enforced.
 pub struct Release<'a> {
-    /// Where.
+    /// The cluster that it is installed in.
     pub cluster: &'a Cluster,
     helm: &'a str,
     namespace: String,
@@ -66,7 +66,7 @@ impl<'a> Release<'a> {
         Ok(said)
     }
 
-    /// Runs kubectl.
+    /// Runs kubectl in the release's namespace.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
         self.cluster.kubectl(&[&["--namespace", &self.namespace], arguments].concat())
     }

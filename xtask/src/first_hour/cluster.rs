@@ -120,7 +120,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// `kill -9`.
+    /// Kills a node's process with SIGKILL, and waits for its end.
     pub fn kill(&mut self, node: usize) -> Result<()> {
         if let Some(mut child) = self.children[node].take() {
             child.kill()?;

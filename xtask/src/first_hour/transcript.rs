@@ -20,13 +20,13 @@ pub struct Tool {
 }
 
 impl Tool {
-    /// `milletctl`.
+    /// `milletctl`, with the cluster's addresses in its environment.
     pub fn new(bin: &Path, dir: &Path, cluster: &Cluster) -> Self {
         let env = vec![("MILLET_ADMIN", cluster.admins()), ("MILLET_ENDPOINT", cluster.apis())];
         Self { env, ..Self::other("milletctl", bin, dir) }
     }
 
-    /// Another program.
+    /// Another of the built programs, with no added environment.
     pub fn other(name: &'static str, bin: &Path, dir: &Path) -> Self {
         Self { name, path: bin.join(name), dir: dir.display().to_string(), env: Vec::new() }
     }

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::cluster::Cluster;
 
-/// The pod.
+/// The name of the bots' pod.
 const BOTS: &str = "bots";
 /// They play, or have read everything back, by then.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -16,7 +16,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 const RATE: u32 = 100;
 const PLAYERS: u64 = 100;
 
-/// Their reckoning.
+/// What the bots report at their end.
 #[derive(Deserialize, Clone, Debug, Default)]
 pub struct Report {
     /// How many calls there were.

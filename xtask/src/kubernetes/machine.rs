@@ -46,7 +46,7 @@ impl Parts {
         Ok(())
     }
 
-    /// Finds them.
+    /// Finds the kubelet, and sets the paths of the other parts.
     pub fn find(root: &Path) -> Result<Self> {
         let kubelet = super::apart::program(root, "kubelet").context("no kubelet")?;
         let programs = kubelet.parent().context("a program lies in a folder")?.to_owned();

@@ -32,7 +32,7 @@ impl<'a> Reader<'a> {
         Ok(reader)
     }
 
-    /// The project.
+    /// The project's root folder.
     pub fn root(&self) -> &Path {
         &self.root
     }

@@ -18,7 +18,7 @@ const SPARE: Duration = Duration::from_secs(3);
 /// Of what one test prints.
 const MOST_BYTES: u64 = 16 << 20;
 
-/// See the module.
+/// The tests of one crate.
 pub struct Suite {
     /// The crate's folder, and one for what killed tests leave behind.
     folder: PathBuf,

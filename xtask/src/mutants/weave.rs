@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 /// Names the change that is switched on. Without it a test prints the changes it passes, each behind [`REACHED`].
 pub const SWITCH: &str = "MILLET_MUTANT";
-/// See [`SWITCH`].
+/// What a test prints before each change that it passes, when none is switched on.
 pub const REACHED: &str = "reached mutant ";
 
 /// One change, as `cargo mutants --list --json` describes it.
