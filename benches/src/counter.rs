@@ -11,7 +11,7 @@ use millet_runtime::{
     Create, Ctx, Dispatch, Grain, GrainOptions, GrainRef, Hosted, HostedMethod, Reply, WireReply,
 };
 
-/// The grain.
+/// A grain that holds one number.
 pub struct Count(u64);
 
 impl Grain for Count {
@@ -26,7 +26,7 @@ impl Grain for Count {
     }
 }
 
-/// The service.
+/// The marker type of the counter's service.
 pub struct Counter;
 
 impl Service for Counter {
@@ -78,7 +78,7 @@ fn number(bytes: &[u8]) -> Result<u64, ErrorKind> {
 
 /// The mailbox's message.
 pub enum Message {
-    /// Calls [`Add`].
+    /// A call of `Add`, with its argument and its reply.
     Add(u64, Reply<Add>),
 }
 

@@ -18,7 +18,7 @@ mod pb {
 /// How many shards it has: one node hosts it all.
 const SHARDS: u32 = 16;
 
-/// The grain.
+/// A grain that returns the bytes it is given.
 pub struct Echoing;
 
 impl Grain for Echoing {

@@ -23,7 +23,7 @@ pub fn type_id(name: &str) -> Result<u64> {
 
 /// A machine, how far its log is, and what went into it.
 pub struct Replica {
-    /// The machine.
+    /// The metadata store's state machine.
     pub machine: Machine,
     /// Commands in the log, in bytes, without what the log puts around each.
     pub log_bytes: u64,

@@ -103,7 +103,7 @@ impl Goal {
 /// A row of the peers' own harness.
 #[derive(Serialize)]
 pub struct Peer {
-    /// Whose.
+    /// The name of the peer.
     pub name: &'static str,
     /// Its row in their harness.
     pub row: &'static str,

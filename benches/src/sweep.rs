@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::row::{Figures, Size};
 
-/// One plot.
+/// One kind of work, measured at rising sizes.
 #[derive(Serialize)]
 pub struct Sweep {
     /// As it is asked for on the command line.

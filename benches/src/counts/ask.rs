@@ -31,7 +31,7 @@ pub const TELL: Count = Count {
     run: tell,
 };
 
-/// Births.
+/// Counts the instructions of one activation with its first ask.
 pub const ACTIVATE: Count = Count {
     name: "activate",
     work: "one activation with its first ask: claim, entry in the catalog (whose tables grow meanwhile), birth, \

@@ -15,7 +15,7 @@ use millet_proto::{
 
 use super::Count;
 
-/// Both ways.
+/// Counts the instructions of encoding and decoding one call.
 pub const ENVELOPE: Count = Count {
     name: "envelope",
     work: "one call to bytes and back, checks included: integer key, 8 bytes of arguments, sent by a grain that \

@@ -14,7 +14,7 @@ use millet_testkit::SeededEntropy;
 
 use super::Count;
 
-/// Acquire and release.
+/// Counts the instructions of acquiring and releasing one lease.
 pub const LEASE: Count = Count {
     name: "lease",
     work: "two entries applied by the state machine of the metadata store: one lease acquired, and released \

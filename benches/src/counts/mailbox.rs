@@ -7,7 +7,7 @@ use millet_runtime::mailbox::Mailbox;
 
 use super::Count;
 
-/// In and out.
+/// Counts the instructions of one push and one pop.
 pub const MAILBOX: Count = Count {
     name: "mailbox",
     work: "8 bytes pushed into a mailbox and popped from a batch of 100, without the lock",

@@ -16,7 +16,7 @@ use std::future::Future;
 use anyhow::Result;
 use serde::Serialize;
 
-/// One operation.
+/// An operation whose instructions are counted.
 #[derive(Serialize)]
 pub struct Count {
     /// As it is asked for on the command line.

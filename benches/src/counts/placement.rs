@@ -12,7 +12,7 @@ use millet_directory::View;
 
 use super::Count;
 
-/// The look-up.
+/// Counts the instructions of finding the owner of a grain's shard.
 pub const SHARD_OWNER: Count = Count {
     name: "shard-owner",
     work: "from a grain with an integer key to the session that holds its shard: hash, shard, row, session; \

@@ -20,7 +20,7 @@ pub trait Turn: Send {
     fn turn<'a>(&'a mut self, by: u64) -> BoxFuture<'a, u64>;
 }
 
-/// Counts.
+/// A counter that adds what it is given.
 #[derive(Default)]
 pub struct Count(u64);
 
@@ -98,7 +98,7 @@ pub struct Cells(Arc<[Shard]>);
 type Shard = RwLock<HashMap<u64, Arc<Cell>>>;
 
 impl Cells {
-    /// None yet.
+    /// An empty map of counters.
     pub fn new() -> Self {
         Self((0..SHARDS).map(|_| RwLock::default()).collect())
     }

@@ -34,7 +34,7 @@ pub fn counter(depth: usize) -> mpsc::Sender<Message> {
 pub struct Tasks(Arc<[mpsc::Sender<Message>]>);
 
 impl Tasks {
-    /// So many.
+    /// Starts `count` counters, each with a task of its own.
     pub fn start(count: u64) -> Self {
         Self((0..count).map(|_| counter(DEPTH)).collect())
     }

@@ -17,7 +17,7 @@ mod wire {
     tonic::include_proto!("etcdserverpb");
 }
 
-/// The program.
+/// The name of etcd's executable.
 pub const PROGRAM: &str = "etcd";
 const MEMBERS: usize = 3;
 /// Its first leader is there within this.

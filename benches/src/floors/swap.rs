@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 
 use super::cell::{Count, Turn};
 
-/// The mailbox.
+/// A mailbox whose reader swaps the whole vector for an empty one.
 #[derive(Clone, Default)]
 pub struct Mailbox(Arc<Shared>);
 

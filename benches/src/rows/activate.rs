@@ -13,7 +13,7 @@ use crate::{
     row::{Figures, Goal, Peer, Row, Side, Size},
 };
 
-/// The row.
+/// Measures activations a second of a sharded type.
 pub const ROW: Row = Row {
     name: "activate",
     work: "one task of the grains' pool asks 1,000,000 counters once each: claim, entry in the catalog, \

@@ -11,7 +11,7 @@ use crate::{
     row::{Figures, Goal, Peer, Row, Side, Size},
 };
 
-/// The row.
+/// Measures local asks by key from many callers.
 pub const ROW: Row = Row {
     name: "ask-key",
     work: "64 tasks of the grains' pool ask 1,000 counters by key, 2,000,000 asks in all, each task its own one \

@@ -11,7 +11,7 @@ use crate::{
     row::{Figures, Goal, Peer, Row, Side, Size},
 };
 
-/// The row.
+/// Measures local asks from one caller.
 pub const ROW: Row = Row {
     name: "ask-one",
     work: "one task of the grains' pool asks one counter by key, 1,000,000 times, one after the other; every ask \

@@ -13,7 +13,7 @@ use crate::{
     stored::{Leased, LeasedCounters},
 };
 
-/// The row.
+/// Measures how long a killed node's grains do not answer.
 pub const ROW: Row = Row {
     name: "failover",
     work: "a node in a process of its own holds leased counters, 10,000 in all; it is killed (SIGKILL), and at \

@@ -16,7 +16,7 @@ use crate::{
     solo,
 };
 
-/// The row.
+/// Measures the memory of an idle grain.
 pub const ROW: Row = Row {
     name: "idle-bytes",
     work: "activates 1,000,000 counters (integer key, 8-byte value) by one ask each, one after the other, on one \

@@ -11,7 +11,7 @@ use crate::{
     stored::{Leased, LeasedCounters, Saved, SavedCounters},
 };
 
-/// The row.
+/// Measures activations a second of a leased type.
 pub const ROW: Row = Row {
     name: "lease",
     work: "two nodes in two processes, 64 tasks in each, ask 100,000 leased counters of their own in all, once \

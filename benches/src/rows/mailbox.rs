@@ -15,7 +15,7 @@ use crate::{
     tells::{self, Channel, DEEP, Deep, DeepGrain, Sink, Swap},
 };
 
-/// The row.
+/// Measures one mailbox at rising numbers of producers.
 pub const ROW: Row = Row {
     name: "mailbox",
     work: "milliseconds for 100,000 messages of 8 bytes pushed by 1, 2, 4, 8 and 16 tasks and taken by one \

@@ -17,7 +17,7 @@ mod timers;
 
 use crate::row::Row;
 
-/// Every row.
+/// Every row, in the order in which the table prints them.
 pub const ROWS: &[Row] = &[
     ask_key::ROW,
     ask_one::ROW,

@@ -15,7 +15,7 @@ use crate::{
     row::{Figures, Goal, Row, Side, Size},
 };
 
-/// The row.
+/// Measures a node under ten times the load that it can serve.
 pub const ROW: Row = Row {
     name: "overload",
     work: "turns of 200 µs of CPU on 16 grains of a node in memory. First the peak: 64 tasks ask, each its own one \

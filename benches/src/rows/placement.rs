@@ -11,7 +11,7 @@ use millet_placement::{Ring, join, place};
 
 use crate::row::{Figures, Goal, Row, Side, Size};
 
-/// The row.
+/// Measures how evenly shards are placed, and how many move.
 pub const ROW: Row = Row {
     name: "placement",
     work: "places 64 shards a node on 3, 5, 10 and 50 nodes: most shards on a node over the mean. Then one node \

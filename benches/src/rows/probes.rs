@@ -20,7 +20,7 @@ use crate::{
     stored::{Leased, LeasedCounters},
 };
 
-/// The row.
+/// Checks for faults that peers were seen to have, such as hangs and double activations.
 pub const ROW: Row = Row {
     name: "probes",
     work: "`hangs`: 1,000 grains whose `activate` asks another grain for the first time, which asks a third; 64 \

@@ -11,7 +11,7 @@ use crate::{
     row::{Figures, Goal, Peer, Row, Side, Size},
 };
 
-/// 64 callers.
+/// Measures remote asks from 64 callers.
 pub const ROW_64: Row = Row {
     name: "remote-64",
     work: "64 tasks in one process ask 1,000 counters in another by key, over loopback, 600,000 asks in all, each \
@@ -39,7 +39,7 @@ pub const ROW_64: Row = Row {
     missing: &[],
 };
 
-/// 256 callers.
+/// Measures remote asks from 256 callers.
 pub const ROW_256: Row = Row {
     name: "remote-256",
     work: "as remote-64, with 256 tasks",
@@ -62,7 +62,7 @@ pub const ROW_256: Row = Row {
     missing: &[],
 };
 
-/// One caller.
+/// Measures remote asks from one caller.
 pub const ROW_ONE: Row = Row {
     name: "remote-one",
     work: "one task in one process asks one counter in another, 20,000 times, one after the other; every ask is \

@@ -11,7 +11,7 @@ use crate::{
     stored::{Saved, SavedCounters},
 };
 
-/// The row.
+/// Measures asks that each make one durable write.
 pub const ROW: Row = Row {
     name: "state-write",
     work: "64 tasks add to 1,000 counters by key, 20,000 adds in all, each task its own one after the other; \

@@ -14,7 +14,7 @@ use crate::{
     tells::{self, Channel, DEEP, Deep, DeepGrain, PlainGrain, Sink, Swap},
 };
 
-/// The row.
+/// Measures one-way messages to one grain.
 pub const ROW: Row = Row {
     name: "tell",
     work: "1,000,000 one-way messages of 8 bytes to one counter, from 1 task and from 4, until the counter has \

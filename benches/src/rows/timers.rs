@@ -17,7 +17,7 @@ use crate::{
     row::{Figures, Goal, Row, Side, Size},
 };
 
-/// The row.
+/// Measures the CPU cost of arming and firing timers.
 pub const ROW: Row = Row {
     name: "timers",
     work: "1,000,000 timers are armed at once and fall due evenly over the 10 s after the arming, each once: CPU \

@@ -16,7 +16,7 @@ use crate::{
     sweep::{SMALL, Sweep},
 };
 
-/// The sweep.
+/// Measures messages a second against the depth of the mailbox.
 pub const SWEEP: Sweep = Sweep {
     name: "depth",
     work: "a counter on a node in memory is held inside a turn while so many messages of 8 bytes gather in its \

@@ -12,7 +12,7 @@ use crate::{
     sweep::Sweep,
 };
 
-/// The sweep.
+/// Measures asks against the number of active grains.
 pub const SWEEP: Sweep = Sweep {
     name: "grains",
     work: "a node in memory with so many active counters (integer key, 8-byte value, sharded type, no store); 64 \

@@ -22,7 +22,7 @@ use crate::{
     sweep::{SMALL, Sweep},
 };
 
-/// The sweep.
+/// Measures the metadata leader's work against the number of nodes.
 pub const SWEEP: Sweep = Sweep {
     name: "heartbeats",
     work: "simulated: the metadata leader's own keepalive set, clock, planner and state machine, and nodes that each \

@@ -17,7 +17,7 @@ use crate::{
     sweep::Sweep,
 };
 
-/// The sweep.
+/// Measures the metadata state machine against the number of leases.
 pub const SWEEP: Sweep = Sweep {
     name: "leases",
     work: "the metadata state machine alone, no Raft, no network, one thread: grants so many leases to one session \

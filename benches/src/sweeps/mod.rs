@@ -10,7 +10,7 @@ mod shards;
 
 use crate::sweep::Sweep;
 
-/// Every sweep.
+/// Every sweep, in the order in which they are printed.
 pub const SWEEPS: &[Sweep] = &[
     grains::SWEEP,
     nodes::SWEEP,

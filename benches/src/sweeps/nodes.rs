@@ -12,7 +12,7 @@ use crate::{
     sweep::Sweep,
 };
 
-/// The sweep.
+/// Measures asks against the number of nodes.
 pub const SWEEP: Sweep = Sweep {
     name: "nodes",
     work: "64 tasks of a node that hosts nothing ask 10,000 counters of a sharded type with 256 shards, 300,000 \

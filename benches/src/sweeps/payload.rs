@@ -14,7 +14,7 @@ use crate::{
     sweep::{SMALL, Sweep},
 };
 
-/// The sweep.
+/// Measures asks against the size of their argument.
 pub const SWEEP: Sweep = Sweep {
     name: "payload",
     work: "64 tasks ask 64 grains, each ask with so many bytes that come back in its answer; fewer tasks where 64 \

@@ -13,7 +13,7 @@ use crate::{
     sweep::{SMALL, Sweep},
 };
 
-/// The sweep.
+/// Measures asks against the number of shards.
 pub const SWEEP: Sweep = Sweep {
     name: "shards",
     work: "a node in memory whose one grain type has so many shards. `session_ms`: from the start until it has a \

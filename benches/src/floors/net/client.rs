@@ -25,7 +25,7 @@ async fn connect(address: &str) -> Result<FloorClient<Channel>> {
 pub struct Unary(FloorClient<Channel>);
 
 impl Unary {
-    /// Connects.
+    /// Opens a gRPC connection to `address`.
     pub async fn connect(address: &str) -> Result<Self> {
         Ok(Self(connect(address).await?))
     }

@@ -71,7 +71,7 @@ async fn connect(address: &str) -> Result<TcpStream> {
 pub struct Bare(Arc<Turn<TcpStream>>);
 
 impl Bare {
-    /// Connects.
+    /// Opens a TCP connection to `address`.
     pub async fn connect(address: &str) -> Result<Self> {
         Ok(Self(Arc::new(Turn::new(connect(address).await?))))
     }
@@ -98,7 +98,7 @@ type Asked = (u64, u64, oneshot::Sender<u64>);
 type Pending = Arc<Mutex<HashMap<u64, oneshot::Sender<u64>>>>;
 
 impl Framed {
-    /// Connects.
+    /// Opens a TCP connection to `address`, and starts the tasks that write and read it.
     pub async fn connect(address: &str) -> Result<Self> {
         let (read, write) = connect(address).await?.into_split();
         let (asks, queue) = mpsc::channel(WAITING);
