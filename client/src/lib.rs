@@ -8,6 +8,7 @@ mod client;
 pub mod codec;
 mod dial;
 mod endpoint;
+#[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 mod wire;
 

@@ -26,20 +26,22 @@ use http::{
     HeaderMap, HeaderValue, Method as Verb, Request, Response, StatusCode, header::CONTENT_TYPE,
     request::Parts,
 };
+use http_body_util::Full;
 use millet_core::{
     AppError, BootTime, Call, CallError, Caller, Clock, ErrorKind, GrainId, Outcome, Refusal, RequestId,
     limits,
     trace::{TRACEPARENT, TRACESTATE, TraceParent, tracestate},
     world::Entropy,
 };
-use millet_proto::status::{Told, WHOLE, tell, to_message};
+use millet_proto::status::{Told, WHOLE, tell, to_message, to_status};
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, body::Body};
 
 use crate::{
-    frame::{Answer, Unread, discard, names_encoding, read_one},
+    frame::{Answer, Unread, discard, names_encoding, read_one, read_unframed},
     interfaces::{Interfaces, Method, Types},
     json,
+    post::Unframed,
     room::{API_BYTES, API_PART, Room},
     timeout, validate,
 };
@@ -50,11 +52,11 @@ pub const API_CALLS: usize = 16_384;
 /// What a caller is told to wait when a bound is reached.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-const KEY: &str = "millet-key";
-const KEY_BIN: &str = "millet-key-bin";
+pub(crate) const KEY: &str = "millet-key";
+pub(crate) const KEY_BIN: &str = "millet-key-bin";
 const REQUEST: &str = "millet-request-id";
 /// `json`: as the content type `application/grpc+json`, for clients whose library sets that header itself.
-const FORM: &str = "millet-form";
+pub(crate) const FORM: &str = "millet-form";
 
 /// The dynamic service. Cheap to clone.
 #[derive(Clone)]
@@ -138,6 +140,16 @@ impl Form {
             _ => None,
         }
     }
+
+    /// What a plain body says: JSON may be left out, or come from a file with a byte order mark.
+    fn message_in(self, body: Bytes) -> Bytes {
+        match (self, &body[..]) {
+            (Self::Json, []) => Bytes::from_static(b"{}"),
+            (Self::Json, [0xef, 0xbb, 0xbf, ..]) => body.slice(3..),
+            _ => body,
+        }
+    }
+
     fn content_type(self) -> HeaderValue {
         HeaderValue::from_static(match self {
             Self::Binary => "application/grpc",
@@ -165,8 +177,10 @@ impl Inner {
         }
         let (head, body) = request.into_parts();
         let reads_whole = head.headers.contains_key(WHOLE);
+        let is_unframed = head.extensions.get::<Unframed>().is_some();
         let mut body = pin!(body);
-        match self.call(head, body.as_mut(), form).await {
+        match self.call(head, body.as_mut(), (form, is_unframed)).await {
+            Ok(message) if is_unframed => Response::new(Body::new(Full::new(message))),
             Ok(message) => {
                 let mut response = Response::new(Body::new(Answer::new(message)));
                 response.headers_mut().insert(CONTENT_TYPE, form.content_type());
@@ -177,12 +191,22 @@ impl Inner {
                 if told.status.code() != Code::DeadlineExceeded {
                     discard(body).await;
                 }
-                refuse(told, form, reads_whole)
+                let whole = told.cut.as_ref().filter(|_| is_unframed).cloned();
+                let mut response = refuse(told, form, reads_whole && !is_unframed);
+                if let Some(error) = whole {
+                    response.extensions_mut().insert(error);
+                }
+                response
             }
         }
     }
 
-    async fn call<B>(&self, head: Parts, body: Pin<&mut B>, form: Form) -> Result<Bytes, Told>
+    async fn call<B>(
+        &self,
+        head: Parts,
+        body: Pin<&mut B>,
+        (form, is_unframed): (Form, bool),
+    ) -> Result<Bytes, Told>
     where
         B: http_body::Body<Data = Bytes>,
         B::Error: std::fmt::Display,
@@ -200,7 +224,13 @@ impl Inner {
         let left = deadline.since(self.clock.boottime());
         let mut room = Room::of(&self.bytes);
         let (limit, encoded) = (limits::API_MESSAGE_BYTES, names_encoding(&head.headers));
-        let arrival = read_one(body, limit, what, encoded, |bytes| room.hold(bytes));
+        let hold = |bytes| room.hold(bytes);
+        let arrival = async {
+            match is_unframed {
+                true => read_unframed(body, limit, what, hold).await.map(|body| form.message_in(body)),
+                false => read_one(body, limit, what, encoded, hold).await,
+            }
+        };
         let message = match tokio::time::timeout(left, arrival).await {
             Ok(Ok(message)) => message,
             Ok(Err(Unread::Kind(kind))) => return Err(early(kind)),
@@ -215,7 +245,13 @@ impl Inner {
         given_up().await;
         let outcome = self.dispatch((grain, request, context), method, args, deadline).await;
         let late = self.clock.boottime() >= deadline;
-        method.answer(outcome, form, late)
+        match outcome {
+            // A body has room for the whole error.
+            Err(e) if is_unframed && matches!(e, CallError::App(_)) => {
+                Err(Told { status: to_status(e.clone(), late), cut: Some(e) })
+            }
+            outcome => method.answer(outcome, form, late),
+        }
     }
 
     /// Refuses what is for grains only.

@@ -108,6 +108,36 @@ where
     }
 }
 
+/// Reads a body that is one message without a frame, under the same limits as [`read_one`].
+pub(crate) async fn read_unframed<B>(
+    body: B,
+    limit: usize,
+    what: &str,
+    mut hold: impl FnMut(usize) -> Result<(), ErrorKind>,
+) -> Result<Bytes, Unread>
+where
+    B: Body<Data = Bytes>,
+    B::Error: std::fmt::Display,
+{
+    let mut body = std::pin::pin!(body);
+    let mut buffer = Gathered::default();
+    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+    let too_large = |size| ErrorKind::TooLarge { what: format!("a message of {size} bytes ({what})"), limit };
+    if announced > limit {
+        return Err(too_large(announced.to_string()).into());
+    }
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|e| bad(format!("the request broke off: {e}")))?;
+        let Ok(data) = frame.into_data() else { continue };
+        if buffer.len() + data.len() > limit {
+            return Err(too_large(format!("more than {limit}")).into());
+        }
+        hold(buffer.len() + data.len())?;
+        buffer.push(data);
+    }
+    Ok(buffer.whole())
+}
+
 fn bad(why: String) -> Unread {
     Unread::Kind(ErrorKind::BadArgument { why })
 }
@@ -151,9 +181,11 @@ impl Gathered {
         let bytes = if self.rest.is_empty() { &self.first[..] } else { &self.rest[..] };
         bytes.first_chunk().copied().expect("called with at least a prefix")
     }
-    fn message(mut self) -> Bytes {
-        let mut bytes =
-            if self.rest.is_empty() { std::mem::take(&mut self.first) } else { self.rest.freeze() };
+    fn whole(self) -> Bytes {
+        if self.rest.is_empty() { self.first } else { self.rest.freeze() }
+    }
+    fn message(self) -> Bytes {
+        let mut bytes = self.whole();
         bytes.advance(PREFIX);
         bytes
     }

@@ -1,6 +1,7 @@
 //! A connection must say the HTTP/2 preface soon after it is made: whoever connects and stays silent, or
 //! says something else, is cut off (tonic would keep a silent connection for ever, keepalive or not, and
-//! answer others with HTTP/2). A port that also answers GET over HTTP/1.1 lets that through, within limits.
+//! answer others with HTTP/2). A port that also answers GET or POST over HTTP/1.1 lets that through, within
+//! limits.
 
 use std::{
     future::Future as _,
@@ -33,6 +34,8 @@ pub const HTTP1_ANSWER: Duration = Duration::from_secs(10);
 pub const HTTP1_HEAD: usize = 8 * 1024;
 /// How a request of HTTP/1.1 begins where one is let through.
 const GETS: [&[u8]; 2] = [b"GET ", b"HEAD "];
+/// The same where calls are posted; a browser asks with OPTIONS first.
+const POSTS: [&[u8]; 2] = [b"POST ", b"OPTIONS "];
 /// How its head ends.
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
@@ -45,12 +48,25 @@ enum Speaks {
     Http1 { head: usize, ended: bool },
 }
 
+/// How a connection has begun.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Opening {
+    /// With the whole preface of HTTP/2.
+    Http2,
+    /// With the whole head of a request.
+    Http1,
+}
+
 /// A connection whose preface must come in time; after it, it is the plain connection.
 pub struct Prompt<IO> {
     io: IO,
     waiting: Option<Pin<Box<Sleep>>>,
-    /// Whether requests of HTTP/1.1 are let through.
-    gets: bool,
+    /// How the requests of HTTP/1.1 begin that are let through.
+    verbs: &'static [&'static [u8]],
+    /// Is told how the connection has begun.
+    opened: Option<Box<dyn FnOnce(Opening) + Send>>,
+    /// Runs while a client that posts takes nothing of an answer.
+    stalled: Option<Pin<Box<Sleep>>>,
     speaks: Speaks,
     /// How much of the preface has come; of the end of a head, for HTTP/1.1.
     seen: usize,
@@ -61,14 +77,29 @@ impl<IO> Prompt<IO> {
     /// Gives `io` the time `within` for its preface; who is turned away is noted in `rejects`.
     pub fn new(io: IO, within: Duration, rejects: Arc<Rejects>) -> Self {
         let waiting = Some(Box::pin(tokio::time::sleep(within)));
-        Self { io, waiting, gets: false, speaks: Speaks::Http2, seen: 0, rejects }
+        Self { io, waiting, verbs: &[], opened: None, stalled: None, speaks: Speaks::Http2, seen: 0, rejects }
     }
 
     /// Lets GET and HEAD over HTTP/1.1 through as well: one request, whose head must come in the same time,
     /// and whose answer must be taken within [`HTTP1_ANSWER`].
     #[must_use]
     pub fn or_get(self) -> Self {
-        Self { gets: true, ..self }
+        Self { verbs: &GETS, ..self }
+    }
+
+    /// Lets a connection through that begins with POST or OPTIONS over HTTP/1.1, if that head comes in the same time. It
+    /// may carry more requests, and ends when its client has taken nothing of an answer for [`HTTP1_ANSWER`].
+    #[must_use]
+    pub fn or_post(self, opened: impl FnOnce(Opening) + Send + 'static) -> Self {
+        Self { verbs: &POSTS, opened: Some(Box::new(opened)), ..self }
+    }
+
+    fn has_opened(&mut self, opening: Opening) {
+        let is_get = opening == Opening::Http1 && self.verbs == GETS;
+        self.waiting = is_get.then(|| Box::pin(tokio::time::sleep(HTTP1_ANSWER)));
+        if let Some(opened) = self.opened.take() {
+            opened(opening);
+        }
     }
 
     fn reject(&mut self, why: Reject) -> io::Error {
@@ -79,10 +110,13 @@ impl<IO> Prompt<IO> {
 
     /// What has come, compared with what may.
     fn check(&mut self, bytes: &[u8]) -> Result<(), Reject> {
-        let begins = |get: &&[u8]| get.iter().zip(bytes).all(|(a, b)| a == b);
-        let first = self.speaks == Speaks::Http2 && self.seen == 0 && !bytes.is_empty();
-        if self.gets && first && GETS.iter().any(begins) {
-            self.speaks = Speaks::Http1 { head: 0, ended: false };
+        // POST and the preface begin with the same letter.
+        if self.speaks == Speaks::Http2 && self.seen <= 1 {
+            let said = PREFACE[..self.seen].iter().chain(bytes);
+            let begins = |start: &[u8]| start.iter().zip(said.clone()).all(|(a, b)| a == b);
+            if !begins(PREFACE) && self.verbs.iter().any(|verb| begins(verb)) {
+                self.speaks = Speaks::Http1 { head: std::mem::take(&mut self.seen), ended: false };
+            }
         }
         match self.speaks {
             Speaks::Http2 => self.preface(bytes),
@@ -103,7 +137,7 @@ impl<IO> Prompt<IO> {
                 _ => usize::from(*byte == HEAD_END[0]),
             };
             if self.seen == HEAD_END.len() {
-                self.waiting = Some(Box::pin(tokio::time::sleep(HTTP1_ANSWER)));
+                self.has_opened(Opening::Http1);
                 self.speaks = Speaks::Http1 { head, ended: true };
                 return Ok(());
             }
@@ -121,7 +155,7 @@ impl<IO> Prompt<IO> {
         }
         self.seen += n;
         if self.seen == PREFACE.len() {
-            self.waiting = None;
+            self.has_opened(Opening::Http2);
         }
         Ok(())
     }
@@ -136,6 +170,21 @@ impl<IO> Prompt<IO> {
             return Poll::Ready(Err(self.reject(Reject::Silent)));
         }
         Poll::Ready(Ok(()))
+    }
+
+    /// After a write: an error once a client of HTTP/1.1 has taken nothing for too long.
+    fn unless_stalled<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        written: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if written.is_ready() || self.speaks == Speaks::Http2 {
+            self.stalled = None;
+            return written;
+        }
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(HTTP1_ANSWER)));
+        ready!(stalled.as_mut().poll(cx));
+        Poll::Ready(Err(self.reject(Reject::Silent)))
     }
 }
 
@@ -178,11 +227,13 @@ impl<IO: AsyncRead + Unpin> AsyncRead for Prompt<IO> {
 impl<IO: AsyncWrite + Unpin> AsyncWrite for Prompt<IO> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_taken(cx))?;
-        Pin::new(&mut self.io).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.io).poll_write(cx, bytes);
+        self.unless_stalled(cx, written)
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_taken(cx))?;
-        Pin::new(&mut self.io).poll_flush(cx)
+        let written = Pin::new(&mut self.io).poll_flush(cx);
+        self.unless_stalled(cx, written)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.io).poll_shutdown(cx)
@@ -193,7 +244,8 @@ impl<IO: AsyncWrite + Unpin> AsyncWrite for Prompt<IO> {
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_taken(cx))?;
-        Pin::new(&mut self.io).poll_write_vectored(cx, bytes)
+        let written = Pin::new(&mut self.io).poll_write_vectored(cx, bytes);
+        self.unless_stalled(cx, written)
     }
     fn is_write_vectored(&self) -> bool {
         self.io.is_write_vectored()
@@ -285,6 +337,26 @@ mod tests {
         client.write_all(b"GET / HTTP/1.1\r\nhost:").await.expect("room");
         let error = server.read_exact(&mut [0; 64]).await.expect_err("slow");
         assert_eq!((error.kind(), rejects.count(Reject::Silent)), (io::ErrorKind::TimedOut, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_post_may_wait_for_its_answer_but_must_take_it() {
+        let (mut client, server, rejects) = pair();
+        let (tell, told) = std::sync::mpsc::channel();
+        let mut server = server.or_post(move |opening| tell.send(opening).expect("heard"));
+        for piece in ["P", "OST / HTTP/1.1\r\n", "\r\n"] {
+            assert!(told.try_recv().is_err(), "before {piece:?}");
+            client.write_all(piece.as_bytes()).await.expect("room");
+            server.read_exact(&mut vec![0; piece.len()]).await.expect("let through");
+        }
+        assert_eq!(told.try_recv(), Ok(Opening::Http1));
+        assert!(tokio::time::timeout(HTTP1_ANSWER * 6, server.read_u8()).await.is_err(), "still open");
+        server.write_all(&[b'x'; 64]).await.expect("it fits");
+        let late = tokio::time::timeout(HTTP1_ANSWER * 2, server.write_all(b"x")).await.expect("cut off");
+        assert_eq!(
+            (late.expect_err("not taken").kind(), rejects.count(Reject::Silent)),
+            (io::ErrorKind::TimedOut, 1)
+        );
     }
 
     #[tokio::test]

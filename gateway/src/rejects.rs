@@ -45,7 +45,7 @@ impl fmt::Display for Reject {
         f.write_str(match self {
             Self::Silent => "the connection was silent before its HTTP/2 preface",
             Self::Tls => "the client spoke TLS to a plaintext port; connect without TLS",
-            Self::Http1 => "the client spoke HTTP/1; this port speaks gRPC, which is HTTP/2",
+            Self::Http1 => "the client spoke HTTP/1; this port speaks gRPC, which is HTTP/2 (the api port also takes POST)",
             Self::Garbage => "the connection did not begin with an HTTP/2 preface; this port speaks gRPC",
             Self::Flood => "too many control frames (too_many_pings); slow down",
             Self::Full => "the port has as many connections as it takes; close some",

@@ -199,6 +199,13 @@ pub fn retry_after(status: &Status) -> Option<Duration> {
     Some(Duration::from_secs(seconds).saturating_add(Duration::from_nanos(nanos.into())))
 }
 
+/// The messages in a status's details, each with the full name of its type.
+pub fn details_of(status: &Status) -> Vec<(String, Vec<u8>)> {
+    let details = rpc::Status::decode(status.details()).unwrap_or_default().details;
+    let name = |url: &str| url.rsplit('/').next().unwrap_or_default().to_owned();
+    details.into_iter().map(|any| (name(&any.type_url), any.value)).collect()
+}
+
 fn mark(status: &mut Status, kind: &'static str, grain: Option<&str>, outcome: wire::Outcome) {
     let metadata = status.metadata_mut();
     metadata.insert(KIND, MetadataValue::from_static(kind));

@@ -6,26 +6,37 @@
 //! - `backup`: copies of everything, and clusters that begin from one.
 //! - `member`, `service`, `client`: what runs a member, what it serves, how nodes ask.
 
+#![cfg_attr(not(feature = "member"), allow(dead_code, reason = "the whole crate uses it"))]
+
 mod addresses;
+#[cfg(feature = "member")]
 pub mod backup;
+#[cfg(feature = "member")]
 pub mod client;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+#[cfg(feature = "member")]
 mod member;
+#[cfg(feature = "member")]
 mod raft;
+#[cfg(feature = "member")]
 mod service;
+mod timing;
 
 use std::{net::SocketAddr, sync::Arc};
 
 use tonic::transport::Channel;
 
 pub use addresses::{AddressBook, Process};
+#[cfg(feature = "member")]
 pub use member::{
-    Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, PinnedShards, Standing, Timing,
+    Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, PinnedShards, Standing,
 };
 pub use millet_store::{engine, engine::EngineKind, group, history, identity, leader, log, machine, state};
+#[cfg(feature = "member")]
 pub use service::Services;
+pub use timing::Timing;
 
 type Connect = dyn Fn(&str, Option<SocketAddr>) -> Channel + Send + Sync;
 

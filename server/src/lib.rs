@@ -4,12 +4,16 @@
 //! - [`rt`]: what generated code names; not for people.
 //! - `node`, `config`, `world`, `adapters`: how a node is put together (feature `server`).
 //! - `clients`, `reminders`: users, rooms and stored timers, as grains see them. `edge`: the gateway's parts.
+//! - `testing`: clusters in one process, crashes, and time that a test moves.
 //! - `security`: certificates, tokens, and who may do what with them.
 //! - `metrics`: every metric of a node, and their text.
 //! - `logs`: a log on standard error (feature `logs`).
 //! - `launcher`: starts a node as its child and closes its session when it is proven dead (on Linux).
 //!
-//! Without default features only `core` and the client remain.
+//! Without default features only `core` and the client remain. The package `millet-lite` builds the same sources
+//! without Raft (feature `cluster`) or TLS (feature `tls`).
+
+#![cfg_attr(not(feature = "tls"), allow(unused, reason = "what only the parts that are left out use"))]
 
 pub use millet_client as client;
 pub use millet_core as core;
@@ -17,39 +21,41 @@ pub use millet_core::{
     CallError, ErrorKind, GrainId, GrainType, Key, KeyKind, NodeId, PlatformError, Ran, Refusal,
 };
 
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod adapters;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod config;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod launcher;
 #[cfg(feature = "logs")]
 pub mod logs;
-#[cfg(feature = "server")]
+#[cfg(feature = "cluster")]
 pub mod metrics;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod node;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 mod ports;
 pub mod prelude;
 pub mod rt;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod security;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
+pub mod testing;
+#[cfg(feature = "node")]
 pub mod world;
 
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use adapters::json::JsonCaller;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_directory::Directory;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use node::{Figures, Memory, Node, NodeBuilder, StartError, Stats};
 
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_edge as edge;
 
 /// The users and rooms of the client edge, as grains and programs see them.
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod clients {
     pub use millet_core::Event;
     pub use millet_edge::{login::Presence, protocol::EVERYBODY};
@@ -59,17 +65,17 @@ pub mod clients {
 }
 
 /// Calls that are stored, and made when they are due.
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub mod reminders {
     pub use millet_reminders::{RemindCtx, Reminder};
 }
 
 /// The `#[event]` attribute: what grains push to users and publish in rooms.
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_macros::event;
 
 /// The `#[grain]` attribute: Rust-first grain interfaces.
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_macros::grain;
 
 /// Includes what `millet_stub_gen::proto::compile` generated in `build.rs`: all packages, each as a module in the one
@@ -91,5 +97,5 @@ macro_rules! include_grains {
 }
 
 /// Lists a grain's persistent fields: `millet::states!(profile, inventory);` inside `impl Grain for …`.
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_runtime::states;

@@ -118,8 +118,8 @@ impl Row {
     /// What TLS offers (ALPN).
     pub(crate) fn alpn(&self) -> &'static [&'static str] {
         match self.speaks {
-            Some(Speaks::Grpc | Speaks::Calls) => &["h2"],
-            Some(Speaks::GrpcAndGet) => &["h2", "http/1.1"],
+            Some(Speaks::Grpc) => &["h2"],
+            Some(Speaks::Calls | Speaks::GrpcAndGet) => &["h2", "http/1.1"],
             None => &["http/1.1"],
         }
     }
@@ -177,7 +177,7 @@ pub(crate) enum Trust {
 pub enum Speaks {
     /// gRPC between nodes, so HTTP/2 only.
     Grpc,
-    /// gRPC of callers outside.
+    /// gRPC of callers outside, and POST over HTTP/1.1 too.
     Calls,
     /// GET over HTTP/1.1 too.
     GrpcAndGet,
@@ -230,7 +230,7 @@ mod tests {
         };
         let speaks = match row.speaks {
             Some(Speaks::Grpc) => "gRPC, lanes",
-            Some(Speaks::Calls) => "gRPC",
+            Some(Speaks::Calls) => "gRPC, POST",
             Some(Speaks::GrpcAndGet) => "gRPC, GET",
             None => "pomelo over WebSocket or TCP",
         };

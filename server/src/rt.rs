@@ -12,16 +12,16 @@ pub use millet_core::{
 };
 pub use {prost, prost_types, rmp_serde, serde, serde_json};
 
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_gateway::JsonMessage;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_runtime as runtime;
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_runtime::slot::{Carry, SLOT_BYTES, Slot};
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use millet_runtime::{
     Create, Ctx, Grain, GrainRef,
     service::{Dispatch, Hosted, HostedMethod, Reply, WireReply},
 };
-#[cfg(feature = "server")]
+#[cfg(feature = "node")]
 pub use tokio;

@@ -7,6 +7,7 @@
 mod connections;
 mod linger;
 mod protocol;
+#[cfg(feature = "cluster")]
 mod routers;
 
 use std::{
@@ -24,8 +25,10 @@ use tonic::service::Routes;
 use tower::Layer as _;
 
 pub use connections::{serve_accepted, serve_service};
+#[cfg(feature = "cluster")]
 pub use routers::{Admin, Inner, admin_server, inner_server, serve, serve_as, serve_connections, server};
 
+#[cfg(feature = "cluster")]
 use super::{
     admin::{Guard, Guarded},
     http::{HttpLayer, WithPages},
@@ -72,6 +75,7 @@ pub fn inner(routes: Routes) -> Repaired<Routes> {
 }
 
 /// What people ask: pages in front, then gRPC for whom `guard` lets in.
+#[cfg(feature = "cluster")]
 pub fn admin(pages: &HttpLayer, guard: &Guard, routes: Routes) -> WithPages<Repaired<Guarded<Routes>>> {
     pages.layer(Repair::inner(SNAPSHOT).layer(guard.layer(routes.prepare())))
 }

@@ -30,9 +30,14 @@ pub(super) fn check_values(n: &NodeSettings) -> Result<(), Wrong> {
         );
         return Err(Wrong { key: "node.client_heartbeat_ms", why });
     }
-    match n.client_origins.iter().find(|origin| !is_origin(origin)) {
+    check_origins("node.client_origins", &n.client_origins)?;
+    check_origins("node.api_origins", &n.api_origins)
+}
+
+fn check_origins(key: &'static str, origins: &[String]) -> Result<(), Wrong> {
+    match origins.iter().find(|origin| !is_origin(origin)) {
         Some(origin) => Err(Wrong {
-            key: "node.client_origins",
+            key,
             why: format!(
                 "names {origin:?}, which no browser sends; write it like \"https://game.example\", without a path or \
                  the scheme's default port, or \"*\" for all"

@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 use millet_core::limits;
 use millet_directory::SessionTiming;
 
-use crate::{adapters::admin::Level, ports::PortId};
+use crate::{ports::PortId, security::Level};
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 

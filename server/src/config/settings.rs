@@ -226,6 +226,8 @@ settings! {
         api_listen: String = "127.0.0.1:7401";
         /// What outside callers dial, `host:port`; empty: what `api_listen` bound.
         api_advertise: String = "";
+        /// The web pages that may call with `fetch`, such as `https://game.example`; `*`: all. Programs need no entry.
+        api_origins: Vec<String> = [];
         /// Where people and their tools connect: health, metrics, administration; empty: nowhere.
         admin_listen: String = "127.0.0.1:7402";
         /// What callers of `admin_listen` may do: `none`, `view`, `operate` or `destroy`, each with all before

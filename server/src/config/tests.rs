@@ -117,6 +117,7 @@ fn settings_for_clients_that_cannot_be_meant_are_refused() {
         ("node.client_packets_per_second = 0", "at least 1"),
         ("node.client_pending_per_address = 4294967296", "at most 4294967295"),
         ("node.client_buffer_bytes = 256", "at least 131072"),
+        ("node.api_origins = ['game.example']", "node.api_origins names"),
         ("node.client_origins = ['game.example']", "no browser sends"),
         ("node.client_origins = ['https://game.example/']", "no browser sends"),
         ("node.client_origins = ['https://game.example:443']", "no browser sends"),

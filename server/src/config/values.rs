@@ -5,7 +5,7 @@ use std::path::Path;
 use millet_core::Address;
 
 use super::Config;
-use crate::{adapters::admin::Level, ports::PortId, world};
+use crate::{ports::PortId, security::Level, world};
 
 /// A setting that cannot be meant.
 pub(super) struct Wrong {

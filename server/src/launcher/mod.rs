@@ -7,14 +7,14 @@
 //! - `closing`: asks the metadata members.
 //! - `process`: the process work. The system's calls are in `world/launch`; Linux only.
 
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod closing;
 mod message;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod process;
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 mod watch;
 
 pub use message::{Papers, Registration, Said};
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "cluster"))]
 pub use process::{LaunchError, run};

@@ -2,18 +2,17 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use millet_core::{BoxFuture, Caller, SessionLease, limits, model::NodeInfo};
+use millet_core::{BoxFuture, Caller, SessionLease, model::NodeInfo};
 use millet_directory::{Deps, Directory, DirectoryConfig, KeeperSettings, Owners, Residents, TypeConfig};
 use millet_edge::budget::Budget;
-use millet_gateway::{Api, Interfaces};
+use millet_gateway::Interfaces;
 use millet_raft_meta::AddressBook;
 use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tower::Layer as _;
 
 use super::{
-    Node, Plan, StartError,
+    Node, Outside, Plan, Replicated, StartError,
     clients::{self, Clients},
     health,
     hosting::Hosting,
@@ -23,10 +22,7 @@ use super::{
 };
 use crate::{
     adapters::{
-        access::{Access, Checked},
-        admin::{Admin, Guard},
         caller::NodeCaller,
-        http::Pages,
         identity::DirectoryIdentity,
         json::JsonCaller,
         keeper,
@@ -36,14 +32,13 @@ use crate::{
         shard_stores::ShardStores,
     },
     config::{Config, SecuritySettings},
-    metrics::{ClientSources, Front, GatewaySources, Sources},
-    ports::{Door, PortId},
-    security::{self, Security},
+    ports::PortId,
+    security::Security,
     world::{Listener, Placed, World},
 };
 
 /// Open streams have this long to end when a listener stops.
-const LISTENER_GRACE: Duration = Duration::from_millis(500);
+pub(super) const LISTENER_GRACE: Duration = Duration::from_millis(500);
 
 /// Starts every part of a node. Runs on the runtime behind the world's `io`. A fresh member of a cluster
 /// that is not made yet serves, and goes on by itself once it is.
@@ -78,61 +73,30 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     let net = Placed::new(security.net_at(PortId::Peer, &world), book);
     let world = World { net: Arc::new(net), ..world };
     let own = advertised(&config.node.peer_advertise, addresses.peer);
-    let plane = Plane::open(&world, &config, in_memory.then_some(memory), &own).await?;
+    let plane = match in_memory {
+        true => Plane::in_memory(&world, &config, memory),
+        false => Replicated::open(&world, &config, &own).await?,
+    };
     let transport = Transport::new(world.clone(), TransportConfig::new(plane.node, world.threads.cores()));
-    let outside = advertised(&config.node.api_advertise, addresses.api);
-    let parts = Parts::build(&world, &config, &security, hosting, &plane, &transport, (own, outside))?;
+    let own_api = advertised(&config.node.api_advertise, addresses.api);
+    let parts = Parts::build(&world, &config, &security, hosting, &plane, &transport, (own, own_api))?;
 
-    let mut health = Vec::new();
-    let admin = Admin::new(
-        &world,
-        plane.node,
-        &parts.directory,
-        &parts.runtime,
-        plane.member().cloned(),
-        plane.members().to_vec(),
-        security.expiry(&world.clock),
-    );
+    let assembly = Assembly {
+        world: &world,
+        config: &config,
+        security: &security,
+        plane: &plane,
+        transport: &transport,
+        parts: &parts,
+        api: &api,
+        stop: &stop,
+    };
+    let outside = Outside::new(&assembly);
     if let Some((port, listener)) = ports.take(PortId::Peer) {
-        let routes = plane.serve(admin.inspect_routes(Routes::new(transport.service())));
+        let routes = plane.serve(outside.for_peers(Routes::new(transport.service())));
         serve_peers(&world, port, routes, &transport, listener, &stop);
     }
-    if let Some((port, listener)) = ports.take(PortId::Api) {
-        let service = Api::new(
-            parts.interfaces.clone(),
-            parts.caller.clone(),
-            world.clock.clone(),
-            world.entropy.clone(),
-            // Who can reach the API may then call what is meant for them, and nothing else.
-            security.tokens().is_some() || is_outside(&config.node.api_advertise, addresses.api),
-        );
-        let service = service.within(world.threads.memory());
-        let (routes, reporter) = millet_gateway::router(service, true)?;
-        health.push(health::Reporter::Grpc(reporter));
-        let access = Access::new(port.name(), security.tokens());
-        let service = access.layer(routes);
-        let port = port.with_age(Duration::from_millis(config.node.api_connection_age_ms));
-        world.io.spawn("api listener", Box::pin(api.clone().serve(port, service, listener)));
-    } else {
-        api.closed.cancel();
-    }
-    if let Some((port, listener)) = ports.take(PortId::Admin) {
-        let (reporter, service) = millet_gateway::health_service();
-        health.push(health::Reporter::Grpc(reporter));
-        let signs = Arc::<health::Signs>::default();
-        health.push(health::Reporter::Http(signs.clone()));
-        world.spawner.spawn("pulse", Box::pin(health::pulse(Arc::downgrade(&signs), world.clock.clone())));
-        let access = Access::new(port.name(), security.tokens());
-        let sources = parts.sources(&plane, &transport, front(&world, &ports, &security));
-        let clients = parts.client_sources(&world, &ports, &security);
-        let guard = Guard { level: config.admin_level(addresses.admin)?, access };
-        let pages = Pages::new(signs, world.clock.clone(), sources, guard.clone()).with_clients(clients);
-        let routes = admin.routes(Routes::new(service)).map_err(StartError::Reflection)?;
-        let service = listen::admin(&pages.layer(), &guard, routes);
-        let (name, stop) = (port.name(), stop.clone().cancelled_owned());
-        let serving = listen::serve_service(port, service, listener, stop, LISTENER_GRACE);
-        world.io.spawn(name, Box::pin(serving));
-    }
+    let health = outside.serve(&assembly, &mut ports)?;
     if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(PortId::Client)) {
         clients.serve(&world, port, listener);
     }
@@ -151,10 +115,9 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         info: parts.info,
         launcher: launcher.clone().map(|launcher| (launcher, plane.members().to_vec())),
         papers: config.security.clone(),
-        admin,
+        outside,
     };
-    let known = plane.member().is_none_or(|m| m.membership().is_some()) || config.is_alone();
-    if in_memory || known && plane.member().is_some() {
+    if plane.replicated().is_none_or(|replicated| replicated.knows_its_cluster(&config)) {
         let (cluster, link) = joining.await?;
         finish.go(cluster, link)?;
     } else {
@@ -198,21 +161,11 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
 /// way may end.
 #[derive(Clone, Default)]
 pub(super) struct ApiListener {
-    closing: CancellationToken,
-    closed: CancellationToken,
+    pub(super) closing: CancellationToken,
+    pub(super) closed: CancellationToken,
 }
 
-/// Calls under way when the door closes have this long, wherever their grains are: as long as a call may
-/// take unless its caller says otherwise. Longer ones are `Unknown` to their callers.
-const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
-
 impl ApiListener {
-    async fn serve(self, port: Port, service: Checked<Routes>, listener: Box<dyn Listener>) {
-        // Also if serving panics: whoever waits for the door must not wait for ever.
-        let _closed = self.closed.drop_guard();
-        listen::serve_service(port, service, listener, self.closing.cancelled_owned(), API_GRACE).await;
-    }
-
     /// Takes no more calls, and waits for those under way.
     pub(super) async fn close(&self) {
         self.closing.cancel();
@@ -220,18 +173,30 @@ impl ApiListener {
     }
 }
 
+/// A node whose ports are not served yet.
+pub(super) struct Assembly<'a> {
+    pub(super) world: &'a World,
+    pub(super) config: &'a Config,
+    pub(super) security: &'a Security,
+    pub(super) plane: &'a Plane,
+    pub(super) transport: &'a Arc<Transport>,
+    pub(super) parts: &'a Parts,
+    pub(super) api: &'a ApiListener,
+    pub(super) stop: &'a CancellationToken,
+}
+
 /// What runs grains and finds them.
-struct Parts {
-    directory: Arc<Directory>,
-    runtime: Arc<Runtime>,
+pub(super) struct Parts {
+    pub(super) directory: Arc<Directory>,
+    pub(super) runtime: Arc<Runtime>,
     /// The runtime, behind the gateway if there is one (E26).
     residents: Arc<dyn Residents>,
-    clients: Option<Clients>,
-    streams: Arc<Budget>,
-    caller: Arc<dyn Caller>,
-    interfaces: Arc<Interfaces>,
+    pub(super) clients: Option<Clients>,
+    pub(super) streams: Arc<Budget>,
+    pub(super) caller: Arc<dyn Caller>,
+    pub(super) interfaces: Arc<Interfaces>,
     json: JsonCaller,
-    info: NodeInfo,
+    pub(super) info: NodeInfo,
 }
 
 impl Parts {
@@ -290,49 +255,13 @@ impl Parts {
         directory.attach(residents.clone());
         Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info })
     }
-}
 
-impl Parts {
     /// What readiness depends on.
     fn health(&self, plane: &Plane) -> health::Organs {
         health::Organs {
             directory: Arc::downgrade(&self.directory),
             member: plane.member().map(Arc::downgrade),
         }
-    }
-
-    /// What metrics tell of clients.
-    fn client_sources(&self, world: &World, ports: &Listeners, security: &Security) -> ClientSources {
-        let gateway = self.clients.as_ref().map(|clients| GatewaySources {
-            gateway: Arc::downgrade(&clients.gateway),
-            buffers: clients.buffers.clone(),
-            port: ports.port(PortId::Client),
-            expiry: security.expiry_at(PortId::Client, &world.clock),
-        });
-        ClientSources { gateway, streams: self.streams.clone() }
-    }
-
-    /// What metrics are read from.
-    fn sources(&self, plane: &Plane, transport: &Arc<Transport>, front: Front) -> Sources {
-        Sources {
-            node: self.info.id,
-            name: self.info.name.as_str().into(),
-            runtime: Arc::downgrade(&self.runtime),
-            directory: Arc::downgrade(&self.directory),
-            transport: Arc::downgrade(transport),
-            member: plane.member().map(Arc::downgrade),
-            front,
-        }
-    }
-}
-
-/// What metrics tell of the ports that every node may have.
-fn front(world: &World, ports: &Listeners, security: &Security) -> Front {
-    Front {
-        ports: Door::ALL.map(|door| ports.port(door.port())).into(),
-        addresses: ports.addresses(),
-        refusals: security.refusals(),
-        expiry: security.expiry(&world.clock),
     }
 }
 
@@ -348,7 +277,7 @@ struct Finish {
     launcher: Option<(Arc<Launcher>, Vec<String>)>,
     /// For the launcher, which dials members in this node's place.
     papers: SecuritySettings,
-    admin: Arc<Admin>,
+    outside: Outside,
 }
 
 impl Finish {
@@ -357,7 +286,7 @@ impl Finish {
         let reports =
             self.launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.papers));
         let begins = move |session: &SessionLease| reports.iter().for_each(|r| r.begins(session));
-        self.admin.joined(cluster.clone());
+        self.outside.joined(cluster.clone());
         let identity = Arc::new(DirectoryIdentity(Arc::downgrade(&self.directory)));
         self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));
         self.directory.start();
@@ -370,12 +299,6 @@ impl Finish {
 /// What others dial: what the settings say, else what was bound.
 fn advertised(setting: &str, bound: Option<SocketAddr>) -> String {
     if setting.is_empty() { bound.map_or_else(String::new, |a| a.to_string()) } else { setting.to_owned() }
-}
-
-/// Whether other machines reach a listener: by its own address, or by way of what forwards to the advertised one.
-fn is_outside(advertised: &str, bound: Option<SocketAddr>) -> bool {
-    let is_forwarded = !advertised.is_empty() && !millet_client::is_loopback(security::host(advertised));
-    is_forwarded || bound.is_some_and(|addr| !addr.ip().is_loopback())
 }
 
 /// Serves other nodes: their calls where the turns run, everything else where no turn can hold it up.

@@ -23,17 +23,22 @@ pub enum StartError {
     #[error(transparent)]
     Grains(#[from] millet_runtime::BuildError),
     /// The data directory, or the metadata member in it.
+    #[cfg(feature = "cluster")]
     #[error("{0} (node.data_dir)")]
     Member(millet_raft_meta::MemberError),
     /// The grains' interfaces.
     #[error(transparent)]
     Interfaces(#[from] millet_gateway::InterfaceError),
     /// The admin services' own descriptors.
+    #[cfg(feature = "cluster")]
     #[error("reflection: {0}")]
     Reflection(tonic_reflection::server::Error),
     /// Asked to make a cluster.
     #[error("this node is no metadata member (node.roles); run init at one that is")]
     NoMember,
+    /// The build has no Raft, and the node is not in memory.
+    #[error("this build has nodes in memory only; build with the feature `cluster` of millet-lite")]
+    NoCluster,
     /// Built so that a panic ends the process.
     #[error(
         "built with panic = \"abort\"; remove it from the Cargo profile: a panicking grain must not end the process"

@@ -15,9 +15,10 @@ use std::{
 
 use millet_core::{clock::Clock, limits};
 use millet_directory::{Directory, Standing};
-use millet_raft_meta::Member;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
+
+use super::Member;
 
 /// How long a frozen node still counts as ready.
 const FROZEN_READY: Duration = Duration::from_secs(10);

@@ -113,7 +113,9 @@ impl Node {
     }
 
     async fn end(self, left: Left) -> Departure {
-        self.plane.leave().await;
+        if let Some(replicated) = self.plane.replicated() {
+            replicated.leave().await;
+        }
         self.stop.cancel();
         tracing::info!(node = %self.id(), ?left, "node left");
         left.into()

@@ -4,10 +4,13 @@
 //! - `assemble`: how the parts are put together, on any World.
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active.
-//! - `plane`: where its metadata and state live.
+//! - `plane`, `replicated`: where its metadata and state live. `outside`: the ports `api` and `admin`.
+//! - `absent`: stands in for the last two in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready.
 //! - `leave`: the graceful way out.
 
+#[cfg(not(feature = "cluster"))]
+mod absent;
 mod assemble;
 mod builder;
 mod clients;
@@ -16,8 +19,12 @@ mod health;
 mod hosting;
 mod leave;
 mod listeners;
+#[cfg(feature = "cluster")]
+mod outside;
 mod plane;
 mod reminders;
+#[cfg(feature = "cluster")]
+mod replicated;
 mod stats;
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
@@ -33,7 +40,9 @@ pub use builder::{NodeBuilder, Plan};
 pub use error::StartError;
 pub use health::{Signs, waits_for};
 pub use leave::Departure;
-pub use plane::{Memory, ensure_cluster, init_cluster};
+pub use plane::Memory;
+#[cfg(feature = "cluster")]
+pub use replicated::{ensure_cluster, init_cluster};
 pub use stats::{Figures, Stats};
 
 use crate::{
@@ -41,7 +50,11 @@ use crate::{
     config::Config,
     world::World,
 };
+#[cfg(not(feature = "cluster"))]
+use absent::{Member, Outside, Replicated};
 use plane::Plane;
+#[cfg(feature = "cluster")]
+use {millet_raft_meta::Member, outside::Outside, replicated::Replicated};
 
 /// Where a node listens; for clients, see [`Node::client_address`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -119,10 +132,7 @@ impl Node {
     ///
     /// Cancel safety: safe to repeat.
     pub async fn form_cluster(&self) -> Result<(), StartError> {
-        match self.plane.founding() {
-            Some((member, members)) => Plane::form(&member, &members).await,
-            None => Err(StartError::NoMember),
-        }
+        self.plane.replicated().ok_or(StartError::NoMember)?.form().await
     }
 
     /// The node's figures.
@@ -161,7 +171,7 @@ impl Node {
     }
 
     /// This node's metadata member, if it is one.
-    pub fn member(&self) -> Option<&Arc<millet_raft_meta::Member>> {
+    pub fn member(&self) -> Option<&Arc<Member>> {
         self.plane.member()
     }
 
@@ -202,7 +212,9 @@ impl Drop for Node {
         self.directory.stop();
         self.transport.close();
         drop(self.clients.take());
-        self.plane.abandon(&self.world);
+        if let Some(replicated) = self.plane.replicated() {
+            replicated.abandon(&self.world);
+        }
         // May be dropped within an async context: never block here.
         self.threads.drain(..).for_each(tokio::runtime::Runtime::shutdown_background);
     }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use millet_raft_meta::Member;
 use millet_runtime::Runtime;
+
+use super::Member;
 
 /// Reads a node's figures; may be kept and handed around. Does not keep grains running.
 #[derive(Clone)]

@@ -1,11 +1,11 @@
 //! When the node's certificate expires, said before it does: in the log, in the metrics, and to whoever asks for the
 //! cluster's status.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use millet_core::Clock;
 
-use super::shown::Shown;
+use super::{DAY, Days, shown::Shown};
 
 /// Certificates of months are renewed weeks before their end: with less left, nobody does it.
 const SOON: Duration = Duration::from_secs(14 * DAY);
@@ -13,7 +13,6 @@ const SOON: Duration = Duration::from_secs(14 * DAY);
 const PART: u32 = 4;
 /// Between two warnings of one certificate.
 const AGAIN: Duration = Duration::from_secs(DAY);
-const DAY: u64 = 86_400;
 
 /// From when until when a certificate is good, both since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -121,18 +120,6 @@ impl Warnings {
             self.0 = Some((of, now));
             of.left(now)
         })
-    }
-}
-
-/// A time in days, or in hours where it is less than two.
-pub struct Days(pub Duration);
-
-impl fmt::Display for Days {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.as_secs() {
-            secs if secs < 2 * DAY => write!(f, "{} h", secs / 3600),
-            secs => write!(f, "{} days", secs / DAY),
-        }
     }
 }
 

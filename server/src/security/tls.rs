@@ -26,6 +26,7 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use super::{
+    host,
     reasons::{Refusals, dialled},
     shown::Shown,
     silent::{Listened, Silent, Visitor},
@@ -101,12 +102,6 @@ impl TlsNet {
 
 fn leaving(most: usize) -> usize {
     most / LEAVING + 1
-}
-
-/// The host in `host:port`.
-pub fn host(addr: &str) -> &str {
-    let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
-    host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host)
 }
 
 impl Net for TlsNet {

@@ -6,13 +6,13 @@ use std::{collections::HashMap, sync::Arc};
 use aws_lc_rs::{constant_time::verify_slices_are_equal, digest};
 use millet_core::{Clock, text};
 
+pub(super) use super::{Bearer, Denied, Role};
 use super::{
     SecurityError,
     jwt::{Signed, Wanted},
     keys::Keys,
     watched::Part,
 };
-use crate::adapters::admin::Level;
 
 /// Tokens in the list: each call is compared with all of them, which takes 10 microseconds at this many.
 const MOST_TOKENS: usize = 1024;
@@ -20,81 +20,6 @@ const MOST_TOKENS: usize = 1024;
 const SHORTEST: usize = 16;
 /// Names longer than this are no names.
 const LONGEST_NAME: usize = 64;
-
-/// What the bearer of a token may do.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Role {
-    /// Call grains, where their interfaces let outside callers in.
-    Call,
-    /// Read on the admin listener. Not call: a grain may change something.
-    View,
-    /// All of these, and change what loses nothing.
-    Operate,
-    /// Everything.
-    Destroy,
-}
-
-impl Role {
-    pub(super) fn parse(text: &str) -> Option<Self> {
-        match text {
-            "call" => Some(Self::Call),
-            "view" => Some(Self::View),
-            "operate" => Some(Self::Operate),
-            "destroy" => Some(Self::Destroy),
-            _ => None,
-        }
-    }
-
-    /// Whether it may call grains.
-    pub fn calls(self) -> bool {
-        self != Self::View
-    }
-
-    /// What it may do on the admin listener.
-    pub fn level(self) -> Level {
-        match self {
-            Self::Call => Level::None,
-            Self::View => Level::View,
-            Self::Operate => Level::Operate,
-            Self::Destroy => Level::Destroy,
-        }
-    }
-}
-
-/// Somebody who showed a good token.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Bearer {
-    /// What they may do.
-    pub role: Role,
-    /// For logs; may be empty.
-    pub name: String,
-}
-
-/// Why a caller is not let in.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Denied {
-    /// Nothing was shown.
-    #[error("no token; send one as metadata authorization: Bearer TOKEN")]
-    Missing,
-    /// It is neither on the list nor signed with the key.
-    #[error("the token is unknown; ask for a new one")]
-    Unknown,
-    /// Too many strangers show tokens of their own to check another one now.
-    #[error("too many unknown tokens are shown in this second; try again in the next")]
-    Busy,
-    /// Its time is over.
-    #[error("the token has expired; get a new one")]
-    Expired,
-    /// Its time has not come.
-    #[error("the token is not valid yet; compare the clocks")]
-    Early,
-    /// Its issuer made it for somebody else.
-    #[error("the token is not for this cluster: its claim `aud` must name what security.jwt_audience says")]
-    Elsewhere,
-    /// It gives no role that there is.
-    #[error("the token's claim `role` is none of call, view, operate, destroy")]
-    Roleless,
-}
 
 /// Every token that is taken.
 pub struct Tokens {
@@ -267,7 +192,7 @@ mod tests {
 
     #[test]
     fn who_only_looks_calls_nothing_and_who_operates_may() {
-        use Level::{Destroy, None, Operate, View};
+        use crate::security::Level::{Destroy, None, Operate, View};
         let rights = [Role::Call, Role::View, Role::Operate, Role::Destroy].map(|r| (r.calls(), r.level()));
         assert_eq!(rights, [(true, None), (false, View), (true, Operate), (true, Destroy)]);
     }

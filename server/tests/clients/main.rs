@@ -1,6 +1,8 @@
 //! The clients that people have, against a node of ours: grpcio (Python), grpcurl (Go) and curl. What only Rust's
 //! libraries believe to be gRPC is found here.
 
+mod post;
+
 use std::{
     path::{Path, PathBuf},
     process::{Command, Output},
@@ -76,6 +78,10 @@ impl Shop {
     #[outside]
     async fn buy(&self, _: &Ctx<Self>, why: String, times: u32) -> Result<(), Sold> {
         Err(Sold { why: why.repeat(times as usize) })
+    }
+    /// Says its key.
+    async fn key(&self, ctx: &Ctx<Self>) -> String {
+        ctx.key().to_string()
     }
     /// For grains.
     async fn restock(&self, _: &Ctx<Self>) {}

@@ -48,6 +48,7 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
     ("millet-edge", &[&["millet-core", "millet-directory"]]),
     ("millet-edge-grains", &[GRAINS, &["millet-edge", "millet-reminders"]]),
     ("millet", &[INSIDE]),
+    ("millet-lite", &[INSIDE]),
     ("millet-ctl", &[&["millet-core", "millet-proto", "millet-client", "millet-stub-gen"]]),
     ("millet-testkit", &[INSIDE, &["millet"]]),
     ("millet-oracle", &[]),

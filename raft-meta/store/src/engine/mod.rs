@@ -6,11 +6,16 @@
 //!
 //! Not here: what keys and values mean (`state`), and how a member recovers (`snapshot`).
 
+#![cfg_attr(not(feature = "engines"), allow(unused, reason = "the engines use it"))]
+
+#[cfg(feature = "engines")]
 mod blocks;
 mod copy;
 mod life;
 mod memtable;
+#[cfg(feature = "engines")]
 mod redb;
+#[cfg(feature = "engines")]
 mod sled;
 
 use std::{io, path::Path, str::FromStr, sync::Arc};
@@ -18,8 +23,12 @@ use std::{io, path::Path, str::FromStr, sync::Arc};
 use bytes::Bytes;
 use millet_core::world::Disk;
 
-pub use self::copy::{copy, remove_copy};
-pub use self::{memtable::Memtable, redb::RedbEngine, sled::SledEngine};
+pub use self::{
+    copy::{copy, remove_copy},
+    memtable::Memtable,
+};
+#[cfg(feature = "engines")]
+pub use self::{redb::RedbEngine, sled::SledEngine};
 
 /// A change of one key; `None` removes it.
 pub type Put = (Bytes, Option<Bytes>);
@@ -72,6 +81,7 @@ impl FromStr for EngineKind {
 
 /// Opens the engine in `dir` (a folder of its own), which caches up to `cache_bytes` in memory. Content that was not
 /// closed, or is not what was closed, is removed with a warning: the engine is then empty and has no mark.
+#[cfg(feature = "engines")]
 pub fn open(
     kind: EngineKind,
     disk: Arc<dyn Disk>,

@@ -3,7 +3,6 @@
 
 use std::{
     future::Future,
-    net::IpAddr,
     pin::Pin,
     task::{Context, Poll},
 };
@@ -12,40 +11,13 @@ use millet_proto::permission::{Permission, needed};
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
+pub use crate::security::Level;
 use crate::{
     adapters::access::{Access, HEALTH, REFLECTION, turned_away, unauthenticated},
     security::Bearer,
 };
 
-/// What a caller of this listener may do; each level includes those before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Level {
-    /// Health, and nothing else.
-    None,
-    /// Methods that only read.
-    View,
-    /// Changes that lose nothing.
-    Operate,
-    /// Every method, including changes that can lose data.
-    Destroy,
-}
-
 impl Level {
-    /// From the setting; empty: everything for callers on this machine, reads for others.
-    ///
-    /// # Errors
-    /// What may be written.
-    pub fn parse(text: &str, bound: Option<IpAddr>) -> Result<Self, String> {
-        match text {
-            "" if bound.is_none_or(|ip| ip.is_loopback()) => Ok(Self::Destroy),
-            "" | "none" => Ok(Self::None),
-            "view" => Ok(Self::View),
-            "operate" => Ok(Self::Operate),
-            "destroy" => Ok(Self::Destroy),
-            other => Err(format!("{other:?} is none of none, view, operate, destroy")),
-        }
-    }
-
     fn allows(self, permission: Permission) -> bool {
         match permission {
             Permission::View => self >= Self::View,
@@ -115,7 +87,7 @@ impl<S> Layer<S> for Guard {
     }
 }
 
-/// Services that are reached only through the guard's check.
+/// See [`Guard`].
 #[derive(Clone)]
 pub struct Guarded<S> {
     guard: Guard,

@@ -11,7 +11,10 @@ use std::{
     time::Duration,
 };
 
-use futures::{Stream, StreamExt as _};
+use futures::{
+    Stream, StreamExt as _,
+    future::{Either, select},
+};
 use http::{Request, Response};
 use hyper::{body::Incoming as Received, service::service_fn};
 use hyper_util::{
@@ -19,8 +22,8 @@ use hyper_util::{
     server::conn::auto::Builder,
 };
 use millet_core::limits;
-use millet_gateway::{Calm, FIRST_BYTES, Prompt, Seats};
-use tokio::task::JoinSet;
+use millet_gateway::{Calm, FIRST_BYTES, Opening, Prompt, Seats};
+use tokio::{sync::oneshot, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 use tonic::{body::Body, transport::server::Connected as _};
 use tower::{Service, ServiceExt as _};
@@ -88,13 +91,13 @@ pub async fn serve_accepted<S, E>(
                 None => break,
             };
             let from = accepted.connect_info();
-            let Some(calm) = guarded(&port, &seats, accepted) else { continue };
+            let Some(admitted) = admit(&port, &seats, accepted) else { continue };
             let service = service.clone();
             let answer = service_fn(move |mut request: Request<Received>| {
                 request.extensions_mut().insert(from);
                 service.clone().oneshot(request.map(Body::new))
             });
-            open.spawn(connection(builder.clone(), calm, answer, ages.next(), stopping.clone()));
+            open.spawn(connection(builder.clone(), admitted, answer, ages.next(), stopping.clone()));
         }
     }
     stopping.cancel();
@@ -105,17 +108,47 @@ pub async fn serve_accepted<S, E>(
 
 /// A connection that stays silent, or floods us, is cut off: hyper would keep it for ever. `None`: the port is full.
 pub(super) fn guarded(port: &Port, seats: &Arc<Seats>, accepted: Accepted) -> Option<Calm<Prompt<Accepted>>> {
-    let left = accepted.left_of(FIRST_BYTES);
-    let prompt = Prompt::new(port.count(accepted), left, port.rejects.clone());
+    let prompt = prompt(port, accepted);
     let prompt = if port.speaks == Some(Speaks::GrpcAndGet) { prompt.or_get() } else { prompt };
     Calm::new(prompt, port.rejects.clone()).seated(seats)
+}
+
+/// A connection that has a seat.
+struct Admitted {
+    io: Lingering<Calm<Prompt<Accepted>>>,
+    /// Makes `io` linger at its end.
+    in_peace: Arc<AtomicBool>,
+    /// Where calls may be posted: ends when the connection's protocol is known.
+    opened: Option<oneshot::Receiver<()>>,
+}
+
+/// As [`guarded`], and lets POST through on the port for calls.
+fn admit(port: &Port, seats: &Arc<Seats>, accepted: Accepted) -> Option<Admitted> {
+    let in_peace = Arc::new(AtomicBool::new(false));
+    if port.speaks != Some(Speaks::Calls) {
+        let io = Lingering::new(guarded(port, seats, accepted)?, in_peace.clone());
+        return Some(Admitted { io, in_peace, opened: None });
+    }
+    let ((tell, opened), lingers) = (oneshot::channel(), in_peace.clone());
+    let prompt = prompt(port, accepted).or_post(move |opening| {
+        // A client whose body is refused is still sending it, and must get to read the refusal.
+        lingers.store(opening == Opening::Http1, Ordering::Relaxed);
+        let _ended = tell.send(());
+    });
+    let io = Lingering::new(Calm::new(prompt, port.rejects.clone()).seated(seats)?, in_peace.clone());
+    Some(Admitted { io, in_peace, opened: Some(opened) })
+}
+
+fn prompt(port: &Port, accepted: Accepted) -> Prompt<Accepted> {
+    let left = accepted.left_of(FIRST_BYTES);
+    Prompt::new(port.count(accepted), left, port.rejects.clone())
 }
 
 /// Serves one connection until its client goes, or until it is old or the port stops: then the client is asked to go,
 /// and what it has asked is answered.
 async fn connection<S>(
     builder: Builder<TokioExecutor>,
-    io: Calm<Prompt<Accepted>>,
+    Admitted { io, in_peace, opened }: Admitted,
     service: S,
     age: Option<Duration>,
     stopping: CancellationToken,
@@ -124,9 +157,13 @@ async fn connection<S>(
     S::Future: Send + 'static,
     S::Error: Into<BoxError>,
 {
-    let in_peace = Arc::new(AtomicBool::new(false));
-    let io = TokioIo::new(Lingering::new(io, in_peace.clone()));
-    let mut serving = pin!(builder.serve_connection(io, service));
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    // Asked to go before it knows the protocol, hyper just closes: the client would not learn that its calls have not run.
+    if let Some(opened) = opened
+        && let Either::Right((ended, _)) = select(opened, serving.as_mut()).await
+    {
+        return note(ended);
+    }
     let old = async {
         match age {
             Some(age) => tokio::time::sleep(age).await,
@@ -146,6 +183,10 @@ async fn connection<S>(
             tokio::time::timeout(LAST_CALLS, serving).await.unwrap_or(Ok(()))
         }
     };
+    note(ended);
+}
+
+fn note(ended: Result<(), BoxError>) {
     if let Err(e) = ended {
         tracing::debug!(error = %e, "a connection broke off");
     }

@@ -21,7 +21,7 @@ use tokio::{
     time::Sleep,
 };
 
-/// How long a client has to close its end. It has just answered a PING, so it needs one round trip.
+/// How long a client has to read what the system still holds for it, and to close its end. A slower one may get a reset.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// A connection whose shutdown drops what still comes until the client closes, if it ends in peace.

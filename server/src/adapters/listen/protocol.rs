@@ -1,6 +1,8 @@
 //! Every limit that hyper and h2 have for a connection, said here: whatever their next versions take for a default,
 //! ours stay. docs/config.md ("Limits of the ports") names what a client meets.
 
+use std::time::Duration;
+
 use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
     server::conn::auto,
@@ -24,20 +26,25 @@ const GIVEN_UP: usize = 8 * 1024;
 /// Streams that we may end because of what came on them, in a connection's life.
 const WRONG: usize = CONTROL_FRAMES as usize;
 
+/// A connection of HTTP/1.1 waits so long for its next request. Load balancers keep theirs for a minute, and a request
+/// that they send while we close would fail.
+const NEXT_POST: Duration = Duration::from_secs(75);
+
 /// How connections of a port are served.
 pub(super) fn builder(speaks: Option<Speaks>) -> auto::Builder<TokioExecutor> {
     let builder = auto::Builder::new(TokioExecutor::new());
-    let (mut builder, streams) = if speaks == Some(Speaks::GrpcAndGet) {
-        (builder, ADMIN_STREAMS)
-    } else {
-        (builder.http2_only(), STREAMS)
+    let (mut builder, streams) = match speaks {
+        Some(Speaks::GrpcAndGet) => (builder, ADMIN_STREAMS),
+        Some(Speaks::Calls) => (builder, STREAMS),
+        Some(Speaks::Grpc) | None => (builder.http2_only(), STREAMS),
     };
+    let is_kept = speaks == Some(Speaks::Calls);
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(FIRST_BYTES)
+        .header_read_timeout(if is_kept { NEXT_POST } else { FIRST_BYTES })
         .max_buf_size(2 * HTTP1_HEAD)
-        .keep_alive(false);
+        .keep_alive(is_kept);
     builder
         .http2()
         .timer(TokioTimer::new())

@@ -65,7 +65,7 @@ async fn content_type(target: &Target) -> Result<String, String> {
     for (port, addr) in target.ports() {
         let connection = Connection::open(addr).await?;
         let (path, headers, message) = good(port);
-        let headers: Vec<_> = headers.iter().copied().chain([("content-type", "application/json")]).collect();
+        let headers: Vec<_> = headers.iter().copied().chain([("content-type", "text/xml")]).collect();
         let answer = connection.call(path, &headers, message).await;
         if answer.http != 415 {
             return Err(format!("{port} {} (HTTP {}), expected HTTP 415", answer.short(), answer.http));

@@ -1,0 +1,140 @@
+//! Calls by a plain POST over HTTP/1.1 or HTTP/2: the unary form of the Connect protocol
+//! (<https://connectrpc.com/docs/protocol>), with the key in the path or in the header `millet-key`.
+//!
+//! The layer rewrites such a request as gRPC's, and the answer back. Tokens, marks and limits are checked behind it, so
+//! they are the same for both.
+//!
+//! - `request`: the way in. `answer`: the way out.
+
+mod answer;
+mod request;
+
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, Either},
+};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use tonic::{Code, body::Body};
+use tower::{Layer, Service};
+
+use crate::frame::discard;
+use answer::Failure;
+
+/// Marks a request whose body is the message itself. Its answer is too, or has a status in its headers and may have the
+/// whole error among its extensions.
+#[derive(Clone, Copy)]
+pub(crate) struct Unframed;
+
+/// What a page may send.
+const ALLOWED_HEADERS: &str = "authorization, content-type, connect-protocol-version, connect-timeout-ms, millet-key, \
+                               millet-key-bin, millet-request-id, traceparent, tracestate, x-user-agent";
+/// What it may read.
+const EXPOSED_HEADERS: &str = "millet-error-kind, millet-error-grain, retry-after";
+/// Seconds for which a browser may remember that; Chromium keeps it no longer.
+const PREFLIGHT_AGE: &str = "7200";
+
+/// The layer, in front of everything else of an API listener.
+#[derive(Clone, Debug)]
+pub struct PlainPost {
+    origins: Arc<[String]>,
+}
+
+impl PlainPost {
+    /// Takes calls of the web pages at `origins` (`*`: all), and of programs, which name no origin. No other page is
+    /// served: a browser sends a form to any address without asking first, also to a node on the developer's machine.
+    pub fn new(origins: &[String]) -> Self {
+        Self { origins: origins.into() }
+    }
+
+    fn allows(&self, origin: &HeaderValue) -> bool {
+        let is_it =
+            |listed: &String| listed == "*" || listed.as_bytes().eq_ignore_ascii_case(origin.as_bytes());
+        self.origins.iter().any(is_it)
+    }
+}
+
+impl<S> Layer<S> for PlainPost {
+    type Service = Posted<S>;
+    fn layer(&self, inner: S) -> Posted<S> {
+        Posted { inner, layer: self.clone() }
+    }
+}
+
+/// A gRPC service behind [`PlainPost`].
+#[derive(Clone, Debug)]
+pub struct Posted<S> {
+    inner: S,
+    layer: PlainPost,
+}
+
+impl<S> Service<Request<Body>> for Posted<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>>,
+    S::Future: Send + 'static,
+    S::Error: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = Either<S::Future, BoxFuture<'static, Result<Response<Body>, S::Error>>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let content_type = request.headers().get(header::CONTENT_TYPE);
+        let is_grpc = content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"));
+        if is_grpc && request.version() == Version::HTTP_2 {
+            return Either::Left(self.inner.call(request));
+        }
+        let (mut head, body) = request.into_parts();
+        let origin = head.headers.get(header::ORIGIN).cloned();
+        let page = origin.clone().filter(|origin| self.layer.allows(origin));
+        let decided = match origin {
+            Some(origin) if page.is_none() => Err(unlisted(&origin).into_response()),
+            Some(_) if head.method == Method::OPTIONS => Err(preflight()),
+            _ => request::rewrite(&mut head).map_err(Failure::into_response),
+        };
+        let answer = match decided {
+            Ok(form) => {
+                let answered = self.inner.call(Request::from_parts(head, body));
+                async move { Ok(answer::rewrite(answered.await?, form).await) }.boxed()
+            }
+            Err(response) => discard(body).map(|()| Ok(response)).boxed(),
+        };
+        Either::Right(answer.map(|answer| answer.map(|response| for_page(response, page))).boxed())
+    }
+}
+
+fn unlisted(origin: &HeaderValue) -> Failure {
+    let origin: String = String::from_utf8_lossy(origin.as_bytes()).chars().take(256).collect();
+    let message = format!("the page at {origin:?} may not call this node; list it in node.api_origins");
+    Failure::early(Code::PermissionDenied, message)
+}
+
+/// The answer to a browser that asks whether its page may call.
+fn preflight() -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    let headers = response.headers_mut();
+    headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("POST"));
+    headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS));
+    headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(PREFLIGHT_AGE));
+    response
+}
+
+/// Lets the page that has called read the answer.
+fn for_page(mut response: Response<Body>, origin: Option<HeaderValue>) -> Response<Body> {
+    if let Some(origin) = origin {
+        let headers = response.headers_mut();
+        headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED_HEADERS));
+        headers.insert(header::VARY, HeaderValue::from_static("origin"));
+    }
+    response
+}
