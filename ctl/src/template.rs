@@ -33,7 +33,7 @@ pub struct New {
 /// The templates.
 #[derive(Clone, Copy, ValueEnum)]
 pub enum Template {
-    /// One grain that counts and keeps its count, on a node in memory, with its test.
+    /// Two grains, one of which calls the other, with a test and a container file.
     Hello,
 }
 
@@ -46,6 +46,9 @@ const HELLO: &[(&str, &str)] = &[
     (".gitignore", "/target\n"),
     (".dockerignore", "target\n.git\n"),
 ];
+
+/// The package that a project takes as `millet`: its tests compile neither Raft nor TLS.
+const LITE: &str = "package = \"millet-lite\"";
 
 pub fn run(new: &New) -> Result<Answer, Trouble> {
     let dir = &new.dir;
@@ -81,7 +84,7 @@ fn package(dir: &Path) -> Result<String, Trouble> {
     let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let is_good = name.starts_with(|c: char| c.is_ascii_alphabetic())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
-        && !matches!(name, "test" | "core" | "std" | "millet" | "tokio" | "anyhow");
+        && !matches!(name, "test" | "core" | "std" | "millet" | "tokio" | "anyhow" | "serde");
     match is_good {
         true => Ok(name.to_owned()),
         false => Err(Trouble::usage(
@@ -96,7 +99,7 @@ fn dependencies(new: &New) -> Result<(String, String), Trouble> {
     // A TOML string of these is the same as a JSON one.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     if let Some(git) = new.millet_git.as_deref().map(quote) {
-        return Ok((format!("{{ git = {git}, features = [\"logs\"] }}"), format!("{{ git = {git} }}")));
+        return Ok((format!("{{ {LITE}, git = {git} }}"), format!("{{ git = {git} }}")));
     }
     let root = new.millet_path.clone().unwrap_or_default();
     let root = fs::canonicalize(&root)
@@ -107,7 +110,7 @@ fn dependencies(new: &New) -> Result<(String, String), Trouble> {
             Trouble::new(Exit::NotFound, what, "name the folder of Millet's repository")
         })?;
     let path = |folder| quote(&root.join(folder).display().to_string());
-    let millet = format!("{{ path = {}, features = [\"logs\"] }}", path("server"));
+    let millet = format!("{{ {LITE}, path = {} }}", path("server/lite"));
     Ok((millet, format!("{{ path = {} }}", path("raft-meta/histogram"))))
 }
 

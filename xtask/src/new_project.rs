@@ -1,7 +1,9 @@
-//! `cargo xtask new-project`: what `milletctl new` writes builds and passes its own test, with cargo and nothing from a
-//! network: the versions are those of this workspace's lock file, the target folder is this one's.
+//! `cargo xtask new-project`: follows docs/getting-started.md as a new user would, with cargo and nothing from a network.
+//! The page's files must be those that `milletctl new` writes, and each command must print what the page shows.
+//!
+//! What differs from the page: the versions are those of this workspace's lock file, and the ports are free ones.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, net::TcpListener, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -10,55 +12,132 @@ use crate::first_hour;
 /// How it is called.
 pub const USAGE: &str = "       cargo xtask new-project";
 
-/// Packages that the project builds with other features than this workspace, and so anew: as fast as can be.
-const ANEW: [&str; 5] = ["core", "proto", "placement", "store", "directory"];
+const PAGE: &str = "docs/getting-started.md";
+/// Where the page says that Millet is.
+const REPOSITORY: &str = "file:///path/to/millet";
+/// What a build for tests must not compile.
+const HEAVY: [&str; 7] = ["aws-lc-sys", "openraft", "rcgen", "redb", "rustls", "sled", "tonic-reflection"];
+/// Crates that it may compile, the project's own among them.
+const MOST_CRATES: usize = 180;
+/// Between what two commands have printed.
+const NEXT: &str = "== next command ==";
 
-/// Makes a project, and runs its test; true if that passed.
+/// Makes the project and follows the page; an error says where that fails.
 pub fn run(root: &Path) -> Result<bool> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
-    let dir = target.join("new-project");
+    let (dir, built) = (target.join("new-project"), target.join("new-project-build"));
     let _from_before = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
-    let project = dir.join("my-grains");
-
-    let made = Command::new(first_hour::build(root)?.join("milletctl"))
-        .args(["new", "hello"])
-        .arg(&project)
-        .arg("--millet-path")
-        .arg(root)
-        .status();
-    ensure!(made.context("cannot run milletctl")?.success(), "milletctl new makes no project");
-    fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;
-
-    // As the workspace builds, so that what is built already serves: its profiles end its manifest.
-    let workspace = fs::read_to_string(root.join("Cargo.toml")).context("the workspace's manifest")?;
-    let from = workspace.find("[profile.dev]").context("the workspace has a profile for tests")?;
-    let mut profiles = workspace[from..].to_owned();
-    profiles.extend(ANEW.map(|name| format!("millet-{name}.opt-level = 0\n")));
-    let profile = dir.join("profile.toml");
-    fs::write(&profile, profiles).context("the profile")?;
-    let test = || {
-        let mut test = Command::new(&cargo);
-        test.arg("--config").arg(&profile).args(["test", "--offline"]);
-        test.env("CARGO_TARGET_DIR", &target).current_dir(&project);
-        test
+    let page = fs::read_to_string(root.join(PAGE)).context(PAGE)?;
+    let milletctl = first_hour::build(root)?.join("milletctl");
+    let new = |folder: &str, from: &str, place: &Path| {
+        let project = dir.join(folder).join("my-grains");
+        said(Command::new(&milletctl).args(["new", "hello"]).arg(&project).arg(from).arg(place))
+            .map(|_| project)
     };
-    let passed = test().status().context("cannot run cargo test")?.success();
-    if passed {
-        a_forgotten_derive_is_answered_with_its_fix(&project, test())?;
-        fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
+
+    let shown = new("shown", "--millet-git", REPOSITORY.as_ref())?;
+    for (language, file) in [("toml", "Cargo.toml"), ("rust", "src/main.rs")] {
+        let written = fs::read_to_string(shown.join(file))?;
+        ensure!(blocks(&page).contains(&(language, &written)), "{PAGE} does not show the template's {file}");
     }
-    Ok(passed)
+
+    let project = new("followed", "--millet-path", root)?;
+    fs::copy(root.join("Cargo.lock"), project.join("Cargo.lock")).context("Cargo.lock")?;
+    fs::create_dir_all(&built)?;
+    std::os::unix::fs::symlink(&built, project.join("target"))?;
+    its_tests_build_little(&project)?;
+    follow(&page, &project)?;
+    without_tls_it_stays_on_its_machine(&project)?;
+    a_forgotten_derive_is_answered_with_its_fix(&project)?;
+    fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
+    Ok(true)
+}
+
+/// The fenced blocks of a page: language and text.
+fn blocks(page: &str) -> Vec<(&str, &str)> {
+    page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')).collect()
+}
+
+fn in_project(program: impl AsRef<std::ffi::OsStr>, project: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(project).env_remove("CARGO_TARGET_DIR").env("CARGO_NET_OFFLINE", "true");
+    command
+}
+
+/// The standard output of a command that succeeds.
+fn said(command: &mut Command) -> Result<String> {
+    let out = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    let [said, errors] = [out.stdout, out.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
+    ensure!(out.status.success(), "{command:?} failed:\n{said}\n{errors}");
+    Ok(said)
+}
+
+fn its_tests_build_little(project: &Path) -> Result<()> {
+    let tree = said(in_project("cargo", project).args(["tree", "--prefix", "none"]))?;
+    let crates: std::collections::BTreeSet<_> =
+        tree.lines().filter_map(|line| line.split(" (").next()?.split_once(' ')).collect();
+    let heavy: Vec<_> = crates.iter().filter(|(name, _)| HEAVY.contains(name)).collect();
+    ensure!(heavy.is_empty(), "a test in memory compiles {heavy:?}");
+    ensure!(crates.len() <= MOST_CRATES, "a test compiles {} crates, over {MOST_CRATES}", crates.len());
+    println!("new project: its tests compile {} crates", crates.len());
+    Ok(())
+}
+
+/// Runs the page's `sh` blocks in one shell. The lines of the `text` block behind one must be among what it prints.
+fn follow(page: &str, project: &Path) -> Result<()> {
+    let blocks = blocks(page);
+    let steps = blocks.iter().zip(blocks.iter().skip(1));
+    let steps: Vec<_> =
+        steps.filter(|(a, b)| (a.0, b.0) == ("sh", "text")).map(|(a, b)| (a.1, b.1)).collect();
+    let commands = blocks.iter().filter(|(language, _)| *language == "sh").count();
+    ensure!(commands > 0 && steps.len() == commands, "{PAGE}: each command needs its output behind it");
+
+    // The shell ends the nodes that it has started, also where a command fails.
+    let mut script = "set -e; trap 'kill -9 $(jobs -p) 2>/dev/null || :' EXIT\n".to_owned();
+    script += "export MILLET_NODE_PEER_LISTEN=127.0.0.1:7400 MILLET_NODE_API_LISTEN=127.0.0.1:7401\n";
+    script += "export MILLET_NODE_ADMIN_LISTEN=127.0.0.1:7402\n";
+    script.extend(steps.iter().map(|(command, _)| format!("{command}echo '{NEXT}'\n")));
+    let script = script.replace(":74", &format!(":{}", free_hundred()?));
+    let printed = said(in_project("bash", project).args(["-c", &script]))?;
+    for ((command, shown), printed) in steps.iter().zip(printed.split(NEXT)) {
+        let missing = shown.lines().find(|line| !printed.lines().any(|printed| printed == *line));
+        ensure!(missing.is_none(), "{PAGE}:\n{command}does not print {missing:?}, but:\n{printed}");
+    }
+    println!("new project: {} steps of {PAGE} print what it shows", steps.len());
+    Ok(())
+}
+
+/// What stands for the 74 of the page's ports, so that all of them are free.
+fn free_hundred() -> Result<u16> {
+    let is_free =
+        |hundred: &u16| (0..40).all(|n| TcpListener::bind(("127.0.0.1", hundred * 100 + n)).is_ok());
+    (200..320).find(is_free).context("no 40 ports in a row are free")
+}
+
+/// Also where the settings allow plaintext; and tokens that it cannot check are not ignored.
+fn without_tls_it_stays_on_its_machine(project: &Path) -> Result<()> {
+    said(in_project("cargo", project).args(["build", "--features", "cluster"]))?;
+    for (variable, value) in [
+        ("MILLET_NODE_API_LISTEN", "0.0.0.0:0"),
+        ("MILLET_NODE_MEMBERS", "127.0.0.1:1,far.invalid:1"),
+        ("MILLET_SECURITY_TOKENS_FILE", "tokens"),
+    ] {
+        let mut node = in_project("timeout", project);
+        node.args(["60", "target/debug/my-grains", "node"]).env("MILLET_SECURITY_ALLOW_PLAINTEXT", "true");
+        node.envs(["PEER", "API", "ADMIN"].map(|port| (format!("MILLET_NODE_{port}_LISTEN"), "127.0.0.1:0")));
+        let errors = String::from_utf8(node.env(variable, value).output()?.stderr)?;
+        ensure!(errors.contains("the feature `tls`"), "with {variable}={value} a node says:\n{errors}");
+    }
+    Ok(())
 }
 
 /// Here and not among the tests, where it would take a build of its own.
-fn a_forgotten_derive_is_answered_with_its_fix(project: &Path, mut build: Command) -> Result<()> {
+fn a_forgotten_derive_is_answered_with_its_fix(project: &Path) -> Result<()> {
     let main = project.join("src/main.rs");
     let mistake = "struct Bag; fn bag(c: &mut Create<'_, Greeter>) { c.state::<Bag>(\"bag\"); }";
     fs::write(&main, fs::read_to_string(&main)? + mistake)?;
-    let said =
-        String::from_utf8(build.arg("--color=never").output().context("cannot run cargo test")?.stderr)?;
+    let build = in_project("cargo", project).args(["test", "--color=never"]).output();
+    let said = String::from_utf8(build.context("cannot run cargo test")?.stderr)?;
     let errors: Vec<_> = said.lines().filter(|line| line.starts_with("error[")).collect();
     let is_clear = errors == ["error[E0277]: `Bag` cannot be kept as a state"];
     ensure!(is_clear && said.contains("add #[derive("), "a state without serde's derive is told:\n{said}");

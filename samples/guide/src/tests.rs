@@ -1,8 +1,16 @@
 //! Tests as a user writes them, and the calls from outside.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
 
-use millet::{Memory, client::Client, config::Config, prelude::*, world::World};
+use millet::{
+    client::Client,
+    config::Config,
+    prelude::*,
+    testing::{Cluster, eventually, pass},
+};
 
 use crate::{
     account::{Account, AccountService, account},
@@ -11,25 +19,11 @@ use crate::{
     exchange::{Exchange, ExchangeService, PriceFeed},
 };
 
-/// Repeats `look` until it finds something, for a minute at most.
-async fn eventually<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let mut ticks = tokio::time::interval(Duration::from_millis(20));
-    let search = async {
-        loop {
-            ticks.tick().await;
-            if let Some(found) = look().await {
-                return found;
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), search).await.expect("found within a minute")
-}
-
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_order_is_paid_once() {
-    let builder = Node::builder().in_memory().grain::<Account>().grain::<Cart>().grain::<Board>();
-    let node = builder.start().await.unwrap();
-    let (account, cart) = (node.get::<AccountService>(7), node.get::<CartService>(7));
+    let cluster = Cluster::start(1, |node| node.grain::<Account>().grain::<Cart>().grain::<Board>());
+    let cluster = cluster.await.unwrap();
+    let (account, cart) = (cluster.get::<AccountService>(7), cluster.get::<CartService>(7));
 
     assert_eq!(account.deposit(10).await, Ok(10));
     assert_eq!(cart.buy(1, 25).await, Ok(Outcome::Missing(15)));
@@ -37,33 +31,43 @@ async fn an_order_is_paid_once() {
     assert_eq!(cart.buy(2, 4).await, Ok(Outcome::Paid));
     assert_eq!(account.balance().await, Ok(6));
 
-    let board = node.get::<BoardService>(0);
+    // The cart tells the board, and nobody answers a tell.
+    let board = cluster.get::<BoardService>(0);
     eventually(async || board.record().await.ok().filter(|coins| *coins == 4)).await;
-    node.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_exchange_asks_its_feed() {
-    let feed = PriceFeed(Box::new(|| 42));
-    let node = Node::builder().in_memory().resource(feed).grain::<Exchange>().start().await.unwrap();
-    let exchange = node.get::<ExchangeService>(Key::text("gold").unwrap());
-    assert_eq!(eventually(async || exchange.price().await.unwrap()).await, 42);
-    node.shutdown().await;
+#[tokio::test(start_paused = true)]
+async fn the_exchange_asks_its_feed_every_five_seconds() {
+    let cluster = Cluster::start(1, |node| {
+        let asked = AtomicU64::new(0);
+        let feed = PriceFeed(Box::new(move || asked.fetch_add(1, Ordering::Relaxed)));
+        node.resource(feed).grain::<Exchange>()
+    });
+    let cluster = cluster.await.unwrap();
+    let exchange = cluster.get::<ExchangeService>(Key::text("gold").unwrap());
+    assert_eq!(eventually(async || exchange.price().await.unwrap()).await, 0);
+
+    pass(Duration::from_secs(62)).await;
+    assert_eq!(exchange.price().await, Ok(Some(12)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn coins_outlive_their_node() {
-    let memory = Memory::start(&World::here(), &Config::default());
-    let start = || Node::builder().sharing(memory.clone()).grain::<Account>().start();
-    let (first, second) = (start().await.unwrap(), start().await.unwrap());
+    let mut cluster = Cluster::start(3, |node| node.grain::<Account>()).await.unwrap();
 
     // The grain is activated on the node that calls it first.
-    assert_eq!(first.get::<AccountService>(7).deposit(10).await, Ok(10));
-    drop(first); // a crash
+    assert_eq!(cluster.node(0).get::<AccountService>(7).deposit(10).await, Ok(10));
+    assert_eq!(cluster.node(1).get::<AccountService>(7).deposit(5).await, Ok(15));
+    assert_eq!(cluster.node(1).stats().now().activations, 0);
 
-    let account = second.get::<AccountService>(7);
-    assert_eq!(eventually(async || account.balance().await.ok()).await, 10);
-    second.shutdown().await;
+    cluster.crash(0);
+    let account = cluster.node(1).get::<AccountService>(7);
+    assert_eq!(eventually(async || account.balance().await.ok()).await, 15);
+
+    // After a leave nobody waits for a session to expire.
+    assert!(cluster.leave(1).await.closed);
+    let newcomer = cluster.add().await.unwrap();
+    assert_eq!(cluster.node(newcomer).get::<AccountService>(7).balance().await, Ok(15));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,8 @@
-//! A grain that greets whoever calls and remembers how often. `cargo run` calls it twice, on a node of its own that
-//! keeps nothing when it stops; `cargo run -- node` is a node as the environment says, for a cluster, which one of its
-//! first members makes with `--init`. Its test shows that it counts.
+//! Two grains: a greeter that counts its callers, and a guestbook that all greeters write to.
 
-use millet::{config::Config, prelude::*};
+use std::collections::BTreeSet;
+
+use millet::{NodeBuilder, config::Config, prelude::*};
 
 /// Greets whoever calls, and remembers how often.
 pub struct Greeter {
@@ -19,27 +19,59 @@ impl Grain for Greeter {
 
 #[millet::grain(name = "hello.Greeter", key = text)]
 impl Greeter {
-    /// One turn at a time; the new count is saved before the answer leaves.
+    /// One call runs at a time. The new count is saved before the answer leaves.
     #[outside] // also for callers outside the cluster
-    async fn hello(&mut self, ctx: &Ctx<Self>, who: String) -> String {
+    async fn hello(&mut self, ctx: &Ctx<Self>, name: String) -> String {
         *self.count += 1;
-        format!("{} greets {who}, caller number {}", ctx.key(), *self.count)
+        let greeting = format!("{} greets {name}, caller number {}", ctx.key(), *self.count);
+        match ctx.get::<GuestbookService>(0).sign(name).await {
+            Ok(guests) => format!("{greeting}; guests: {guests}"),
+            Err(e) => format!("{greeting}; the guestbook is away: {e}"),
+        }
     }
+}
+
+/// Knows everybody who was greeted. All greeters use the one with the key 0.
+pub struct Guestbook {
+    names: Persistent<BTreeSet<String>>,
+}
+
+impl Grain for Guestbook {
+    type Service = GuestbookService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { names: c.state("names") }
+    }
+    millet::states!(names);
+}
+
+#[millet::grain(name = "hello.Guestbook", key = int)]
+impl Guestbook {
+    /// Adds a name, and returns how many there are. Signing twice changes nothing.
+    async fn sign(&mut self, _ctx: &Ctx<Self>, name: String) -> usize {
+        self.names.insert(name);
+        self.names.len()
+    }
+}
+
+/// What every node hosts.
+fn grains(node: NodeBuilder) -> NodeBuilder {
+    node.grain::<Greeter>().grain::<Guestbook>()
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let args: Vec<_> = std::env::args_os().skip(1).collect();
-    if args.first().is_some_and(|arg| arg == "node") {
+    let has = |word| std::env::args_os().skip(1).any(|arg| arg == word);
+    if has("node") {
+        // A node as the variables MILLET_… say, until Ctrl-C.
         let config = Config::from_env()?;
+        #[cfg(feature = "cluster")]
         let _logging = millet::logs::start(&config);
-        let is_founder = args.iter().any(|arg| arg == "--init");
-        Node::builder().config(config).grain::<Greeter>().init(is_founder).run().await?;
+        grains(Node::builder()).config(config).init(has("--init")).run().await?;
         return Ok(());
     }
-    let node = Node::builder().in_memory().grain::<Greeter>().start().await?;
-    for who in ["Ada", "Grace"] {
-        println!("{}", node.get::<GreeterService>(Key::text("porter")?).hello(who.to_owned()).await?);
+    let node = grains(Node::builder()).in_memory().start().await?;
+    for name in ["Ada", "Grace"] {
+        println!("{}", node.get::<GreeterService>(Key::text("porter")?).hello(name.into()).await?);
     }
     node.shutdown().await;
     Ok(())
@@ -47,24 +79,20 @@ async fn main() -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use millet::testing::{Cluster, eventually};
+
     use super::*;
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn a_greeter_counts_its_own_callers_only() {
-        let node = Node::builder().in_memory().grain::<Greeter>().start().await.unwrap();
-        let greeter = |key| node.get::<GreeterService>(Key::text(key).unwrap());
-        assert_eq!(
-            greeter("porter").hello("Ada".into()).await.unwrap(),
-            "porter greets Ada, caller number 1"
-        );
-        assert_eq!(
-            greeter("porter").hello("Grace".into()).await.unwrap(),
-            "porter greets Grace, caller number 2"
-        );
-        assert_eq!(
-            greeter("butler").hello("Ada".into()).await.unwrap(),
-            "butler greets Ada, caller number 1"
-        );
-        node.shutdown().await;
+    #[tokio::test(start_paused = true)]
+    async fn a_greeter_counts_on_after_its_node_has_crashed() -> anyhow::Result<()> {
+        let mut cluster = Cluster::start(3, grains).await?;
+        let porter = cluster.node(0).get::<GreeterService>(Key::text("porter")?);
+        assert_eq!(porter.hello("Ada".into()).await?, "porter greets Ada, caller number 1; guests: 1");
+
+        cluster.crash(0);
+        let porter = cluster.node(1).get::<GreeterService>(Key::text("porter")?);
+        let greeting = eventually(async || porter.hello("Grace".into()).await.ok()).await;
+        assert_eq!(greeting, "porter greets Grace, caller number 2; guests: 2");
+        Ok(())
     }
 }
