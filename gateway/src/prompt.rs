@@ -36,8 +36,6 @@ pub const HTTP1_HEAD: usize = 8 * 1024;
 const GETS: [&[u8]; 2] = [b"GET ", b"HEAD "];
 /// The same where calls are posted; a browser asks with OPTIONS first.
 const POSTS: [&[u8]; 2] = [b"POST ", b"OPTIONS "];
-/// How its head ends.
-const HEAD_END: &[u8] = b"\r\n\r\n";
 
 /// What a connection says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,11 +130,14 @@ impl<IO> Prompt<IO> {
             if head > HTTP1_HEAD {
                 return Err(Reject::Garbage);
             }
-            self.seen = match HEAD_END.get(self.seen) {
-                Some(wanted) if wanted == byte => self.seen + 1,
-                _ => usize::from(*byte == HEAD_END[0]),
+            // An empty line ends it. hyper takes a line end without its carriage return too.
+            let is_end = *byte == b'\n' && self.seen > 0;
+            self.seen = match (byte, self.seen) {
+                (b'\n', _) => 1,
+                (b'\r', 1) => 2,
+                _ => 0,
             };
-            if self.seen == HEAD_END.len() {
+            if is_end {
                 self.has_opened(Opening::Http1);
                 self.speaks = Speaks::Http1 { head, ended: true };
                 return Ok(());
@@ -265,6 +266,8 @@ mod tests {
 
     use super::*;
 
+    const HEAD_END: &[u8] = b"\r\n\r\n";
+
     fn pair() -> (tokio::io::DuplexStream, Prompt<tokio::io::DuplexStream>, Arc<Rejects>) {
         let (client, server) = tokio::io::duplex(64);
         let rejects = Arc::new(Rejects::new("test"));
@@ -370,9 +373,11 @@ mod tests {
         let (_client, mut server, _) = get();
         let fits = [&long[..HTTP1_HEAD - HEAD_END.len()], HEAD_END, &long].concat();
         assert_eq!(server.check(&fits), Ok(()), "what follows a head is not counted");
-        let (_client, mut server, _) = get();
-        assert_eq!(server.check(b"GET / HTTP/1.1\r\n\r\r\n\r\n"), Ok(()));
-        assert!(matches!(server.speaks, Speaks::Http1 { ended: true, .. }));
+        for (head, is_whole) in [("\r\n\r\r\n\r\n", true), ("\na: b\n\n", true), ("\r\n\r\r\n", false)] {
+            let (_client, mut server, _) = get();
+            assert_eq!(server.check(format!("GET / HTTP/1.1{head}").as_bytes()), Ok(()));
+            assert!(matches!(server.speaks, Speaks::Http1 { ended, .. } if ended == is_whole), "{head:?}");
+        }
         let (_client, mut server, _) = get();
         assert_eq!(server.check(b"POST / HTTP/1.1\r\n"), Err(Reject::Http1), "only GET and HEAD");
         assert_eq!(server.check(b""), Ok(()));

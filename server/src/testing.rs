@@ -3,10 +3,14 @@
 //! A [`Cluster`] opens no port and writes no file. Under `#[tokio::test(start_paused = true)]` its clock jumps ahead
 //! whenever all nodes are idle, so a failover or a timer takes no real time. docs/testing.md has examples.
 
+mod player;
+
 use std::time::Duration;
 
 use millet_core::Key;
+pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
+pub use serde_json::json;
 use tokio_util::sync::DropGuard;
 
 use crate::{
@@ -15,6 +19,7 @@ use crate::{
     node::Departure,
     world::{World, in_process},
 };
+pub use player::Player;
 
 /// [`eventually`] looks so often.
 const LOOK: Duration = Duration::from_millis(20);
@@ -61,7 +66,8 @@ impl Cluster {
     /// As [`NodeBuilder::start`].
     pub async fn add(&mut self) -> Result<usize, StartError> {
         let (world, life) = in_process::process(&self.world);
-        let node = (self.describe)(Node::builder()).sharing(self.memory.clone()).launch_in(world).await?;
+        let builder = (self.describe)(Node::builder()).sharing(self.memory.clone());
+        let node = builder.gateway_for_its_clients().launch_in(world).await?;
         node.ready().await;
         self.nodes.push(Some(Running { life, node }));
         Ok(self.nodes.len() - 1)
@@ -86,6 +92,18 @@ impl Cluster {
         first.node.get::<S>(key)
     }
 
+    /// A player who connects to this node. If that goes, he resumes at another of the nodes that run now.
+    ///
+    /// # Panics
+    /// If the node does not run, or none of its grains has a method for clients.
+    #[track_caller]
+    pub fn player(&self, number: usize) -> Player {
+        let first =
+            self.node(number).client_address().expect("a grain has a method that is marked #[client]");
+        let others = self.nodes.iter().flatten().filter_map(|running| running.node.client_address());
+        Player::new(&self.world, std::iter::once(first).chain(others).collect())
+    }
+
     /// Ends a node as `kill -9` would: it saves nothing and tells nobody. Its grains start on other nodes when its
     /// session has expired.
     ///
@@ -93,7 +111,10 @@ impl Cluster {
     /// If it does not run.
     #[track_caller]
     pub fn crash(&mut self, number: usize) {
-        drop(self.take(number));
+        let running = self.take(number);
+        // A test may still hold a reference from it, by which an idle grain would run on the test's own stack.
+        running.node.directory().session().inspect(|session| session.end());
+        drop(running);
     }
 
     /// Lets a node leave in good order, as in a deploy: it saves its grains and hands its shards over.

@@ -70,6 +70,16 @@ async fn coins_outlive_their_node() {
     assert_eq!(cluster.node(newcomer).get::<AccountService>(7).balance().await, Ok(15));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_crashed_node_runs_nothing_for_who_still_holds_its_parts() {
+    let mut cluster = Cluster::start(2, |node| node.grain::<Account>()).await.unwrap();
+    let (account, _stats) = (cluster.node(0).get::<AccountService>(7), cluster.node(0).stats());
+    assert_eq!(account.deposit(5).await, Ok(5));
+    cluster.crash(0);
+    assert!(account.deposit(5).await.is_err());
+    assert_eq!(eventually(async || cluster.get::<AccountService>(7).balance().await.ok()).await, 5);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_calls_with_types_and_with_json() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;

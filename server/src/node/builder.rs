@@ -235,6 +235,14 @@ impl NodeBuilder {
         assemble(world, self.config, self.plan).await
     }
 
+    /// Adds the role `gateway` if the node hosts users and rooms.
+    pub(crate) fn gateway_for_its_clients(mut self) -> Self {
+        if self.plan.hosting.has_clients() && !self.config.node.is_gateway() {
+            self.config.node.roles.push("gateway".into());
+        }
+        self
+    }
+
     fn step(mut self, step: impl FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send + 'static) -> Self {
         self.plan.hosting.steps.push(Box::new(step));
         self

@@ -37,6 +37,11 @@ impl Hosting {
         }
     }
 
+    /// Whether the program has asked for clients, or has a method for them.
+    pub(super) fn has_clients(&self) -> bool {
+        self.wants_clients || self.offered.iter().any(|(_, marks)| !marks.is_empty())
+    }
+
     /// What the API knows.
     pub(super) fn interfaces(&self) -> Result<Interfaces, InterfaceError> {
         Interfaces::new(self.offered.iter().map(|(service, _)| *service))
@@ -62,13 +67,12 @@ impl Hosting {
         node: &NodeSettings,
         streams: &Arc<Budget>,
     ) -> RuntimeBuilder {
+        let has_clients = self.has_clients() || node.is_gateway();
         let builder = self.steps.into_iter().fold(builder, |builder, step| step(builder));
         if node.is_gateway() && !node.has_role("worker") {
             return builder;
         }
         let mut builder = self.grains.into_iter().fold(builder, |builder, grain| grain(builder));
-        let is_marked = self.offered.iter().any(|(_, marks)| !marks.is_empty());
-        let has_clients = self.wants_clients || is_marked || node.is_gateway();
         if has_clients {
             let grace = std::time::Duration::from_millis(node.client_grace_ms);
             builder = builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams.clone()));

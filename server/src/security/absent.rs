@@ -1,5 +1,5 @@
-//! Security in a build without the feature `tls`: no certificates and no tokens. Such a node neither listens nor dials
-//! beyond its machine, whatever `security.allow_plaintext` says, and it refuses settings that it could not honour.
+//! Security in a build without the feature `tls`: no certificates and no tokens. Such a node neither listens nor has
+//! members beyond its machine, whatever `security.allow_plaintext` says, and it refuses settings that it could not honour.
 
 use std::{iter, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,6 @@ impl Security {
     /// # Errors
     /// The first setting that does.
     pub fn open(world: &World, config: &Config) -> Result<Self, SecurityError> {
-        Self::dialler(world.clone(), &config.security)?;
         Self.with_clients(world, config)
     }
 
@@ -42,7 +41,8 @@ impl Security {
         .map(|()| world)
     }
 
-    pub(crate) fn with_clients(self, _: &World, config: &Config) -> Result<Self, SecurityError> {
+    pub(crate) fn with_clients(self, world: &World, config: &Config) -> Result<Self, SecurityError> {
+        Self::dialler(world.clone(), &config.security)?;
         if config.node.is_gateway() {
             all_empty([
                 ("security.client_cert_file", &config.security.client_cert_file),

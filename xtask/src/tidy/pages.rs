@@ -20,7 +20,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/src"),
-    ("docs/testing.md", "samples/guide/src"),
+    ("docs/testing.md", "samples/"),
     ("docs/reminders.md", "server/tests/edge/grains.rs"),
 ];
 
