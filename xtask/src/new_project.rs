@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result, ensure};
 use crate::first_hour;
 
 /// How it is called.
-pub const USAGE: &str = "       cargo xtask new-project";
+pub const USAGE: &str = "       cargo xtask new-project [--one-build]
+  --one-build  every command has the features of all, so that one build serves; the light build is only checked";
 
 const PAGE: &str = "docs/getting-started.md";
 /// Where the page says that Millet is.
@@ -23,7 +24,7 @@ const MOST_CRATES: usize = 180;
 const NEXT: &str = "== next command ==";
 
 /// Makes the project and follows the page; an error says where that fails.
-pub fn run(root: &Path) -> Result<bool> {
+pub fn run(root: &Path, one_build: bool) -> Result<bool> {
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
     let (dir, built) = (target.join("new-project"), target.join("new-project-build"));
     let _from_before = fs::remove_dir_all(&dir);
@@ -46,6 +47,13 @@ pub fn run(root: &Path) -> Result<bool> {
     fs::create_dir_all(&built)?;
     std::os::unix::fs::symlink(&built, project.join("target"))?;
     its_tests_build_little(&project)?;
+    if one_build {
+        said(in_project("cargo", &project).args(["check", "--tests"]))?;
+        let manifest = fs::read_to_string(project.join("Cargo.toml"))?
+            .replace("[features]\n", "[features]\ndefault = [\"cluster\"]\n")
+            .replace("\"rt-multi-thread\"", "\"rt-multi-thread\", \"test-util\"");
+        fs::write(project.join("Cargo.toml"), manifest)?;
+    }
     follow(&page, &project)?;
     without_tls_it_stays_on_its_machine(&project)?;
     a_forgotten_derive_is_answered_with_its_fix(&project)?;
@@ -118,7 +126,7 @@ fn free_hundred() -> Result<u16> {
 fn without_tls_it_stays_on_its_machine(project: &Path) -> Result<()> {
     said(in_project("cargo", project).args(["build", "--features", "cluster"]))?;
     for (variable, value) in [
-        ("MILLET_NODE_API_LISTEN", "0.0.0.0:0"),
+        ("MILLET_NODE_ADMIN_LISTEN", "0.0.0.0:0"),
         ("MILLET_NODE_MEMBERS", "127.0.0.1:1,far.invalid:1"),
         ("MILLET_SECURITY_TOKENS_FILE", "tokens"),
     ] {
