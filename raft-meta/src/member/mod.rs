@@ -24,7 +24,7 @@ mod touch;
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use millet_core::{
-    Clock, Distribution, NodeId, Revision,
+    BoxFuture, Clock, Distribution, NodeId, Revision,
     world::{Disk, Entropy, Threads},
 };
 
@@ -133,6 +133,8 @@ pub struct Member {
     shared: Arc<Shared>,
 }
 
+// What reaches into Raft returns a boxed future. The body of an `async fn` is compiled again in every crate that awaits
+// it, with all that it awaits: here, the whole of openraft.
 impl Member {
     /// Opens the data directory. A member of a cluster recovers its groups and takes part again, with no
     /// further flags; a fresh one waits to be adopted or for [`Member::init`].
@@ -140,12 +142,14 @@ impl Member {
     /// [`Member::services`] must be served, or nobody reaches it.
     ///
     /// Cancel safety: none; a dropped start may leave the directory locked until the process ends.
-    pub async fn start(options: MemberOptions) -> Result<Self, MemberError> {
-        let shared = Arc::new(Shared::open(options)?);
-        if let Some(place) = shared.membership() {
-            shared.run(&place).await?;
-        }
-        Ok(Self { shared })
+    pub fn start(options: MemberOptions) -> BoxFuture<'static, Result<Self, MemberError>> {
+        Box::pin(async move {
+            let shared = Arc::new(Shared::open(options)?);
+            if let Some(place) = shared.membership() {
+                shared.run(&place).await?;
+            }
+            Ok(Self { shared })
+        })
     }
 
     /// The node's id, drawn when the directory was first used.
@@ -171,8 +175,8 @@ impl Member {
     /// is harmless and finishes what was interrupted. `init(&[own])` makes a cluster of one.
     ///
     /// Cancel safety: safe to repeat.
-    pub async fn init(&self, members: &[String]) -> Result<Membership, MemberError> {
-        self.shared.init(members).await
+    pub fn init<'a>(&'a self, members: &'a [String]) -> BoxFuture<'a, Result<Membership, MemberError>> {
+        Box::pin(self.shared.init(members))
     }
 
     /// The tonic services to serve.
@@ -244,25 +248,29 @@ impl Member {
     /// Hands leadership over, if it leads and another member can; it goes on as a follower. Writes wait for a moment.
     ///
     /// Cancel safety: may be dropped at any time.
-    pub async fn step_down(&self) {
-        if let Some(running) = self.shared.running() {
-            running.step_down().await;
-        }
+    pub fn step_down(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(running) = self.shared.running() {
+                running.step_down().await;
+            }
+        })
     }
 
     /// Hands leadership over, stops the groups, releases the data directory. It is stopped also where this
     /// is an error: its disk failed, before or during the last writes, and must be looked at.
     ///
     /// Cancel safety: none; repeat it.
-    pub async fn stop(&self) -> Result<(), MemberError> {
-        self.shared.stop(true).await
+    pub fn stop(&self) -> BoxFuture<'_, Result<(), MemberError>> {
+        Box::pin(self.shared.stop(true))
     }
 
     /// Stops as a crash would, without a word to the others: for tests and simulators.
     ///
     /// Cancel safety: none; repeat it.
-    pub async fn abandon(&self) {
-        // Whoever lets it crash does not ask how its disk is.
-        let _ = self.shared.stop(false).await;
+    pub fn abandon(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // Whoever lets it crash does not ask how its disk is.
+            let _ = self.shared.stop(false).await;
+        })
     }
 }

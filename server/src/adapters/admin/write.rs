@@ -3,6 +3,7 @@
 
 use std::{fmt::Debug, future::Future, net::SocketAddr, sync::Arc, time::Duration};
 
+use millet_core::BoxFuture;
 use millet_proto::admin::{OperationRecord, WriteOptions, WriteResult};
 use prost::Message;
 use tonic::{Extensions, Request, Status};
@@ -143,10 +144,19 @@ impl Admin {
     }
 
     /// Does a write once. `act` gives the steps that were done; it runs on whatever becomes of the caller.
-    pub(super) async fn write<F>(self: &Arc<Self>, mut asking: Asking, act: F) -> Result<WriteResult, Status>
+    pub(super) async fn write<F>(self: &Arc<Self>, asking: Asking, act: F) -> Result<WriteResult, Status>
     where
         F: Future<Output = Result<Vec<String>, Status>> + Send + 'static,
     {
+        self.write_boxed(asking, Box::pin(act)).await
+    }
+
+    /// Not generic, so that it is compiled once and not for each method.
+    async fn write_boxed(
+        self: &Arc<Self>,
+        mut asking: Asking,
+        act: BoxFuture<'static, Result<Vec<String>, Status>>,
+    ) -> Result<WriteResult, Status> {
         let limit = asking.limit();
         let revision = self.directory()?.view().revision().0;
         let id = self.name(&mut asking);
