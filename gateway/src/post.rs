@@ -98,6 +98,7 @@ where
         let decided = match origin {
             Some(origin) if page.is_none() => Err(unlisted(&origin).into_response()),
             Some(_) if head.method == Method::OPTIONS => Err(preflight()),
+            _ if head.method != Method::POST => Err(only_post(head.version)),
             _ => request::rewrite(&mut head).map_err(Failure::into_response),
         };
         let answer = match decided {
@@ -115,6 +116,18 @@ fn unlisted(origin: &HeaderValue) -> Failure {
     let origin: String = String::from_utf8_lossy(origin.as_bytes()).chars().take(256).collect();
     let message = format!("the page at {origin:?} may not call this node; list it in node.api_origins");
     Failure::early(Code::PermissionDenied, message)
+}
+
+/// The answer to another method. Its connection has no further use.
+fn only_post(version: Version) -> Response<Body> {
+    let failure = Failure::early(Code::Unimplemented, format!("only POST calls a grain; {}", request::HOW));
+    let mut response = failure.with_status(StatusCode::METHOD_NOT_ALLOWED).into_response();
+    let headers = response.headers_mut();
+    headers.insert(header::ALLOW, HeaderValue::from_static("POST"));
+    if version != Version::HTTP_2 {
+        headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 /// The answer to a browser that asks whether its page may call.

@@ -34,8 +34,8 @@ pub const HTTP1_ANSWER: Duration = Duration::from_secs(10);
 pub const HTTP1_HEAD: usize = 8 * 1024;
 /// How a request of HTTP/1.1 begins where one is let through.
 const GETS: [&[u8]; 2] = [b"GET ", b"HEAD "];
-/// The same where calls are posted; a browser asks with OPTIONS first.
-const POSTS: [&[u8]; 2] = [b"POST ", b"OPTIONS "];
+/// The same where calls are posted. A browser asks with OPTIONS first; GET and HEAD are told how to call.
+const POSTS: [&[u8]; 4] = [b"POST ", b"OPTIONS ", b"GET ", b"HEAD "];
 
 /// What a connection says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,8 +85,8 @@ impl<IO> Prompt<IO> {
         Self { verbs: &GETS, ..self }
     }
 
-    /// Lets a connection through that begins with POST or OPTIONS over HTTP/1.1, if that head comes in the same time. It
-    /// may carry more requests, and ends when its client has taken nothing of an answer for [`HTTP1_ANSWER`].
+    /// Lets a connection through that begins with POST, OPTIONS, GET or HEAD over HTTP/1.1, if that head comes in the same
+    /// time. It may carry more requests, and ends when its client has taken nothing of an answer for [`HTTP1_ANSWER`].
     #[must_use]
     pub fn or_post(self, opened: impl FnOnce(Opening) + Send + 'static) -> Self {
         Self { verbs: &POSTS, opened: Some(Box::new(opened)), ..self }

@@ -209,7 +209,7 @@ async fn connections_are_counted_by_port_and_refusals_by_reason() {
     until_async("it has gone", async || open("api").await == 0.0, LIMIT).await;
     assert!(open("admin").await >= 1.0, "whoever asks");
 
-    say(api, "GET / HTTP/1.1\r\n\r\n").await;
+    say(api, "PUT / HTTP/1.1\r\n\r\n").await;
     say(addr(&node), "HELO there\r\n\r\n").await;
     until_async("it spoke HTTP/1", async || refused("api", "spoke_http1").await == 1.0, LIMIT).await;
     until_async("it spoke nothing", async || refused("admin", "garbage").await == 1.0, LIMIT).await;
@@ -325,10 +325,11 @@ async fn only_gets_of_pages_are_answered_and_only_on_the_admin_port() {
     let head = say(admin, "HEAD /livez HTTP/1.1\r\nhost: node\r\n\r\n").await;
     assert!(head.starts_with("HTTP/1.1 200") && head.ends_with("\r\n\r\n"), "{head:?}");
     assert_eq!(say(admin, "POST /metrics HTTP/1.1\r\nhost: node\r\n\r\n").await, "");
-    for other in [node.addresses().api, node.addresses().peer] {
-        let heard = say(other.expect("listens"), "GET /livez HTTP/1.1\r\nhost: node\r\n\r\n").await;
-        assert!(!heard.contains("HTTP/1.1"), "{heard:?}");
-    }
+    let get = "GET /livez HTTP/1.1\r\nhost: node\r\n\r\n";
+    let heard = say(node.addresses().peer.expect("listens"), get).await;
+    assert!(!heard.contains("HTTP/1.1"), "{heard:?}");
+    let heard = say(node.addresses().api.expect("listens"), get).await;
+    assert!(heard.starts_with("HTTP/1.1 405") && heard.contains("allow: POST"), "{heard:?}");
     // And gRPC is what it was: on HTTP/2, with its content type.
     let channel = millet::world::Dial::new(World::here().net);
     let channel = channel.connect(&admin.to_string()).await.expect("connects");

@@ -1,7 +1,7 @@
 //! Turns the head of a plain POST into that of a gRPC call. Pure; the body stays as it is.
 
 use base64::Engine as _;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header, request::Parts};
+use http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts};
 use millet_core::{ErrorKind, limits};
 use percent_encoding::percent_decode_str;
 use tonic::Code;
@@ -11,7 +11,7 @@ use crate::api::{FORM, KEY, KEY_BIN};
 
 /// Connect's deadline, in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";
-const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
+pub(super) const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
 
 /// How the message and its result are written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,10 +22,6 @@ pub(super) enum Form {
 }
 
 pub(super) fn rewrite(head: &mut Parts) -> Result<Form, Failure> {
-    if head.method != Method::POST {
-        let failure = Failure::early(Code::Unimplemented, format!("only POST calls a grain; {HOW}"));
-        return Err(failure.with_status(StatusCode::METHOD_NOT_ALLOWED));
-    }
     let Some(form) = form(&head.headers).filter(|_| !head.uri.path().starts_with("/grpc.")) else {
         let message = format!("{HOW} as application/json; gRPC, its health and its reflection need HTTP/2");
         return Err(

@@ -71,7 +71,7 @@ async fn a_wrong_post_is_told_what_to_do_and_runs_nothing() {
     std::fs::write(&large, vec![b' '; 3 << 20]).expect("written");
     let large = format!("@{}", large.display());
     let good = "clients.Shop/a/greet";
-    let wrong: [(&[&str], &str, u16, &str); 16] = [
+    let wrong: [(&[&str], &str, u16, &str); 17] = [
         (&[], "clients.Shop/greet", 400, "/INTERFACE/KEY/METHOD"),
         (&[], "greet", 400, "names no method"),
         (&[], "clients.Shop/a/greet?name=Ada", 400, "go in the body"),
@@ -79,6 +79,7 @@ async fn a_wrong_post_is_told_what_to_do_and_runs_nothing() {
         (&[], "clients.Shed/a/greet", 404, "clients.Shop"),
         (&[], "clients.Shop/a/wave", 501, "wave"),
         (&[], "grpc.health.v1.Health/a/Check", 415, "HTTP/2"),
+        (&["-X", "GET"], good, 405, "POST JSON to"),
         (&["-d", "}"], good, 400, "greet"),
         (&["-H", "millet-key: b"], good, 400, "leave one out"),
         (&["-H", "connect-timeout-ms: soon"], good, 400, "milliseconds"),
