@@ -183,6 +183,11 @@ async fn grpcurl_lists_describes_and_calls() {
     assert!(described.contains("map<string, int32> runes = 5"), "{described}");
     let missing = says(&grpcurl, &["-plaintext", &at, "describe", "arena.Missing"], false).await;
     assert!(missing.contains("not found"), "{missing}");
+    let page = include_str!("../../../docs/calling.md");
+    let shown = page.lines().find_map(|line| line.strip_prefix("grpcurl ")).expect("the manual's command");
+    let shown = format!("'{}' {}", grpcurl.display(), shown.replace("127.0.0.1:7401", &at));
+    let answer = says("sh".as_ref(), &["-c", &shown], true).await;
+    assert!(answer.contains("the gate"), "{answer}");
     let strike = async |asks: &str, succeeds| {
         let args = ["-plaintext", "-H", "millet-key: 7", "-d", asks, &at, "arena.Duel/Strike"];
         says(&grpcurl, &args, succeeds).await

@@ -15,6 +15,7 @@ use crate::skew;
 /// Pods are ready by then, whatever has happened to them.
 const READY: Duration = Duration::from_secs(300);
 const UPGRADE: &str = "docs/operate/rolling-upgrade.md";
+const CERTIFICATES: &str = "docs/operate/certificates.md";
 const SCALING: &str = "docs/operate/scaling.md";
 const MEMBER: &str = "docs/operate/lose-a-member.md";
 
@@ -109,6 +110,8 @@ fn install(stage: &mut Stage<'_>) -> Result<String> {
     stage.reader.follows(page, "## The chart", 0, &[])?;
     stage.reader.follows(page, "## The chart", 1, &[])?;
     stage.reader.runs("helm test game")?;
+    let ends = stage.reader.follows(CERTIFICATES, "**When does it expire?**", 0, &[])?;
+    ensure!(ends.matches("notAfter=").count() == 2, "{CERTIFICATES} tells no two ends: {ends}");
     Ok("docs/deploy.md word for word, and helm test".into())
 }
 
@@ -225,7 +228,7 @@ fn hung_rollout(stage: &Stage<'_>) -> Result<()> {
 }
 
 fn certificate(stage: &mut Stage<'_>) -> Result<String> {
-    stage.reader.follows("docs/operate/certificates.md", "`generated` certificates", 0, &[])?;
+    stage.reader.follows(CERTIFICATES, "`generated` certificates", 0, &[])?;
     stage.all_ready()?;
     stage.is_well()?;
     Ok("replaced, with its authority".into())
