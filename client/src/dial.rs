@@ -32,7 +32,7 @@ pub enum BadAddress {
     /// It does not parse.
     #[error("{address:?} {why}")]
     Malformed {
-        /// As given.
+        /// The address as the caller wrote it.
         address: String,
         /// What is wrong, and what to write.
         why: String,
@@ -52,7 +52,7 @@ pub enum BadAddress {
          authority of the nodes' certificates, or leave the token out"
     )]
     Exposed {
-        /// As given.
+        /// The address as the caller wrote it.
         address: String,
     },
 }

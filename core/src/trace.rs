@@ -1,5 +1,5 @@
 //! Where a call stands in a trace, as it travels in the request context: the `traceparent` of W3C Trace
-//! Context (https://www.w3.org/TR/trace-context), so that callers, gateways and collectors need no other.
+//! Context (<https://www.w3.org/TR/trace-context>), so that callers, gateways and collectors need no other.
 
 use std::fmt;
 

@@ -323,7 +323,7 @@ impl Runtime {
     /// Whether [`Runtime::write_state`] could write this, as far as its type says.
     ///
     /// # Errors
-    /// Why not.
+    /// Why the type refuses this write.
     pub fn check_state(&self, grain: &GrainId, write: &StateWrite) -> Result<(), NotWritten> {
         self.host_of(grain)?.check(&grain.key, write)
     }

@@ -19,12 +19,12 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub enum Meta {
     /// Reads a backup through, every byte, and prints what it holds.
     Verify {
-        /// The file.
+        /// The backup to check.
         file: PathBuf,
     },
     /// Makes the first member of a new cluster from a backup.
     Restore {
-        /// The file.
+        /// The backup to restore from.
         file: PathBuf,
         #[command(flatten)]
         new: New,

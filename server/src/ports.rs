@@ -48,7 +48,7 @@ impl PortId {
         self.row().name
     }
 
-    /// The table.
+    /// What the table says of this port.
     pub(crate) fn row(self) -> Row {
         match self {
             Self::Peer => Row {
@@ -99,7 +99,7 @@ impl PortId {
 /// One value for each port, by `id as usize`.
 pub(crate) type ByPort<T> = [T; PortId::ALL.len()];
 
-/// One port.
+/// A port's row in the table.
 pub(crate) struct Row {
     name: &'static str,
     pub(crate) listen: Setting,

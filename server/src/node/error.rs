@@ -10,23 +10,23 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The settings.
+    /// A setting is wrong, or contradicts another.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// Certificates, tokens, or the lack of them.
     #[error(transparent)]
     Security(#[from] SecurityError),
-    /// A port.
+    /// A port cannot be listened on.
     #[error(transparent)]
     Bind(#[from] BindError),
-    /// The grains.
+    /// A grain type is registered wrongly.
     #[error(transparent)]
     Grains(#[from] millet_runtime::BuildError),
     /// The data directory, or the metadata member in it.
     #[cfg(feature = "cluster")]
     #[error("{0} (node.data_dir)")]
     Member(millet_raft_meta::MemberError),
-    /// The grains' interfaces.
+    /// The grains' interfaces cannot be offered to callers.
     #[error(transparent)]
     Interfaces(#[from] millet_gateway::InterfaceError),
     /// The admin services' own descriptors.
@@ -50,7 +50,7 @@ pub enum StartError {
     /// A thread or runtime could not be started.
     #[error("cannot start {what}: {source}")]
     System {
-        /// What.
+        /// Names the thread or runtime.
         what: &'static str,
         /// What the system said.
         source: io::Error,

@@ -59,7 +59,7 @@ use {millet_raft_meta::Member, outside::Outside, replicated::Replicated};
 /// Where a node listens; for clients, see [`Node::client_address`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Addresses {
-    /// Other nodes.
+    /// Where other nodes reach it.
     pub peer: Option<SocketAddr>,
     /// Callers outside the cluster.
     pub api: Option<SocketAddr>,

@@ -79,7 +79,7 @@ pub enum Refusal {
     Certificate,
     /// It refused ours.
     Ours,
-    /// Something else.
+    /// The handshake failed for none of these reasons.
     Other,
 }
 

@@ -42,9 +42,9 @@ pub(crate) use writes::writes_to_stream;
 pub struct World {
     /// Boot, monotonic and wall clock.
     pub clock: Arc<dyn Clock>,
-    /// Random bits.
+    /// The source of ids and secrets.
     pub entropy: Arc<dyn Entropy>,
-    /// Files.
+    /// Holds the data directory.
     pub disk: Arc<dyn Disk>,
     /// Named OS threads.
     pub threads: Arc<dyn Threads>,
