@@ -67,6 +67,7 @@ mod tests {
     use super::*;
 
     /// The shipped numbers fit (2.8 s into 3.2 s), and so does the preset for slow machines.
+    /// Shows G4b.
     #[test]
     fn r4_the_default_timing_outlasts_a_metadata_failover() {
         assert_eq!(SessionTiming::default().check(), Ok(()));

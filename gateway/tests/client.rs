@@ -173,6 +173,7 @@ async fn an_answer_that_does_not_come_is_unknown_at_the_deadline() {
 }
 
 /// One place: the second call waits for it, and its deadline passes before anything was sent.
+/// Shows G6.
 #[tokio::test]
 async fn calls_under_way_are_bounded_and_waiting_sends_nothing() {
     let gateway = Gateway::start().await;

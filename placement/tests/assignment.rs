@@ -90,6 +90,7 @@ proptest! {
     }
 
     /// A join moves only to the joiner, and about one share: floor(s/n), all of it if the table was balanced.
+    /// Shows G4d.
     #[test]
     fn r27_a_join_moves_its_share_and_nothing_else(ty: u64, shards in 2usize..600, nodes in 1usize..40) {
         let joiner = NodeId(nodes as u64 + 1);

@@ -106,6 +106,7 @@ async fn a_turn_outlives_the_runtime_that_its_caller_ran_on() {
 }
 
 /// R29: of many tells each was refused, ran once, or was counted as lost.
+/// Shows G5c.
 #[tokio::test(flavor = "multi_thread")]
 async fn r29_every_tell_is_refused_or_runs_once_or_is_counted_as_lost() {
     let (node, hooks) = start().await;

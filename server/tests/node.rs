@@ -62,6 +62,7 @@ async fn a_call_from_any_node_reaches_the_one_activation() {
     cluster.end().await;
 }
 
+/// Shows G3a.
 #[tokio::test(flavor = "multi_thread")]
 async fn g3_the_grains_of_a_node_that_dies_answer_elsewhere() {
     let mut cluster = Cluster::start().await;

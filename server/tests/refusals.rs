@@ -83,6 +83,7 @@ async fn contradicting_settings_are_refused_before_anything_starts() {
     assert!(!dir.path().join("never-made").exists());
 }
 
+/// Shows G4c, G7.
 #[tokio::test(flavor = "multi_thread")]
 async fn g7_without_quorum_calls_answer_unavailable_and_name_it_and_go_on_when_it_returns() {
     let members: [String; 3] = free_ports().await;

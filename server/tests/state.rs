@@ -17,6 +17,7 @@ use millet::{
 };
 use millet_testkit::until_some;
 
+/// Shows G2b.
 #[tokio::test(flavor = "multi_thread")]
 async fn state_survives_every_node_being_stopped_and_started() {
     let dir = tempfile::tempdir().expect("a folder");
@@ -39,6 +40,7 @@ async fn state_survives_every_node_being_stopped_and_started() {
     }
 }
 
+/// Shows G3c.
 #[tokio::test(flavor = "multi_thread")]
 async fn shards_move_to_a_joiner_and_back_when_it_leaves() {
     let mut cluster = Cluster::start().await;

@@ -318,6 +318,7 @@ mod tests {
     }
 
     /// The suite can fail: a store that forgets to raise the floor at open does not pass.
+    /// Shows G1a.
     #[tokio::test]
     #[should_panic(expected = "must be fenced")]
     async fn r2_a_store_without_floors_fails_the_suite() {

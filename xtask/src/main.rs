@@ -25,7 +25,7 @@ mod torture;
 use std::{path::PathBuf, process::ExitCode};
 
 const USAGE: &str = "usage: cargo xtask check [--fast] [--skip STEP]... [--only STEP]...
-       cargo xtask tidy
+       cargo xtask tidy [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--json] [--keep]
        cargo xtask abuse [--tls] [--only ROW]
        cargo xtask sbom
@@ -46,6 +46,7 @@ fn main() -> ExitCode {
         ["check", options @ ..] => check::Plan::parse(options).and_then(|plan| check::run(&root(), &plan)),
         ["sim", options @ ..] => sim::run(&root(), options),
         ["tidy"] => tidy::report(&root()),
+        ["tidy", "--save"] => tidy::save(&root()),
         ["torture", options @ ..] => torture::run(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),

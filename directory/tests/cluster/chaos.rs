@@ -116,6 +116,7 @@ async fn play(seed: u64) -> u64 {
 }
 
 /// Seeds are independent runs of 60 s each; a failing one names itself.
+/// Shows G1b, G4a.
 #[tokio::test(start_paused = true)]
 async fn r1_r8_r12_one_activation_whatever_fails() {
     for seed in 1..=4 {

@@ -11,6 +11,7 @@ use crate::{
 };
 
 /// A leaving node: no call fails while it goes, its session is closed at once, shards and grains live on.
+/// Shows G3c.
 #[tokio::test(start_paused = true)]
 async fn r18_a_graceful_leave_fails_no_call_and_closes_the_session() {
     let world = World::new(3).await;

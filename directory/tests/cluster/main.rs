@@ -44,6 +44,7 @@ async fn a_call_finds_its_grain_from_every_node() {
 }
 
 /// A crashed node's grains answer elsewhere within TTL + 1 s, each call once.
+/// Shows G3a.
 #[tokio::test(start_paused = true)]
 async fn r26_calls_to_a_crashed_nodes_grains_are_answered_within_ttl_and_a_second() {
     let world = World::new(3).await;
@@ -104,6 +105,7 @@ async fn sharded_grains_are_reached_from_every_node_and_survive_a_crash() {
 }
 
 /// Nobody owns the shard until the deadline: a typed error that names it.
+/// Shows G5a.
 #[tokio::test(start_paused = true)]
 async fn an_ownerless_shard_ends_at_the_deadline_with_its_name() {
     let world = World::new(1).await;
@@ -124,6 +126,7 @@ async fn an_ownerless_shard_ends_at_the_deadline_with_its_name() {
 
 /// No quorum for longer than the validity: frozen, calls answer Unavailable; when it returns, everything
 /// goes on with the same grants.
+/// Shows G4c.
 #[tokio::test(start_paused = true)]
 async fn r4_a_node_freezes_without_quorum_and_thaws_with_its_activations() {
     let world = World::new(2).await;
@@ -166,6 +169,7 @@ async fn r4_until_valid_waits_for_thaw_death_or_limit() {
 
 /// Cut off from everything, a node freezes before others take its grains over (the oracle checks every
 /// turn), and returns with a new session and nothing of the old one.
+/// Shows G7.
 #[tokio::test(start_paused = true)]
 async fn r12_a_partitioned_node_stops_before_its_grains_run_elsewhere() {
     let world = World::new(3).await;
@@ -310,6 +314,7 @@ async fn r23_a_lease_moved_to_a_dead_session_is_free() {
 }
 
 /// A joiner gets its share of shards by live hand-over; no call fails meanwhile (R8).
+/// Shows G4d.
 #[tokio::test(start_paused = true)]
 async fn r8_shards_move_to_a_joiner_without_failing_a_call() {
     let world = World::new(1).await;
@@ -387,6 +392,7 @@ async fn bad_calls_are_refused_with_a_reason() {
 }
 
 /// G1c: an ended session is refused at once, a living one accepted, one that is news is waited for.
+/// Shows G1c.
 #[tokio::test(start_paused = true)]
 async fn r17_a_receiver_refuses_ended_sessions_and_waits_for_newer_ones() {
     let world = World::new(2).await;

@@ -266,6 +266,7 @@ fn r5_a_member_that_only_refuses_does_not_keep_the_others_from_being_asked() {
 
 /// A node whose watch stays behind what its answers name for a whole TTL gives its session up, fenced,
 /// and asks for a new one only when the old one has surely expired (R18).
+/// Shows G1c.
 #[test]
 fn r17_a_lagging_watch_gives_the_session_up() {
     let mut keeper = serving_at(ms(0));

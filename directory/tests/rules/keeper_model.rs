@@ -182,6 +182,7 @@ fn play(
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
+    /// Shows G1b.
     #[test]
     fn r9_a_holder_never_outlives_its_session_in_the_store(
         holder in 0.9f64..1.1, store in 0.9f64..1.1,

@@ -82,6 +82,7 @@ async fn a_cluster_survives_its_leader_and_the_leader_comes_back() {
 }
 
 /// All members stop; all come back from disk: leases, sessions and cluster time go on.
+/// Shows G2b.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_restart_with_their_state_intact() {
     let mut cluster = Cluster::of(3, Settings::default()).await;
@@ -243,6 +244,7 @@ async fn r19_the_log_is_purged_to_a_snapshot_from_which_members_come_back() {
 }
 
 /// A graceful stop hands leadership over: when the member has stopped, another one leads already.
+/// Shows G3c.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_graceful_stop_hands_leadership_over() {
     let mut cluster = Cluster::of(3, Settings::default()).await;
@@ -280,6 +282,7 @@ async fn a_member_steps_down_before_it_stops_and_its_stop_ends_its_watches() {
 
 /// Members are killed one after another, leaders too, and come back from their disks; every grant that
 /// was answered is still there, and no grain has two.
+/// Shows G2a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_members_rejoin_and_nothing_answered_is_lost() {
     let mut cluster = Cluster::of(3, Settings::default()).await;

@@ -37,12 +37,14 @@ fn token(session: millet_core::SessionId, index: u64) -> Token {
 }
 
 /// A saved value outlives the leader, and all members at once; a value of 1 MiB too.
+/// Shows G2a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn saved_state_outlives_the_leader_and_a_restart_of_all_on_sled() {
     saved_state_outlives_the_leader_and_a_restart_of_all(EngineKind::Sled).await;
 }
 
 /// The same on the second engine.
+/// Shows G2a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn saved_state_outlives_the_leader_and_a_restart_of_all_on_redb() {
     saved_state_outlives_the_leader_and_a_restart_of_all(EngineKind::Redb).await;

@@ -49,16 +49,19 @@ fn kills(subject: Subject) -> Result<u64, String> {
     Ok(lives.book.answered)
 }
 
+/// Shows G2b.
 #[test]
 fn g2_the_log_survives_20_kills() {
     survives_kills(Subject::Log);
 }
 
+/// Shows G2b.
 #[test]
 fn g2_a_member_on_sled_survives_20_kills() {
     survives_kills(Subject::Member(EngineKind::Sled));
 }
 
+/// Shows G2b.
 #[test]
 fn g2_a_member_on_redb_survives_20_kills() {
     survives_kills(Subject::Member(EngineKind::Redb));

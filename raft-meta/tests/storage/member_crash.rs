@@ -141,6 +141,7 @@ fn crashes(step: usize, wrap: impl Fn(SimDisk) -> Setup + Sync) -> (u64, Vec<Str
     (met, wrong.into_inner())
 }
 
+/// Shows G2c.
 #[test]
 fn g2_a_member_keeps_what_it_answered_when_the_power_goes_at_any_write() {
     let (met, wrong) = crashes(every(5), |disk| setup(&disk));

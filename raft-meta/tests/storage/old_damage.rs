@@ -160,6 +160,7 @@ impl Sled {
 }
 
 /// sled leaves out what it finds damaged, and has the latest mark over older rows.
+/// Shows G1a.
 #[test]
 fn g1a_a_flipped_bit_in_an_old_segment_of_sled_is_never_an_older_row() {
     let (sled, mut seen) = (Sled::closed(), Seen::default());
@@ -174,6 +175,7 @@ fn g1a_a_flipped_bit_in_an_old_segment_of_sled_is_never_an_older_row() {
 }
 
 /// A checksum over the files as they are closed covers damage that came before.
+/// Shows G1a.
 #[test]
 fn g1a_a_bit_that_flips_under_a_running_sled_is_never_an_older_row_after_a_clean_close() {
     let (sled, mut running, mut next) = (Sled::closed(), Seen::default(), Seen::default());
@@ -205,6 +207,7 @@ fn redb(disk: &SimDisk) -> Arc<dyn Engine> {
 
 /// redb checks no page that it reads. A key that is another one, or a count that is too low, is a row less; a
 /// reference that is another one leads to a page of before.
+/// Shows G1a.
 #[test]
 fn g1a_a_bit_that_flips_under_a_running_redb_is_an_error_and_never_an_older_row_or_none() {
     let disk = SimDisk::new();
@@ -244,6 +247,7 @@ fn g1a_a_bit_that_flips_under_a_running_redb_is_an_error_and_never_an_older_row_
 }
 
 /// The page cache has what a failed sync lost; only the process that failed knows.
+/// Shows G2a.
 #[test]
 fn g2_what_a_failed_sync_of_redb_lost_is_not_read_back_from_the_page_cache() {
     let disk = SimDisk::new();

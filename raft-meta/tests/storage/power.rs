@@ -173,11 +173,13 @@ fn g2_the_log_survives_10_power_cuts() {
     survives("g2_the_log_survives_10_power_cuts", Subject::Log);
 }
 
+/// Shows G2c.
 #[test]
 fn g2_a_member_on_sled_survives_10_power_cuts() {
     survives("g2_a_member_on_sled_survives_10_power_cuts", Subject::Member(EngineKind::Sled));
 }
 
+/// Shows G2c.
 #[test]
 fn g2_a_member_on_redb_survives_10_power_cuts() {
     survives("g2_a_member_on_redb_survives_10_power_cuts", Subject::Member(EngineKind::Redb));

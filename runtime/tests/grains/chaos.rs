@@ -71,6 +71,7 @@ async fn caller(bench: Arc<Bench>, tallies: Arc<[Tally]>, stop: Arc<AtomicBool>,
     }
 }
 
+/// Shows G2a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn g2_acknowledged_additions_are_stored_once_whatever_ends_activations() {
     let bench = Arc::new(Bench::of::<Busy>());

@@ -26,6 +26,7 @@ impl Kind for Saved {
 }
 
 /// R4: a frozen session starts nothing and answers at once; outputs wait; a thaw brings all back with memory.
+/// Shows G4c, G7.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r4_a_frozen_session_refuses_and_thaws_with_its_memory() {
     let bench = Bench::of::<A>();
@@ -202,6 +203,7 @@ async fn r4_calls_are_refused_while_an_end_waits_for_the_thaw() {
 }
 
 /// R4: a turn that ends in a freeze saves after the thaw, though its caller has given up by then.
+/// Shows G4c.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r4_what_a_turn_changed_in_a_freeze_is_saved_after_the_thaw() {
     let bench = Bench::of::<Saved>();

@@ -205,6 +205,7 @@ async fn r1_calls_that_race_with_collection_never_use_a_dead_grant() {
 
 /// R12, R13: the exit check. A turn that ends after its session did is not heard: `Unknown`, and its value
 /// is dropped. The next activation lives under the new session.
+/// Shows G1b.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r12_r13_the_output_of_a_dead_session_is_dropped() {
     let bench = Bench::of::<A>();

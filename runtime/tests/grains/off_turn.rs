@@ -233,6 +233,7 @@ async fn a_panic_of_a_continuation_or_a_timer_ends_the_activation() {
 }
 
 /// G6: what one activation may have under way is bounded.
+/// Shows G6.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g6_spawned_work_is_bounded() {
     let bench = Bench::of::<A>();

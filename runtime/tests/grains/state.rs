@@ -106,6 +106,7 @@ async fn end<K: Kind>(bench: &Bench, key: u64) {
 }
 
 /// Write-through: stored before the reply leaves; reads and unchanged turns save nothing; it comes back.
+/// Shows G2a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_through_is_stored_before_the_reply() {
     let bench = Bench::of::<Through>();

@@ -214,6 +214,7 @@ async fn a_dropped_caller_does_not_tear_a_turn() {
 }
 
 /// G5: no turn starts after its deadline; the error names what was in the way and says that it did not run.
+/// Shows G5b.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g5_a_turn_never_starts_after_its_deadline() {
     let bench = Bench::of::<A>();
@@ -238,6 +239,7 @@ async fn g5_a_turn_never_starts_after_its_deadline() {
 }
 
 /// A call that did start and is not done by its deadline is `Unknown`, and names the turn.
+/// Shows G5a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g5_a_started_call_is_unknown_at_its_deadline() {
     let bench = Bench::of::<A>();
@@ -324,6 +326,7 @@ async fn shared_turns_may_re_enter() {
 }
 
 /// A full mailbox refuses with `Overloaded`, which did not run; what it took is run.
+/// Shows G6.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g6_a_full_mailbox_refuses() {
     let bench = Bench::of::<Small>();
@@ -356,6 +359,7 @@ async fn wire_calls_take_the_same_road() {
 
 /// Effect keys name request and effect: the same when a request is retried, in the first grain and in
 /// those it calls; different for every call of one turn.
+/// Shows G1d.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r14_effect_keys_survive_a_retry() {
     let bench = Bench::of::<A>();
@@ -397,6 +401,7 @@ async fn nested_calls_inherit_the_deadline() {
 
 /// A shared call that is refused as it comes to the readers under way (here: too late) does not cost the
 /// next one its wake-up: that one still joins them.
+/// Shows G5a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g5_a_reader_refused_on_joining_loses_no_wake_up() {
     let bench = Bench::of::<A>();
@@ -422,6 +427,7 @@ async fn g5_a_reader_refused_on_joining_loses_no_wake_up() {
 
 /// Tells wait for nobody, so nothing but their number slows their sender down: one over the limit is
 /// refused, and says so.
+/// Shows G6.
 #[tokio::test]
 async fn g6_tells_on_their_way_are_bounded() {
     let bench = Bench::of::<A>();

@@ -31,6 +31,7 @@ async fn play(client: Client, player: u64, deeds: Deeds) {
     }
 }
 
+/// Shows G2b.
 #[tokio::test(flavor = "multi_thread")]
 async fn g2_no_acknowledged_deed_is_lost_when_every_node_is_killed_at_once() {
     let dir = tempfile::tempdir().expect("a folder");

@@ -19,6 +19,7 @@ async fn deed(client: &Client, deed: u64) -> Option<()> {
     client.call_json("realm.Player", &HERO.to_string(), "Deed", &args, CALL).await.ok().map(drop)
 }
 
+/// Shows G1b.
 #[tokio::test(flavor = "multi_thread")]
 async fn g1_a_node_that_slept_through_the_end_of_its_session_answers_nothing_old() {
     let dir = tempfile::tempdir().expect("a folder");

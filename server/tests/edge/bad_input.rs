@@ -207,6 +207,7 @@ async fn a_page_whose_origin_is_not_listed_is_told_so() {
     alone.has_refused("origin", 2).await;
 }
 
+/// Shows C5.
 #[tokio::test]
 async fn e32_connections_are_bounded_by_address_in_number_and_in_bytes() {
     let alone = Alone::start(|config| {

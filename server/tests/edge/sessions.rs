@@ -19,6 +19,7 @@ fn resume(user: &str, secrets: &[&Value]) -> Value {
     json!({ "token": token(user), "resume": { "user": user, "secrets": secrets } })
 }
 
+/// Shows C1.
 #[tokio::test]
 async fn c1_a_takeover_waits_for_the_call_under_way_and_refuses_those_behind_it() {
     let Alone { node, dir: _dir } = &Alone::start(|_| ()).await;
@@ -120,6 +121,7 @@ async fn a_connection_lasts_as_long_as_its_last_token() {
     assert_eq!(raw.until("Kick").await["error"], "token_expired");
 }
 
+/// Shows C4.
 #[tokio::test]
 async fn c4_after_a_gateways_crash_left_comes_for_the_user_who_has_not_resumed() {
     let (town, mut settings) = (Town::new(), config("worker gateway"));
@@ -170,6 +172,7 @@ async fn c4_left_comes_although_the_users_grain_moves_during_the_grace() {
     assert_eq!(log_until(&second, "ada", "left 1").await, ["joined 1", "left 1"]);
 }
 
+/// Shows C4.
 #[tokio::test]
 async fn c4_left_comes_although_the_users_grain_moves_while_its_gateway_is_dead() {
     let (town, mut settings) = (Town::new(), config("worker"));
@@ -220,6 +223,7 @@ impl Broken {
     async fn left(&self, _ctx: &Ctx<Self>) {}
 }
 
+/// Shows C4.
 #[tokio::test]
 async fn c4_a_grain_that_never_answers_keeps_nobody_out_and_no_other_grain_from_hearing() {
     let node = Town::new().node_with(config("worker gateway"), |builder| builder.grain::<Broken>()).await;

@@ -15,6 +15,7 @@ use serde_json::json;
 
 use crate::{raw::Raw, town::*};
 
+/// Shows C6.
 #[tokio::test]
 async fn c6_calls_and_messages_keep_their_order_while_every_node_is_replaced() {
     let town = Town::new();
@@ -53,6 +54,7 @@ async fn c6_calls_and_messages_keep_their_order_while_every_node_is_replaced() {
     assert_eq!(others, [false, true, true].map(|resumed| Heard::Online { session: 1, resumed }));
 }
 
+/// Shows C2.
 #[tokio::test]
 async fn c2_a_workers_crash_is_told_as_one_gap_and_the_rooms_stay() {
     let town = Town::new();
@@ -134,6 +136,7 @@ async fn e27_positions_say_where_to_go_on_and_never_what_one_may_hear() {
     assert_eq!(other.until("note").await["text"], "now");
 }
 
+/// Shows C5.
 #[tokio::test]
 async fn c5_a_client_that_does_not_read_hears_one_gap_and_holds_up_nobody() {
     const MESSAGES: usize = 200;

@@ -97,6 +97,7 @@ async fn both_ends_of_a_connection_have_tcp_nodelay() {
     }
 }
 
+/// Shows G5a.
 #[tokio::test(flavor = "multi_thread")]
 async fn r26_a_cut_link_ends_every_call_as_unknown_and_the_next_call_dials_again() {
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);
@@ -183,6 +184,7 @@ async fn r26_the_end_of_a_session_ends_what_is_parked_on_it() {
     assert!(matches!(&refused, ErrorKind::Unavailable { what } if what.contains("s20")), "{refused:?}");
 }
 
+/// Shows G1c.
 #[tokio::test(flavor = "multi_thread")]
 async fn g1c_nothing_is_accepted_from_an_ended_session() {
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);
@@ -332,6 +334,7 @@ async fn r26_a_call_ends_where_the_network_s_tasks_have_ended() {
     assert!(matches!(ended, ErrorKind::Unavailable { .. }), "{ended:?}");
 }
 
+/// Shows G6.
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_over_the_pending_limit_are_overloaded() {
     let three = |c: &mut TransportConfig| (c.lanes, c.pending_per_peer) = (1, 3);
@@ -360,6 +363,7 @@ async fn a_message_over_the_limit_is_too_large_and_one_at_the_limit_goes_through
     assert_eq!(a.transport.call(&b.peer, &a.envelope(1, 0, full.clone())).await, Ok(Bytes::from(full)));
 }
 
+/// Shows G5b.
 #[tokio::test(flavor = "multi_thread")]
 async fn r15_a_deadline_already_past_is_not_sent_and_one_that_comes_ends_the_call() {
     let (a, b) = (node(1, |_| {}).await, node(2, |_| {}).await);

@@ -8,6 +8,7 @@ mod imports;
 mod pages;
 mod promises;
 mod seams;
+mod shown;
 mod source;
 mod supply;
 
@@ -57,6 +58,16 @@ pub fn report(root: &Path) -> Result<bool> {
     Ok(found.is_empty())
 }
 
+/// Writes the table of the tests that show each promise, then reports as [`report`] does.
+pub fn save(root: &Path) -> Result<bool> {
+    let mut tree = Tree::new();
+    read_tree(root, root, &mut tree)?;
+    if let Some(page) = shown::page(&tree) {
+        fs::write(root.join(promises::PAGE), page).context(promises::PAGE)?;
+    }
+    report(root)
+}
+
 fn findings(root: &Path) -> Result<Vec<Finding>> {
     let mut tree = Tree::new();
     read_tree(root, root, &mut tree)?;
@@ -65,6 +76,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         hygiene::check(&tree),
         seams::check(&tree),
         promises::check(&tree),
+        shown::check(&tree),
         pages::check(&tree),
         controls::check(&metadata),
         imports::check(&metadata),

@@ -1,5 +1,5 @@
-//! Promises are traced: every clause of G1–G7 and C1–C6, and every rule in docs/guarantees.md cites a
-//! test that exists, or says that it is open. Also resolves such citations for the other pages.
+//! Rules are traced: every rule in docs/guarantees.md cites a test that exists, or says that it is open. Also resolves
+//! such citations for the other pages. The promises' own table is made by `shown`.
 
 use super::{
     Finding, Tree,
@@ -7,18 +7,13 @@ use super::{
     source::{Source, is_test_path},
 };
 
-const PAGE: &str = "docs/guarantees.md";
+/// The page of promises and rules.
+pub const PAGE: &str = "docs/guarantees.md";
 
-/// Every clause that the page must have a row for.
-const CLAUSES: &[&str] = &[
-    "G1a", "G1b", "G1c", "G1d", "G2a", "G2b", "G2c", "G3a", "G3b", "G3c", "G4a", "G4b", "G4c", "G4d", "G5a",
-    "G5b", "G5c", "G6", "G7", "C1", "C2", "C3", "C4", "C5", "C6",
-];
-
-/// The clauses, the ownership rules and the edge rules.
+/// The ownership rules and the edge rules.
 fn ids() -> impl Iterator<Item = String> {
     let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
-    CLAUSES.iter().map(|&clause| clause.to_owned()).chain(rules('R', 34)).chain(rules('E', 32))
+    rules('R', 34).chain(rules('E', 32))
 }
 
 /// Folders whose crate is not called `millet_<folder>`.
@@ -138,10 +133,10 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_without_a_row_or_a_test_is_found() {
+    fn a_rule_without_a_row_or_a_test_is_found() {
         let whole = page("open: the simulator is not there yet");
-        let without = whole.lines().filter(|line| !line.starts_with("| G5b")).collect::<Vec<_>>().join("\n");
-        assert!(check(&tree(without))[0].to_string().contains("no row for G5b"));
+        let without = whole.lines().filter(|line| !line.starts_with("| R5 ")).collect::<Vec<_>>().join("\n");
+        assert!(check(&tree(without))[0].to_string().contains("no row for R5"));
         assert_eq!(check(&tree(page("surely"))).len(), ids().count());
         assert_eq!(check(&tree(page("open: "))).len(), ids().count());
     }

@@ -51,6 +51,7 @@ fn a_snapshot_is_read_back_as_written_and_an_older_one_is_kept_out() {
 
 /// R19: the log is purged up to the current file, so a power cut at any moment leaves the one before
 /// or the new one, whole.
+/// Shows G2c.
 #[test]
 fn r19_a_power_cut_at_any_moment_leaves_the_old_or_the_new_snapshot_whole() {
     let mut seen = [0, 0];

@@ -82,6 +82,7 @@ impl StateStore for OneReplica {
     }
 }
 
+/// Shows G1a.
 #[tokio::test]
 async fn the_state_machine_on_redb_conforms() {
     millet_testkit::store_suite::run(async || OneReplica::new(fresh())).await;
@@ -94,6 +95,7 @@ async fn the_state_machine_on_a_small_memtable_conforms() {
     millet_testkit::store_suite::run(async || OneReplica::new(StateGroup::open(engine()).unwrap())).await;
 }
 
+/// Shows G1a.
 #[tokio::test]
 async fn the_state_machine_on_sled_conforms() {
     let temp = tempfile::tempdir().unwrap();

@@ -6,6 +6,7 @@ fn sled(dir: &Path) -> Arc<dyn Engine> {
     engine::open(EngineKind::Sled, real(), dir, CACHE).unwrap()
 }
 
+/// Shows G2c.
 #[test]
 fn r19_an_engine_that_was_not_closed_is_rebuilt_from_snapshot_and_log() {
     for kind in [EngineKind::Sled, EngineKind::Redb] {
@@ -176,6 +177,7 @@ fn r19_redb_comes_back_as_it_was_closed_or_empty_after_any_power_cut() {
 }
 
 /// `kill -9` while it writes: the engine comes back empty, and snapshot and log do the rest.
+/// Shows G2b.
 #[test]
 fn r19_engines_survive_kill_9() {
     for kind in ["sled", "redb"] {

@@ -121,6 +121,7 @@ proptest! {
 
     /// Nothing acknowledged is lost and nothing else appears: after a cut the log is either as
     /// acknowledged, or that and the one operation whose outcome nobody was told.
+    /// Shows G2c.
     #[test]
     fn r20_a_log_is_what_was_acknowledged_after_any_power_cut(steps in steps()) {
         let disk = SimDisk::new();

@@ -407,6 +407,7 @@ mod tests {
         assert_eq!(l.expire(BootTime::NEVER), []);
     }
 
+    /// Shows G6.
     #[test]
     fn abandoned_calls_do_not_pile_up_behind_a_peer_without_credit() {
         let mut l = lane(0);

@@ -37,6 +37,7 @@ fn leases_2_nodes_1_grain_4_messages_1_duplicate_1_loss_3_acquires_5_entries() {
     prove("leases", LEASES);
 }
 
+/// Shows G1b.
 #[test]
 fn exits_2_nodes_1_grain_2_messages_2_turns_2_freezes_3_sessions_6_entries() {
     prove("exits", EXITS);

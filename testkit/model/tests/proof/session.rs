@@ -41,6 +41,7 @@ const PRESENCE: Sessions = Sessions {
 const DEATHS: Sessions =
     Sessions { budget: Budget { crashes: 2, gateway_ends: 1, kicks: 1, ..NONE }, ..PRESENCE };
 
+/// Shows C1.
 #[test]
 fn c1_3_logins_1_crash_1_gateway_end() {
     prove("session, logins", Search::of(LOGINS));
@@ -66,6 +67,7 @@ fn c4_2_logins_1_crash_1_silence_1_close() {
     prove("session, presence", Search::of(PRESENCE));
 }
 
+/// Shows C4.
 #[test]
 fn c4_2_logins_2_crashes_1_gateway_end_1_kick() {
     prove("session, deaths", Search::of(DEATHS));

@@ -10,11 +10,13 @@ use millet_model::{
 const LEASED: Stores = Stores { sharded: false, writes: 4, births: 4, moves: 0, in_flight: 3 };
 const SHARDED: Stores = Stores { sharded: true, writes: 4, births: 4, moves: 2, in_flight: 3 };
 
+/// Shows G1a.
 #[test]
 fn leased_grain_4_activations_4_writes_3_in_flight() {
     prove("store, leased", LEASED);
 }
 
+/// Shows G1a.
 #[test]
 fn sharded_grain_4_activations_2_owners_4_writes_3_in_flight() {
     prove("store, sharded", SHARDED);

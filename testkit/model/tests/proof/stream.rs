@@ -39,11 +39,13 @@ const JOINS: Streams = Streams {
     budget: Budget { restarts: 1, hops: 1, trims: 1, ..CALM },
 };
 
+/// Shows C2.
 #[test]
 fn c2_1_gateway_2_messages_1_crash_1_move_1_silence() {
     prove("stream, owners", Search::of(OWNERS));
 }
 
+/// Shows C2.
 #[test]
 fn c2_2_gateways_2_messages_1_crash_2_hops() {
     prove("stream, hops", Search::of(HOPS));

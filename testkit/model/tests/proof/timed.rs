@@ -99,6 +99,7 @@ fn pauses_2_nodes_1_grain_3_ttl_in_quarters_1_pause_2_crashes() {
     prove("pauses", PAUSES);
 }
 
+/// Shows G1b.
 #[test]
 fn rates_2_nodes_1_grain_3_ttl_in_twentieths_clocks_10_percent_fast_and_slow_1_cut() {
     prove("rates", RATES);

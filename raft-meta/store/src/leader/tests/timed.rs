@@ -322,6 +322,7 @@ fn all(drift: u64, seeds: u64) -> (u64, u64) {
 }
 
 /// Within the kernel's bound of ±10 % no holder outlives its session.
+/// Shows G1b.
 #[test]
 fn r9_no_holder_outlives_its_session_within_the_rate_bound() {
     let (ended, overlaps) = all(100, 200);
