@@ -1,9 +1,10 @@
 //! The manual's commands that call, describe or drain, run word for word against real nodes. Only the ports differ.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, time::Duration};
 
 use guide::account::Account;
 use millet::{Node, config::Config};
+use millet_testkit::{skip, until_async};
 use tokio::process::Command;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -55,7 +56,7 @@ async fn a_grain_is_called_from_a_shell() {
     if Command::new("curl").arg("--version").output().await.is_ok() {
         assert_eq!(follow(&block("calling.md", "curl"), dir.path(), &node).await.trim(), "10");
     } else {
-        millet_testkit::skip("a_grain_is_called_from_a_shell", "curl");
+        skip("a_grain_is_called_from_a_shell", "curl");
     }
     node.shutdown().await;
 }
@@ -67,7 +68,7 @@ async fn types_for_a_page_are_written_from_sources_and_contracts() {
     let project = format!("cp -r '{ROOT}/samples/chat/src' '{ROOT}/samples/realm/proto' . && mkdir web\n");
     follow(&(project + &block("contracts.md", "milletctl sdk")), dir.path(), &node).await;
     let written = fs::read_to_string(dir.path().join("web/api.ts")).expect("written");
-    assert!(written.contains("chat.") && written.contains("realm."), "{written}");
+    assert!(written.contains("const Channel") && written.contains("const Avatar"), "{written}");
     node.shutdown().await;
 }
 
@@ -77,7 +78,10 @@ async fn the_nodes_of_a_zone_are_drained() {
     let member = start(dir.path(), "one", None).await;
     let worker = start(dir.path(), "two", Some(&member)).await;
     let run = async |commands: &str| follow(commands, dir.path(), &member).await;
-    run("milletctl node label one zone=b; milletctl node label two zone=a").await;
+    // A new cluster refuses labels until its members have told each other what they know.
+    let labels = async || run("milletctl node label one zone=b || echo refused").await.trim() != "refused";
+    until_async("labels are taken", labels, Duration::from_secs(60)).await;
+    run("milletctl node label two zone=a").await;
     run(&block("operate/labels.md", "for node")).await;
     let nodes = run("milletctl node list").await;
     let draining: Vec<_> = nodes.lines().filter(|line| line.contains("draining")).collect();
