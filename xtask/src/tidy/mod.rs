@@ -2,6 +2,7 @@
 //! texts to findings and has a test that shows it failing; this file only fetches and collects. The
 //! same rules run in `cargo test`, through the test at the end of this file.
 
+mod circles;
 mod controls;
 mod hygiene;
 mod imports;
@@ -77,6 +78,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         seams::check(&tree),
         promises::check(&tree),
         shown::check(&tree),
+        circles::check(&tree),
         pages::check(&tree),
         controls::check(&metadata),
         imports::check(&metadata),
