@@ -236,7 +236,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Found by the fuzz target `gateway`: 275 bytes took 33 MB, 20 more a thousand times that.
+    /// Each level doubles the quoting of a key: 275 bytes would take 33 MB, and 20 more a thousand times that.
     #[test]
     fn a_map_with_maps_as_keys_is_refused_and_takes_no_memory() {
         for head in [&[0x81][..], &[0x91]] {

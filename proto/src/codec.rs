@@ -193,7 +193,7 @@ mod tests {
         assert!(decode::<PeerFrame>(&bytes).is_err());
     }
 
-    /// Found by reading for the fuzz targets: numbers were not counted, eight bytes of memory for one sent.
+    /// A number takes eight bytes of memory for one that is sent.
     #[test]
     fn packed_numbers_are_elements_too() {
         use crate::wire::{

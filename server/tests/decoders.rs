@@ -60,7 +60,7 @@ proptest! {
     }
 }
 
-/// Found by the property above: what Rust calls an escape is none in TOML.
+/// What Rust calls an escape is none in TOML.
 #[test]
 fn settings_in_force_are_toml_whatever_characters_they_hold() {
     for name in ["\u{7f}", "\0", "a\u{301}", "\"\\\n\r\t\u{8}\u{c}", "\u{1b}[0m", "it's", "\u{10ffff}"] {
@@ -71,7 +71,7 @@ fn settings_in_force_are_toml_whatever_characters_they_hold() {
     }
 }
 
-/// Found by the property above: twice the heartbeat wrapped around.
+/// Twice the heartbeat may be more than a number holds.
 #[test]
 fn times_near_the_end_of_all_numbers_do_not_wrap() {
     let times = ["tick_ms", "heartbeat_ms", "election_min_ms", "election_max_ms", "quorum_probe_ms"];

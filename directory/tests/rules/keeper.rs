@@ -144,8 +144,8 @@ fn r5_a_failed_send_is_hedged_without_waiting() {
     assert_eq!(sends(&keeper.step(ms(520)))[0].0, To::All);
 }
 
-/// Members that refuse at once are not asked faster than the hedge, whenever the first failure came (found by
-/// the simulator: a failure 150 ms after the send, and it asked without end in the same instant).
+/// Members that refuse at once are not asked faster than the hedge, whenever the first failure comes: one 150 ms after
+/// the send must not make it ask without end in the same instant.
 #[test]
 fn r5_members_that_refuse_at_once_are_asked_at_the_pace_of_the_hedge() {
     for late in 1..250 {

@@ -93,7 +93,7 @@ fn r17_no_list_of_ended_sessions_means_resync_and_an_empty_one_does_not() {
     assert_eq!(KeepaliveAnswer::try_from(wire::KeepaliveResponse::from(answer.clone())), Ok(answer));
 }
 
-/// Found by reading for the fuzz targets: what a node says of itself stays in every member's memory.
+/// What a node says of itself stays in every member's memory.
 #[test]
 fn a_node_that_says_too_much_of_itself_is_refused() {
     let decl = wire::TypeDecl { r#type: "T".into(), mode: 1, shards: 0, keys: 1 };

@@ -177,8 +177,8 @@ mod tests {
 
     use super::*;
 
-    /// Found by torture: the leader died between its commit and its answer, another client opened the row,
-    /// the repeated write was fenced, and its client was told that it had surely not been done.
+    /// The leader dies between its commit and its answer, another client opens the row, and the repeated write is
+    /// fenced. Its client must not be told that it has surely not been done.
     #[test]
     fn a_write_that_is_fenced_when_repeated_may_have_been_done_by_the_first_attempt() {
         let token = Token { epoch: Epoch::default(), session: SessionId(1) };

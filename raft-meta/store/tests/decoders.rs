@@ -63,7 +63,7 @@ proptest! {
     }
 }
 
-/// Found by the property above: every way through the log put another "outcome unknown" in front.
+/// However often it passes through the log, no second "outcome unknown" is put in front.
 #[test]
 fn an_unknown_outcome_says_so_once() {
     let reply = StateReply(vec![Err(StoreError::Unknown("no answer".into()))]);

@@ -53,8 +53,8 @@ async fn a_member_whose_disk_fails_says_so_and_answers_no_write() {
     member.abandon().await;
 }
 
-/// The leader's thread saw that Raft had ended, ended too, and took along the look-out for why: the member
-/// neither led nor stopped, and nobody was told. Found by the full disk at every write.
+/// The leader's thread ends with Raft, and must not take along the look-out for why: the member would neither lead
+/// nor stop, and nobody would be told.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_meta_group_cannot_write_its_snapshot_stops_and_says_so() {
     let disk = SimDisk::new();

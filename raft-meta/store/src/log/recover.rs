@@ -269,7 +269,7 @@ mod tests {
         recover(&disk, dir, 0)
     }
 
-    /// Found by the fuzz target `log`: what counts on from the last number there is overflowed.
+    /// Counting on from the last number there is would overflow.
     #[test]
     fn r20_numbers_that_no_log_reaches_are_damage() {
         let far = FAR - 1;

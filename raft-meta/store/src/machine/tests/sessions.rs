@@ -269,7 +269,7 @@ fn a_session_declares_no_more_types_and_shards_than_there_are() {
     assert_eq!((rig.machine.types().count(), total(&rig)), (limits::TYPES, limits::TOTAL_SHARDS));
 }
 
-/// Found by reading for the fuzz target `meta`: a panic here is one at every start, on every member.
+/// A panic here would be one at every start, on every member.
 #[test]
 fn the_last_member_id_and_the_last_generation_are_refused() {
     let mut rig = Rig::new();

@@ -139,7 +139,7 @@ fn memory_of_the_past_is_not_state() {
     assert_eq!(restored, rig.machine);
 }
 
-/// Found by reading for the fuzz target `meta`: what a newer build wrote there was left out without a word.
+/// What a newer build writes there must not be left out without a word.
 #[test]
 fn r24_bytes_behind_the_head_of_a_snapshot_are_refused() {
     let mut bytes = Vec::new();
