@@ -1,5 +1,5 @@
 //! The benchmarks' program. `cargo xtask bench` builds it, asks it what there is, and runs one side of one
-//! row per process; a figure can be had by hand with `cargo run --profile fast -p millet-benches -- run ROW SIDE`.
+//! row per process; a figure can be had by hand with `cargo run --release -p millet-benches -- run ROW SIDE`.
 //! So it does with the points of the sweeps (`--sweeps`): `… -- sweep NAME POINT`.
 //!
 //! `row`: what a row is; `rows`: the table, one file each; `floors`: what ours is compared with; `drive` and

@@ -1,5 +1,5 @@
 //! Time of one durable append, against a bare write + fdatasync in the same run:
-//! `cargo run --profile fast -p millet-store --example wal_bench [folder]`.
+//! `cargo run --release -p millet-store --example wal_bench [folder]`.
 //!
 //! Blocks of both alternate, so that other traffic on the disk meets both. The goal is a ratio of at most
 //! 2 at p50.

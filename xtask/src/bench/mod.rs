@@ -44,7 +44,7 @@ pub const USAGE: &str =
   --counts   instructions of single operations, under valgrind, beside those that were landed last;
              --save lands them, --smoke counts fewer, in the profile that tests share
   --runs     passes over the chosen rows, sides alternating (5); over the points of the sweeps (3)
-  --profile  dist, as shipped, fast, without LTO, or release, the demo's (dist; with --counts: fast)
+  --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
   --system-allocator measures with the system's allocator in place of mimalloc
   --no-peers leaves out the peers' programs, also where they are found
   --save     keeps figures, table and plots under benches/results, by date
@@ -213,7 +213,7 @@ impl Options {
         match &self.profile {
             _ if self.smoke => "dev",
             Some(profile) => profile,
-            None if self.counts => "fast",
+            None if self.counts => "release",
             None => "dist",
         }
     }
@@ -267,8 +267,8 @@ fn parse(words: &[&str]) -> Result<Options> {
     }
     if let Some(profile) = &options.profile {
         ensure!(
-            matches!(profile.as_str(), "dist" | "fast" | "release"),
-            "--profile is dist, fast or release, not {profile:?}: others measure the compiler's checks"
+            matches!(profile.as_str(), "dist" | "release"),
+            "--profile is dist or release, not {profile:?}: others measure the compiler's checks"
         );
         ensure!(!options.smoke, "--smoke has a profile of its own, the one that tests share");
     }
@@ -319,9 +319,9 @@ mod tests {
 
     /// Counts are compared within a profile; each form has its own.
     #[test]
-    fn counts_are_of_fast_unless_told_and_the_small_form_is_as_tests_are() {
+    fn counts_are_of_release_unless_told_and_the_small_form_is_as_tests_are() {
         let profile = |words: &[&str]| parse(words).unwrap().profile().to_owned();
-        assert_eq!(profile(&["--counts"]), "fast");
+        assert_eq!(profile(&["--counts"]), "release");
         assert_eq!(profile(&["--counts", "--profile", "dist"]), "dist");
         assert_eq!(profile(&["--counts", "--smoke"]), "dev");
         assert_eq!(profile(&["--smoke"]), "dev");
