@@ -164,7 +164,7 @@ impl Directory {
         self.bump();
     }
 
-    /// What the keeper's thread reads: hand it to [`crate::keeper_loop`].
+    /// What the keeper's thread reads: hand it to [`crate::keeper_loop()`].
     pub fn vitals(&self) -> Arc<Vitals> {
         self.vitals.clone()
     }

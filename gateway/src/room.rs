@@ -5,8 +5,8 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::api::overloaded;
 
-/// Bytes of large messages (over [`SMALL_BYTES`]) under way through one API listener; the next is
-/// `Overloaded`. A part of the process's memory, where that is limited: [`API_PART`].
+/// Bytes of large messages (over `SMALL_BYTES`) under way through one API listener; the next is
+/// `Overloaded`. A part of the process's memory, where that is limited: `API_PART`.
 pub const API_BYTES: usize = 256 * 1024 * 1024;
 /// They take at most one part in so many of the memory that the process may use.
 pub(crate) const API_PART: u64 = 8;

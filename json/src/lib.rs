@@ -75,10 +75,10 @@ pub fn write<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<String, Err
     write_up_to(value, form, usize::MAX)
 }
 
-/// As [`write`], at most `limit` bytes; longer ones are an error.
+/// As [`write()`], at most `limit` bytes; longer ones are an error.
 ///
 /// # Errors
-/// As [`write`].
+/// As [`write()`].
 pub fn write_up_to<T: Serialize + ?Sized>(value: &T, form: Form, limit: usize) -> Result<String, Error> {
     let mut out = Vec::with_capacity(128);
     let mut writer = Writer::new(&mut out, form);

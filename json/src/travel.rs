@@ -1,6 +1,6 @@
 //! Arguments that a caller wrote as JSON, on their way to a grain whose types only its own node knows.
 //!
-//! They travel as MessagePack with named fields, as those of nodes do. One field more, [`MARK`], says where they
+//! They travel as MessagePack with named fields, as those of nodes do. One field more, `MARK`, says where they
 //! come from; builds that do not know it pass over it. Who reads them then takes a number from a text, and
 //! misses what is missing.
 

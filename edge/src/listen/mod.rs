@@ -1,4 +1,4 @@
-//! The gateway: drives a [`Link`] for each socket, and answers at its address `millet.Gateway/{node session}`.
+//! The gateway: drives a `Link` for each socket, and answers at its address `millet.Gateway/{node session}`.
 //!
 //! - `hub`: everything that lives under one node session (E6).
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.

@@ -9,8 +9,8 @@
 //! The crate then says `millet::include_grains!("realm");` with the package's name, or `millet::include_grains!();`
 //! for all packages, each in modules as its name is: `game::lobby`.
 //!
-//! A call goes through the files in this order: [`sources`] reads, [`services`] chooses and refuses, [`names`]
-//! settles what everything is called, [`code`] has it written, [`packages`] puts it where it is included from.
+//! A call goes through the files in this order: `sources` reads, `services` chooses and refuses, `names`
+//! settles what everything is called, `code` has it written, `packages` puts it where it is included from.
 
 mod code;
 mod comments;

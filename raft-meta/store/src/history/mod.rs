@@ -307,7 +307,7 @@ impl History {
 
 /// How it is read.
 impl History {
-    /// Everything that is known of one lease; looks at every row. Where others wait for the history, [`Life`] is
+    /// Everything that is known of one lease; looks at every row. Where others wait for the history, `Life` is
     /// gathered piece by piece.
     pub fn lease(&self, key: LeaseKey) -> LeaseHistory {
         let mut life = Life::of(key);
