@@ -17,12 +17,12 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Grain, GrainOptions, Runtime,
+    activation::host::{AnyHost, Deliver, Host},
+    calling::road::{Road, Roads},
     deps::{Deps, Hosts},
-    host::{AnyHost, Deliver, Host},
-    road::{Road, Roads},
-    stats::Counters,
+    metrics::stats::Counters,
     stripe::STRIPES,
-    timers::Timers,
+    time::timers::Timers,
 };
 
 /// What the runtime takes from the World.

@@ -19,11 +19,11 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Hosted,
-    host::AnyHost,
-    road::{Road, Roads},
-    stats::Counters,
+    activation::host::AnyHost,
+    calling::road::{Road, Roads},
+    metrics::stats::Counters,
     stripe::{Apart, STRIPES, stripe},
-    timers::Timers,
+    time::timers::Timers,
 };
 
 pub(crate) struct Deps {

@@ -10,20 +10,25 @@ use millet_directory::Claim;
 
 use crate::{
     Create, Ctx, EndReason, Grain,
-    activation::{Activation, Born},
-    cold::Cold,
-    create::CannotCreate,
-    fence::{Standing, attended},
-    host::Host,
-    orders,
-    panics::{answer_panic, let_go, said},
-    parcel::{FirstPoll, Head},
-    persistent::Slot,
-    phase::Event,
-    run::{self, Batch, lost},
-    saving::{self, LoadError},
-    service::{Caught, caught, caught_now},
-    steer::Destination,
+    activation::{
+        Activation, Born,
+        cold::Cold,
+        fence::{Standing, attended},
+        host::Host,
+        panics::{answer_panic, let_go, said},
+        phase::Event,
+    },
+    calling::{
+        Caught, caught, caught_now,
+        parcel::{FirstPoll, Head},
+    },
+    grain::create::CannotCreate,
+    operate::{orders, steer::Destination},
+    state::{persistent::Slot, saving, saving::LoadError},
+    turns::{
+        run,
+        run::{Batch, lost},
+    },
 };
 
 /// Why an activation did not come to life.

@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 
 use crate::{
     Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
-    cold::EndGuard,
+    activation::cold::EndGuard,
+    calling::road::Roads,
     deps::{Deps, Hosts},
-    dispatch::failed,
-    road::Roads,
+    hosts::dispatch::failed,
     stripe::stripe,
     together::Together,
 };

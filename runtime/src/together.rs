@@ -16,7 +16,7 @@ use std::{
 use millet_core::{BoxFuture, limits, world::Spawner};
 use parking_lot::Mutex;
 
-use crate::run::once_more;
+use crate::turns::run::once_more;
 
 /// Runs that nobody has polled.
 type Runs = Mutex<VecDeque<BoxFuture<'static, ()>>>;

@@ -40,8 +40,8 @@ const FILES: [(&str, &str); 12] = [
     ("millet-directory", "directory/src/view.rs"),
     ("millet-store", "raft-meta/store/src/machine/*.rs"),
     ("millet-store", "raft-meta/store/src/state/*.rs"),
-    ("millet-runtime", "runtime/src/fence.rs"),
-    ("millet-runtime", "runtime/src/saving.rs"),
+    ("millet-runtime", "runtime/src/activation/fence.rs"),
+    ("millet-runtime", "runtime/src/state/saving.rs"),
 ];
 
 /// What is asked for.

@@ -1,0 +1,116 @@
+//! What an activation has beside its mailbox and its turns, and most idle ones do not have: the system lane, timers,
+//! spawned work, those who wait for its end.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    task::Waker,
+    time::Duration,
+};
+
+use futures::future::AbortHandle;
+use millet_core::{BootTime, BoxFuture};
+use tokio::sync::oneshot;
+
+use super::reading::Look;
+use crate::{
+    Ctx, EndReason, Grain,
+    calling::Panic,
+    operate::steer::Destination,
+    time::slab::{Slab, SlabKey},
+    turns::run::Batch,
+};
+
+/// Work spawned by one activation and not finished, and timers it has; more are refused.
+pub(crate) const OFF_TURN: usize = 1024;
+
+/// A piece of work that runs as an exclusive turn.
+pub(crate) type Work<G> = Box<dyn for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send>;
+/// What a timer runs.
+pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync>;
+
+/// Held by whoever ends; when all copies are dropped, the one who waits knows.
+pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;
+
+/// The system lane: goes ahead of the user lane.
+pub(crate) enum System<G: Grain> {
+    /// A continuation of spawned work.
+    Continue(Work<G>),
+    /// Spawned work panicked.
+    WorkPanicked(Panic),
+    /// A timer is due.
+    Tick(SlabKey),
+    /// Write-behind states are due.
+    Flush,
+    /// End it if nobody has used it since.
+    Collect,
+    /// Ends the activation, for this reason.
+    End(EndReason, Option<EndGuard>),
+    /// End it, and give its lease to another session.
+    Move(Destination),
+    /// Show its states.
+    Look(Look),
+}
+
+/// Who looks at one activation at a time; more are told that it is busy.
+const LOOKERS: usize = 8;
+
+/// What most idle activations do not have.
+pub(crate) struct Cold<G: Grain> {
+    pub(crate) system: VecDeque<System<G>>,
+    /// Messages that the run had taken out of the mailbox when its turn began to wait. They go ahead of those there.
+    pub(crate) laid_down: Batch<G>,
+    pub(crate) reader_wake: Option<Waker>,
+    pub(crate) work: HashMap<u32, AbortHandle>,
+    pub(crate) timers: Slab<Timer<G>>,
+    next_id: u32,
+    /// When write-behind states are saved next, and what will see to it.
+    pub(crate) flush: Option<(BootTime, SlabKey)>,
+    pub(crate) guards: Vec<EndGuard>,
+    pub(crate) no_work: Option<oneshot::Sender<()>>,
+    /// Where its lease goes when it has ended.
+    pub(crate) destination: Option<Destination>,
+}
+
+pub(crate) struct Timer<G: Grain> {
+    /// `None` while its turn runs.
+    pub(crate) fire: Option<Fire<G>>,
+    pub(crate) every: Option<Duration>,
+    /// Its entry in the wheel.
+    pub(crate) armed: Option<SlabKey>,
+}
+
+impl<G: Grain> Cold<G> {
+    pub(crate) fn after(timers_set: u32) -> Self {
+        Self {
+            system: VecDeque::new(),
+            laid_down: Batch::<G>::new(),
+            reader_wake: None,
+            work: HashMap::new(),
+            timers: Slab::after(timers_set),
+            next_id: 0,
+            flush: None,
+            guards: Vec::new(),
+            no_work: None,
+            destination: None,
+        }
+    }
+    pub(crate) fn fresh_id(&mut self) -> u32 {
+        self.next_id = self.next_id.wrapping_add(1);
+        self.next_id
+    }
+    /// Whether one more may look; those who do not wait any more make room.
+    pub(crate) fn may_look(&mut self) -> bool {
+        self.system.retain(|item| !matches!(item, System::Look(look) if look.is_closed()));
+        self.system.iter().filter(|item| matches!(item, System::Look(_))).count() < LOOKERS
+    }
+    pub(crate) fn is_empty(&self) -> bool {
+        self.system.is_empty()
+            && self.laid_down.is_empty()
+            && self.work.is_empty()
+            && self.timers.is_empty()
+            && self.guards.is_empty()
+            && self.flush.is_none()
+            && self.no_work.is_none()
+    }
+}

@@ -1,0 +1,213 @@
+//! Whether the outputs of an activation may leave: computed on every exit from the activation's own
+//! session and a fresh clock read, never stored (R12). And what ends its right for good.
+
+use std::{
+    collections::VecDeque,
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::{Arc, atomic::Ordering},
+    task::Poll,
+};
+
+use millet_core::{
+    BootTime, BoxFuture, ErrorKind, SessionId,
+    control::{Point, Rule, off, reached},
+};
+
+use super::{Activation, Inner};
+use crate::{
+    Grain,
+    calling::parcel::{FirstPoll, Parcel, calls_of},
+};
+
+/// Whether the outputs of an activation may leave now. Always computed, never stored (R12).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standing {
+    /// Its session is valid.
+    Valid,
+    /// Its session is past its local deadline and not known to be dead: wait (R4).
+    Frozen,
+    /// Its right has ended: outputs are dropped.
+    Ended,
+}
+
+/// What a call hears that comes to a frozen session.
+#[cold]
+pub(crate) fn frozen() -> ErrorKind {
+    ErrorKind::Unavailable { what: "this node's session is frozen".into() }
+}
+
+/// Its right has gone: nothing starts, nothing leaves, whatever its session says.
+const REVOKED: u8 = 2;
+/// It went while the activation was alive: the grain is elsewhere, and so is whoever looks for it here.
+const LOST: u8 = 32;
+/// A save failed (R3): it ends after this turn.
+const BROKEN: u8 = 4;
+/// It asked to end when idle.
+const QUIT: u8 = 8;
+
+impl<G: Grain> Activation<G> {
+    /// The entry and exit check, with a fresh clock read against its own session (R12).
+    pub(crate) fn standing(&self) -> Standing {
+        self.standing_at(self.host.deps.clock.boottime())
+    }
+
+    /// As `standing`; `now` was read just before.
+    #[inline]
+    pub(crate) fn standing_at(&self, now: BootTime) -> Standing {
+        let Some(born) = self.born.get() else { return Standing::Ended };
+        if off(Rule::R12) && self.host.deps.owners.own_session().is_some_and(|s| s.valid_at(now)) {
+            return Standing::Valid;
+        }
+        if self.flags.load(Ordering::Acquire) & REVOKED != 0 || born.session.is_dead() {
+            Standing::Ended
+        } else if born.session.valid_at(now) {
+            Standing::Valid
+        } else {
+            Standing::Frozen
+        }
+    }
+
+    /// Whether its session is frozen for a caller of this node, who has just read the clock.
+    pub(crate) fn is_frozen_for(&self, poll: FirstPoll<'_>) -> bool {
+        matches!(poll, FirstPoll::Inline(now) if self.standing_at(now) == Standing::Frozen)
+    }
+
+    /// Waits until an output may leave: false if its right has ended, or at `until` (R4).
+    pub(crate) async fn may_leave(&self, until: BootTime) -> bool {
+        loop {
+            match self.standing() {
+                _ if off(Rule::Exit) => return true,
+                Standing::Valid => {
+                    reached(Point::ExitChecked);
+                    return true;
+                }
+                Standing::Ended => return self.fenced(),
+                Standing::Frozen => {}
+            }
+            if self.host.deps.clock.boottime() >= until {
+                return self.fenced();
+            }
+            let Some(born) = self.born.get() else { return false };
+            // Whoever takes the right away wakes the run, too.
+            let mut decided = self.host.deps.owners.until_valid(&born.session, until);
+            poll_fn(|cx| match decided.as_mut().poll(cx) {
+                Poll::Pending if self.standing() == Standing::Frozen => Poll::Pending,
+                _ => Poll::Ready(()),
+            })
+            .await;
+        }
+    }
+
+    /// Waits for what becomes of a frozen session; false if it has ended. Calls do not wait behind that: those
+    /// that wait and those that come are refused, as they would be if nothing else were to be done (R4).
+    pub(crate) async fn thawed(&self) -> bool {
+        attended(self, pin!(self.may_leave(BootTime::NEVER)), || ()).await
+    }
+
+    /// In a frozen session nothing starts, and nobody waits for what may (R4): refuses the calls that `take` finds
+    /// waiting. What nobody waits for stays: the session may be renewed. True if there were any.
+    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Parcel<G::Service>>) -> bool {
+        if self.standing() != Standing::Frozen {
+            return false;
+        }
+        let calls = take(self);
+        let any = !calls.is_empty();
+        for call in calls {
+            self.refuse(call, frozen());
+        }
+        any
+    }
+
+    /// The calls that wait for their turn, where others than the run can reach them.
+    pub(crate) fn take_calls(&self) -> Vec<Parcel<G::Service>> {
+        let mut inner = self.inner.lock();
+        let Inner { queue, cold, .. } = &mut *inner;
+        match cold.as_mut().filter(|cold| !cold.laid_down.is_empty()) {
+            None => calls_of(&mut VecDeque::new(), queue.waiting()),
+            Some(cold) => {
+                let calls = calls_of(&mut cold.laid_down, queue.waiting());
+                self.note_taken(cold.laid_down.len());
+                calls
+            }
+        }
+    }
+
+    fn fenced(&self) -> bool {
+        self.host.meter.fenced_outputs.add(1);
+        false
+    }
+
+    /// Its right has gone (dead session, higher grant seen): nothing of it starts or leaves from now on.
+    pub(crate) fn revoke(&self) {
+        self.flags.fetch_or(REVOKED, Ordering::AcqRel);
+        self.stop_off_turn();
+    }
+
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.flags.load(Ordering::Acquire) & REVOKED != 0
+    }
+
+    /// Revokes it while it is alive. False if that was done before.
+    pub(crate) fn lose(&self) -> bool {
+        let before = self.flags.fetch_or(LOST, Ordering::AcqRel);
+        self.revoke();
+        before & LOST == 0
+    }
+
+    pub(crate) fn is_lost(&self) -> bool {
+        self.flags.load(Ordering::Acquire) & LOST != 0
+    }
+    pub(crate) fn break_down(&self) {
+        self.flags.fetch_or(BROKEN, Ordering::AcqRel);
+    }
+    pub(crate) fn is_broken(&self) -> bool {
+        self.flags.load(Ordering::Acquire) & BROKEN != 0
+    }
+    pub(crate) fn quit(&self) {
+        self.flags.fetch_or(QUIT, Ordering::AcqRel);
+    }
+    pub(crate) fn wants_to_quit(&self) -> bool {
+        self.flags.load(Ordering::Acquire) & QUIT != 0
+    }
+    pub(crate) fn session(&self) -> Option<SessionId> {
+        self.born.get().map(|b| b.session.id())
+    }
+}
+
+/// Does what may last while others wait. As soon as it waits itself, `lay_down` puts down where others can reach it
+/// what the run has taken out of the mailbox, and in a frozen session calls are refused.
+pub(crate) async fn attended<G: Grain, T>(
+    act: &Activation<G>,
+    mut work: Pin<&mut (impl Future<Output = T> + Send)>,
+    mut lay_down: impl FnMut() + Send,
+) -> T {
+    poll_fn(|cx| {
+        let done = work.as_mut().poll(cx);
+        if done.is_pending() {
+            lay_down();
+            // Whatever comes wakes the run.
+            if act.refuse_if_frozen(|act| act.more_readers(cx.waker(), calls_of)) {
+                // More may have come meanwhile. Others on this thread go first.
+                cx.waker().wake_by_ref();
+            }
+        }
+        done
+    })
+    .await
+}
+
+/// An activation without its type: what its outputs are checked against after they have left the turn.
+pub(crate) trait Fence: Send + Sync {
+    fn now(&self) -> Standing;
+    fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
+}
+
+impl<G: Grain> Fence for Activation<G> {
+    fn now(&self) -> Standing {
+        self.standing()
+    }
+    fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
+        Box::pin(async move { self.may_leave(until).await })
+    }
+}

@@ -1,0 +1,200 @@
+//! What an activation has under way beside its turns: spawned work and timers. All of it ends with the
+//! activation, which it holds weakly.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::AbortHandle;
+use tokio::sync::oneshot;
+
+use super::{
+    Activation,
+    cold::{Fire, OFF_TURN, System, Timer},
+    panics::let_go,
+    phase::Phase,
+};
+use crate::{
+    Grain,
+    calling::parcel::FirstPoll,
+    time::{
+        slab::SlabKey,
+        timers::{Timed, What},
+    },
+    together::Together,
+};
+
+impl<G: Grain> Activation<G> {
+    /// Stops timers and aborts spawned work. What timers would have run is dropped without a lock: it may
+    /// have a `Drop` of its own, which may call grains.
+    pub(crate) fn stop_off_turn(&self) {
+        let (timers, work) = {
+            let mut inner = self.inner.lock();
+            let Some(cold) = inner.cold.as_mut() else { return };
+            (cold.timers.take(), cold.work.values().cloned().collect::<Vec<_>>())
+        };
+        for timer in timers.into_items() {
+            if let Some(armed) = timer.armed {
+                self.host.deps.timers.cancel(armed);
+            }
+            let_go(self, timer.fire);
+        }
+        for w in work {
+            w.abort();
+        }
+    }
+
+    /// Resolves when no spawned work is left.
+    pub(crate) fn work_gone(&self) -> Option<oneshot::Receiver<()>> {
+        let mut inner = self.inner.lock();
+        let cold = inner.cold.as_mut().filter(|c| !c.work.is_empty())?;
+        let (tx, rx) = oneshot::channel();
+        cold.no_work = Some(tx);
+        Some(rx)
+    }
+
+    pub(crate) fn add_work(&self, handle: AbortHandle) -> Option<u32> {
+        let mut inner = self.inner.lock();
+        if matches!(inner.phase, Phase::Draining | Phase::Gone) || self.is_revoked() {
+            return None;
+        }
+        let cold = inner.cold();
+        // Results that wait for their turn count, too.
+        if cold.work.len().max(cold.system.len()) >= OFF_TURN {
+            return None;
+        }
+        let id = cold.fresh_id();
+        cold.work.insert(id, handle);
+        Some(id)
+    }
+
+    pub(crate) fn remove_work(&self, id: u32) {
+        let mut inner = self.inner.lock();
+        let Some(cold) = inner.cold.as_mut() else { return };
+        cold.work.remove(&id);
+        let waiter = if cold.work.is_empty() { cold.no_work.take() } else { None };
+        drop(inner);
+        drop(waiter);
+    }
+
+    pub(crate) fn add_timer(
+        self: &Arc<Self>,
+        after: Duration,
+        every: Option<Duration>,
+        fire: Fire<G>,
+    ) -> Option<SlabKey> {
+        let id = {
+            let mut inner = self.inner.lock();
+            if matches!(inner.phase, Phase::Draining | Phase::Gone) {
+                return None;
+            }
+            let timers = &mut inner.cold().timers;
+            if timers.len() >= OFF_TURN {
+                return None;
+            }
+            timers.insert(Timer { fire: Some(fire), every, armed: None })
+        };
+        self.arm(id, after);
+        Some(id)
+    }
+
+    fn arm(self: &Arc<Self>, id: SlabKey, after: Duration) {
+        let weak = Arc::downgrade(self);
+        let armed = self.host.deps.timers.after(after, weak, What::Tick(id));
+        let orphan = {
+            let mut inner = self.inner.lock();
+            match inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
+                Some(t) => {
+                    t.armed = Some(armed);
+                    None
+                }
+                None => Some(armed),
+            }
+        };
+        if let Some(t) = orphan {
+            self.host.deps.timers.cancel(t);
+        }
+    }
+
+    /// What a due timer runs; `None` if it was cancelled meanwhile.
+    pub(crate) fn timer_due(&self, id: SlabKey) -> Option<DueTimer<G>> {
+        let mut inner = self.inner.lock();
+        let timers = &mut inner.cold.as_mut()?.timers;
+        let timer = timers.get_mut(id)?;
+        timer.armed = None;
+        let (fire, every) = (timer.fire.take()?, timer.every);
+        if every.is_none() {
+            timers.remove(id);
+        }
+        Some(DueTimer { fire, every })
+    }
+
+    /// Arms a periodic timer again, after its turn: firings never pile up. What it ran comes back if that was the
+    /// last time.
+    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<Fire<G>> {
+        let Some(every) = due.every else { return Some(due.fire) };
+        let cancelled = {
+            let mut inner = self.inner.lock();
+            match inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
+                Some(timer) => {
+                    timer.fire = Some(due.fire);
+                    None
+                }
+                None => Some(due.fire),
+            }
+        };
+        if cancelled.is_none() {
+            self.arm(id, every);
+        }
+        cancelled
+    }
+
+    /// Arranges for a flush of write-behind states within this time, if there is none so soon.
+    pub(crate) fn arm_flush(self: &Arc<Self>, after: Duration) {
+        let (timers, due) = (&self.host.deps.timers, self.host.deps.clock.boottime().after(after));
+        if self.inner.lock().cold().flush.is_some_and(|(armed, _)| armed <= due) {
+            return;
+        }
+        let weak = Arc::downgrade(self);
+        let armed = timers.at(due, weak, What::Flush);
+        let later = self.inner.lock().cold().flush.replace((due, armed));
+        if let Some((_, later)) = later {
+            timers.cancel(later);
+        }
+    }
+
+    pub(crate) fn flush_fired(&self) {
+        if let Some(cold) = self.inner.lock().cold.as_mut() {
+            cold.flush = None;
+        }
+    }
+}
+
+/// A timer whose turn is to run.
+pub(crate) struct DueTimer<G: Grain> {
+    pub(crate) fire: Fire<G>,
+    every: Option<Duration>,
+}
+
+impl<G: Grain> Timed for Activation<G> {
+    fn due(self: Arc<Self>, what: What, others: &Together<'_>) {
+        let item = match what {
+            What::Tick(id) => System::Tick(id),
+            What::Flush => System::Flush,
+            What::Sweep => System::Collect,
+        };
+        self.push_system_with(item, FirstPoll::With(others));
+    }
+}
+
+/// Who has timers that can be cancelled.
+pub(crate) trait HasTimers: Send + Sync {
+    fn cancel_timer(&self, id: SlabKey);
+}
+
+impl<G: Grain> HasTimers for Activation<G> {
+    fn cancel_timer(&self, id: SlabKey) {
+        let timer = self.inner.lock().cold.as_mut().and_then(|c| c.timers.remove(id));
+        if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {
+            self.host.deps.timers.cancel(armed);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! What becomes of a panic in a grain's code: it is logged and remembered, and the callers it left behind
+//! are answered.
+
+use millet_core::{ErrorKind, PlatformError};
+
+use super::{Activation, fence::Standing};
+use crate::{
+    Grain,
+    calling::{Panic, caught_now},
+};
+
+/// Lets go of one thing that a grain's code left, whose `Drop` may panic. True if it did.
+pub(crate) fn let_go<G: Grain, T>(act: &Activation<G>, left: T) -> bool {
+    let panicked = caught_now(|| drop(left)).map_err(|panic| answer_panic(act, panic, "drop"));
+    panicked.is_err()
+}
+
+/// Logs a panic and answers the callers it left behind: after the exit check, like any other output.
+pub(crate) fn answer_panic<G: Grain>(act: &Activation<G>, panic: Panic, what: &'static str) {
+    let deps = &act.host.deps;
+    let id = deps.entropy.next_u64();
+    let said = said(&*panic.payload);
+    tracing::error!(grain = %act.id(), turn = what, id = format!("{id:016x}"), said, "grain panicked");
+    act.host.meter.panics.add(1);
+    act.host.failed(&act.key, what, &format!("panicked: {said} (id {id:016x})"));
+    let kind = match act.standing() {
+        Standing::Valid => ErrorKind::Panicked { id },
+        Standing::Frozen | Standing::Ended => {
+            act.host.meter.fenced_outputs.add(1);
+            ErrorKind::Unknown { why: "the turn panicked after its lease had ended".into() }
+        }
+    };
+    for orphan in panic.orphans {
+        orphan(PlatformError::new(kind.clone()).at(&act.id()));
+    }
+}
+
+/// What a panic said.
+pub(crate) fn said(payload: &(dyn std::any::Any + Send)) -> &str {
+    payload
+        .downcast_ref::<&'static str>()
+        .copied()
+        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("(a panic without a message)")
+}

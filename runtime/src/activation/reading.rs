@@ -1,0 +1,191 @@
+//! What can be seen of one activation from outside of its turns: where it stands, what it does and for how
+//! long, and, by a word in its system lane, its states.
+//!
+//! Whoever looks takes the activation's own lock for a moment and waits for nothing under it. Looking is no
+//! use of a grain: it does not keep it from being collected, and saves nothing.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use millet_core::{BootTime, MethodId};
+use tokio::sync::oneshot;
+
+use super::{Activation, BETWEEN, cold::System, fence::Standing, phase::Phase};
+use crate::{
+    Grain,
+    calling::{caught_now, parcel::Blocker},
+    operate::inspect::{GrainFilter, GrainPhase, GrainRow, Running},
+    state::saving,
+};
+
+/// A state of one grain, as JSON; a larger one is named, not shown. People read it on a screen.
+const STATE_SHOWN: usize = 64 * 1024;
+/// All states of one grain together: what is answered travels as one message.
+const STATES_SHOWN: usize = 1024 * 1024;
+
+/// Who looks at the states of a grain.
+pub(crate) type Look = oneshot::Sender<Shown>;
+
+/// The states of one activation, as they are shown to an operator.
+#[derive(Default)]
+pub(crate) struct Shown {
+    /// Name and JSON of every state that can be shown.
+    pub(crate) states: Vec<(&'static str, String)>,
+    /// What cannot, and why; what differs from the store.
+    pub(crate) notes: Vec<String>,
+}
+
+impl<G: Grain> Activation<G> {
+    /// Notes since when it does what its phase says, where that may take long. No turn: nothing is counted.
+    pub(crate) fn note_since(&self, now: BootTime) {
+        // Not the value that says "nothing": the first millisecond counts as the second.
+        self.turn.store(u64::from(self.host.deps.ms(now).max(1)), Ordering::Release);
+    }
+
+    /// Notes that what `note_since` was about is over.
+    pub(crate) fn note_done(&self) {
+        self.turn.store(BETWEEN, Ordering::Release);
+    }
+
+    /// Notes how many messages the run still has to start, beside those in the queue.
+    pub(crate) fn note_taken(&self, messages: usize) {
+        self.taken.store(u16::try_from(messages).unwrap_or(u16::MAX), Ordering::Relaxed);
+    }
+
+    /// The turn that runs, or what else it does: name and since when; whether it is an exclusive turn.
+    fn doing(&self, phase: Phase, now: BootTime) -> Option<(&'static str, Duration, bool)> {
+        let turn = self.turn.load(Ordering::SeqCst);
+        #[expect(clippy::cast_possible_truncation, reason = "two halves")]
+        let (method, since) = ((turn >> 32) as u32, turn as u32);
+        let busy_for = match turn {
+            BETWEEN => Duration::ZERO,
+            _ => Duration::from_millis(u64::from(self.host.deps.ms(now).wrapping_sub(since))),
+        };
+        match phase {
+            Phase::Claiming => Some(("(acquiring its lease)", busy_for, true)),
+            Phase::Loading => Some(("(being activated)", busy_for, true)),
+            Phase::Draining => Some(("(ending)", busy_for, false)),
+            Phase::Running if turn == BETWEEN => None,
+            Phase::Running => {
+                let info = self.host.method(MethodId(method));
+                let alone = info.is_some_and(|i| !i.shared);
+                Some((info.map_or("(timer or continuation)", |i| i.name), busy_for, alone))
+            }
+            Phase::New | Phase::Idle | Phase::Gone => None,
+        }
+    }
+
+    /// What keeps it busy, for a caller whose deadline has passed.
+    pub(crate) fn blocker(&self) -> Option<Blocker> {
+        let phase = self.inner.lock().phase;
+        let now = self.host.deps.clock.boottime();
+        let (what, busy_for, alone) = match (phase, self.doing(phase, now)) {
+            (Phase::New | Phase::Idle | Phase::Gone, _) => return None,
+            (_, Some(doing)) => doing,
+            (_, None) => ("(between turns)", Duration::ZERO, false),
+        };
+        // Millisecond steps: the turn may have begun up to one later than noted.
+        let since = BootTime(now.0.saturating_sub(u64::try_from(busy_for.as_nanos()).unwrap_or(u64::MAX)));
+        let alone_since = match phase {
+            Phase::Claiming | Phase::Loading => Some(BootTime(0)),
+            _ => alone.then(|| since.after(Duration::from_millis(2))),
+        };
+        Some(Blocker { grain: self.id(), what, busy_for, alone_since })
+    }
+
+    /// What it does, for the record of a failure.
+    pub(crate) fn does(&self) -> &'static str {
+        let phase = self.inner.lock().phase;
+        self.doing(phase, self.host.deps.clock.boottime()).map_or("", |(what, ..)| what)
+    }
+
+    /// Its row in a list, if the filter lets it through.
+    pub(crate) fn row(&self, filter: &GrainFilter, now: BootTime) -> Option<GrainRow> {
+        let (phase, waiting) = {
+            let inner = self.inner.lock();
+            (inner.phase, inner.queue.len())
+        };
+        let phase_shown = match phase {
+            Phase::New | Phase::Gone => return None,
+            Phase::Claiming => GrainPhase::Claiming,
+            Phase::Loading => GrainPhase::Loading,
+            Phase::Idle => GrainPhase::Idle,
+            Phase::Running => GrainPhase::Running,
+            Phase::Draining => GrainPhase::Draining,
+        };
+        let taken = if phase == Phase::Idle { 0 } else { self.taken.load(Ordering::Relaxed) };
+        let mailbox = waiting + usize::from(taken);
+        let running = self.doing(phase, now).map(|(what, lasts, _)| Running { what, lasts });
+        let idle = match phase {
+            Phase::Idle => {
+                let since = self.host.deps.ms(now).wrapping_sub(self.last_used.load(Ordering::Relaxed));
+                Duration::from_millis(u64::from(since))
+            }
+            Phase::New
+            | Phase::Claiming
+            | Phase::Loading
+            | Phase::Running
+            | Phase::Draining
+            | Phase::Gone => Duration::ZERO,
+        };
+        let lasts = running.as_ref().map_or(Duration::ZERO, |r| r.lasts);
+        if mailbox < filter.mailbox || lasts < filter.running || idle < filter.idle {
+            return None;
+        }
+        let born = self.born.get();
+        Some(GrainRow {
+            grain: self.id(),
+            phase: phase_shown,
+            mailbox,
+            running,
+            idle,
+            session: born.map(|b| b.session.id()),
+            grant: born.map(|b| b.grant),
+            activation: born.map(|b| b.number),
+            shard: born.and_then(|b| b.shard),
+            quarantined: None,
+        })
+    }
+
+    /// Asks it to show its states, between two turns. `None`: it takes no such word now.
+    pub(crate) fn look(self: &Arc<Self>) -> Option<oneshot::Receiver<Shown>> {
+        let (look, shown) = oneshot::channel();
+        self.push_system(System::Look(look)).then_some(shown)
+    }
+}
+
+/// Shows the states to someone who looks, unless they have gone away meanwhile. What is shown is an output
+/// of the activation: under a right that has gone or is frozen it does not leave (R12).
+pub(crate) fn show<G: Grain>(act: &Activation<G>, g: &mut G, look: Look) {
+    if look.is_closed() {
+        return;
+    }
+    let seen = caught_now(|| {
+        let (mut shown, mut left) = (Shown::default(), STATES_SHOWN);
+        saving::visit(g, |state| {
+            let name = state.slot().name;
+            match state.show(STATE_SHOWN.min(left)) {
+                Ok(json) => {
+                    left -= json.len();
+                    shown.states.push((name, json));
+                }
+                Err(why) => shown.notes.push(why),
+            }
+            if state.dirty() {
+                shown.notes.push(format!("state {name:?} has changes that are not saved yet"));
+            }
+        });
+        shown
+    });
+    let note = |text: String| Shown { states: Vec::new(), notes: vec![text] };
+    let shown = match (seen, act.standing()) {
+        (Ok(shown), Standing::Valid) => shown,
+        (Err(_), Standing::Valid) => note("a state cannot be written as JSON: its Serialize panics".into()),
+        (_, Standing::Frozen) => note("states are not shown: this node's session is frozen".into()),
+        (_, Standing::Ended) => note("states are not shown: the right to run the grain has ended".into()),
+    };
+    // Whoever looked may be gone.
+    let _ = look.send(shown);
+}

@@ -1,0 +1,76 @@
+//! An activation's way out for work that belongs to no turn, and that does not know the types of what it calls.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use millet_core::{
+    BoxFuture, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError, Sender,
+    SessionId, limits,
+};
+
+use crate::{activation::fence::Fence, deps::Deps};
+
+/// See [`Ctx::detached`](crate::Ctx::detached). Cheap to clone; it does not keep its activation alive.
+#[derive(Clone)]
+pub struct Detached {
+    pub(crate) deps: Arc<Deps>,
+    /// `None` outside of any grain.
+    pub(crate) from: Option<(Sender, Weak<dyn Fence>)>,
+}
+
+impl Detached {
+    /// Calls a method with encoded arguments and this request `context`. The call has a chain of its own, ends `within`
+    /// this time, and leaves only under the activation's lease.
+    ///
+    /// # Errors
+    /// As [`GrainRef::call`](crate::GrainRef::call).
+    ///
+    /// Cancel safety: dropping the future abandons the reply; a turn that has started runs to its end.
+    pub async fn call(
+        &self,
+        (target, method): (GrainId, MethodId),
+        args: Bytes,
+        context: Arc<Vec<(String, String)>>,
+        within: Duration,
+    ) -> Outcome {
+        let deadline = self.deps.clock.boottime().after(within.min(limits::MAX_DEADLINE));
+        let may_leave = match self.from.as_ref().map(|(_, fence)| fence.upgrade()) {
+            Some(Some(fence)) => fence.leave(deadline).await,
+            Some(None) => false,
+            None => true,
+        };
+        if !may_leave {
+            return Err(PlatformError::new(ErrorKind::Fenced).into());
+        }
+        let (request, chain, sender) =
+            (self.deps.fresh_request(), Chain(None), self.from.as_ref().map(|(sender, _)| *sender));
+        let envelope = Envelope {
+            target,
+            method,
+            args,
+            request,
+            deadline,
+            chain,
+            sender,
+            grant: None,
+            one_way: false,
+            context,
+        };
+        self.deps.owners.call(envelope).await
+    }
+
+    /// Resolves when a node session has ended in the metadata store: nothing leaves under it any more.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub fn session_ended(&self, session: SessionId) -> BoxFuture<'static, ()> {
+        self.deps.owners.until_ended(session)
+    }
+
+    /// The node's clocks.
+    pub fn clock(&self) -> &dyn Clock {
+        &*self.deps.clock
+    }
+}

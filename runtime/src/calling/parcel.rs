@@ -1,0 +1,184 @@
+//! One message on its way to a turn, what rides along with it, and the check that keeps call chains
+//! from waiting for themselves.
+
+use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
+
+use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
+
+use super::caught_now;
+use crate::{Hosted, activation::panics::said, metrics::measure::Waited, together::Together};
+
+/// A request's context: names and values that travel with the call.
+pub(crate) type Context = Arc<Vec<(String, String)>>;
+
+/// What rides along with a message.
+#[derive(Clone)]
+pub(crate) struct Head {
+    /// When it came: from a caller here, or from the wire.
+    pub(crate) sent: BootTime,
+    /// No turn starts at or after this.
+    pub(crate) deadline: BootTime,
+    pub(crate) request: RequestId,
+    pub(crate) chain: Chain,
+    /// `None` where it is empty.
+    pub(crate) context: Option<Context>,
+    /// Nobody waits for a reply.
+    pub(crate) one_way: bool,
+    /// It came by the directory's road: a lane waits for the reply, not the caller.
+    pub(crate) by_road: bool,
+    /// If its turn is timed.
+    pub(crate) waited: Waited,
+}
+
+impl Head {
+    /// Its reply wakes somebody whom others need, too.
+    pub(crate) fn wakes_a_lane(&self) -> bool {
+        self.by_road && !self.one_way
+    }
+}
+
+impl Head {
+    /// For work that nobody called for: timers, continuations, `activate`.
+    pub(crate) fn background(now: BootTime, request: RequestId) -> Self {
+        Self {
+            sent: now,
+            deadline: now.after(limits::DEFAULT_DEADLINE),
+            request,
+            chain: Chain(None),
+            context: None,
+            one_way: true,
+            by_road: false,
+            waited: Waited::default(),
+        }
+    }
+}
+
+/// A message and its way back.
+pub(crate) struct Parcel<S: Hosted> {
+    pub(crate) head: Head,
+    pub(crate) msg: S::Msg,
+    /// Answers a message that will not run.
+    pub(crate) bounce: fn(S::Msg, PlatformError),
+}
+
+impl<S: Hosted> Parcel<S> {
+    /// Answers it. If the caller has gone, its arguments are dropped here, and a panic of theirs ends here.
+    pub(crate) fn reject(self, error: PlatformError) {
+        let Err(panic) = caught_now(|| (self.bounce)(self.msg, error)) else { return };
+        let why = format!("dropping its arguments panicked: {}", said(&*panic.payload));
+        tracing::error!(why, "a refused call");
+        for orphan in panic.orphans {
+            orphan(ErrorKind::BadArgument { why: why.clone() }.into());
+        }
+    }
+}
+
+/// Takes the calls out of what waits in a mailbox; what nobody waits for stays, in its order.
+pub(crate) fn calls_of<S: Hosted>(
+    laid_down: &mut VecDeque<Parcel<S>>,
+    queue: &mut Vec<Parcel<S>>,
+) -> Vec<Parcel<S>> {
+    let is_call = |parcel: &Parcel<S>| !parcel.head.one_way;
+    let (mut calls, others): (VecDeque<_>, VecDeque<_>) =
+        std::mem::take(laid_down).into_iter().partition(is_call);
+    *laid_down = others;
+    calls.extend(queue.extract_if(.., |parcel| is_call(parcel)));
+    calls.into()
+}
+
+/// How a run that a message starts gets its first poll.
+#[derive(Clone, Copy)]
+pub(crate) enum FirstPoll<'a> {
+    /// On the caller's stack, if not too deep. The clock was read just before: a turn that starts at once
+    /// is checked against that.
+    Inline(BootTime),
+    /// By the spawner: the caller is a transport, a timer, or someone else who must not run turns.
+    Spawned,
+    /// With the others of its frame.
+    With(&'a Together<'a>),
+}
+
+/// What keeps an activation busy.
+#[derive(Clone, Debug)]
+pub(crate) struct Blocker {
+    pub(crate) grain: GrainId,
+    /// The method's name, or what else it does.
+    pub(crate) what: &'static str,
+    pub(crate) busy_for: Duration,
+    /// Nothing else can have started since then.
+    pub(crate) alone_since: Option<BootTime>,
+}
+
+impl fmt::Display for Blocker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{} for {:?}", self.grain, self.what, self.busy_for)
+    }
+}
+
+/// Refuses a call that would wait for itself: a grain that already waits in the chain may be called
+/// again only if all its frames and the new turn are shared; and chains end at [`limits::CHAIN_FRAMES`].
+pub(crate) fn check_chain(
+    chain: &Chain,
+    (ty, key): (&GrainType, &Key),
+    shared: bool,
+) -> Result<(), ErrorKind> {
+    let frames = chain.frames();
+    let waits = frames.iter().any(|f| f.grain.key == *key && f.grain.ty == *ty && !(f.shared && shared));
+    if !waits && frames.len() < limits::CHAIN_FRAMES {
+        return Ok(());
+    }
+    let mut shown: String = frames.iter().map(|f| format!("{} -> ", f.grain)).collect();
+    shown += &GrainId::new(ty.clone(), key.clone()).to_string();
+    if !waits {
+        shown += &format!(" (deeper than {} calls)", limits::CHAIN_FRAMES);
+    }
+    Err(ErrorKind::CallCycle { chain: shown })
+}
+
+/// Whether this grain waits in the chain: a shared call that must not queue behind a waiting writer.
+pub(crate) fn is_reentrant(chain: &Chain, ty: &str, key: &Key) -> bool {
+    chain.frames().iter().any(|f| f.grain.key == *key && f.grain.ty.as_str() == ty)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millet_core::Frame;
+
+    /// It is in every message that waits, and moves with it: 64 bytes are one cache line.
+    #[test]
+    fn what_rides_along_fits_a_cache_line() {
+        assert_eq!(size_of::<Head>(), 64);
+    }
+
+    fn grain(n: u64) -> GrainId {
+        GrainId::new(GrainType::new("t.A").expect("a good name"), n)
+    }
+
+    fn check_chain(chain: &Chain, target: &GrainId, shared: bool) -> Result<(), ErrorKind> {
+        super::check_chain(chain, (&target.ty, &target.key), shared)
+    }
+
+    /// Re-entry only among shared turns; the error shows the chain.
+    #[test]
+    fn a_grain_is_entered_again_only_by_shared_turns() {
+        let one = Chain::default().with(Frame { grain: grain(1), shared: true });
+        assert!(check_chain(&one, &grain(1), true).is_ok());
+        assert!(check_chain(&one, &grain(2), false).is_ok());
+        let e = check_chain(&one, &grain(1), false).expect_err("a writer would wait for the reader");
+        assert_eq!(e, ErrorKind::CallCycle { chain: "t.A/1 -> t.A/1".into() });
+        let two = one.with(Frame { grain: grain(1), shared: false });
+        assert!(check_chain(&two, &grain(1), true).is_err());
+    }
+
+    /// Deep chains are loops.
+    #[test]
+    fn a_chain_ends_at_its_limit() {
+        let mut chain = Chain::default();
+        for n in 0..limits::CHAIN_FRAMES as u64 {
+            assert!(check_chain(&chain, &grain(n), false).is_ok());
+            chain = chain.with(Frame { grain: grain(n), shared: false });
+        }
+        assert!(check_chain(&chain, &grain(99), true).is_err());
+    }
+}

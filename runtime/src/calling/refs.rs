@@ -1,0 +1,377 @@
+//! A reference to a grain: the short road where it is active here, the directory's road elsewhere.
+//!
+//! Local calls move the value; remote calls encode it once. Which one is taken shows only in speed.
+
+use std::{sync::Arc, time::Duration};
+
+use millet_core::{
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
+    PlatformError, Service, envelope::no_context, limits,
+};
+use tokio::sync::{oneshot, oneshot::error::TryRecvError};
+
+use super::{
+    Answer, bounce,
+    origin::Origin,
+    parcel::{Context, FirstPoll, Head, Parcel, check_chain},
+    road::Road,
+};
+use crate::{
+    Hosted, HostedMethod, Reply,
+    activation::{
+        fence::{Standing, frozen},
+        host::{Activate, NotDelivered},
+    },
+    hosts::dispatch::{Heard, hear, too_late, unanswered},
+    metrics::measure::Waited,
+};
+
+/// A reference to one grain of service `S`: what generated references wrap.
+pub struct GrainRef<S: Hosted> {
+    road: Arc<Road<S>>,
+    /// The grain's key, or why there can be no such grain.
+    key: Result<Key, ErrorKind>,
+    origin: Option<Arc<Origin>>,
+    limit: Duration,
+    context: Vec<(String, String)>,
+}
+
+impl<S: Hosted> Clone for GrainRef<S> {
+    fn clone(&self) -> Self {
+        Self {
+            road: self.road.clone(),
+            key: self.key.clone(),
+            origin: self.origin.clone(),
+            limit: self.limit,
+            context: self.context.clone(),
+        }
+    }
+}
+
+impl<S: Hosted> GrainRef<S> {
+    pub(crate) fn new(road: Arc<Road<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
+        let key = match &road.ty {
+            Err(kind) => Err(kind.clone()),
+            Ok(_) if key.kind() == <S as Service>::KEYS => Ok(key),
+            Ok(_) => Err(ErrorKind::BadKey {
+                why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
+            }),
+        };
+        Self { road, key, origin, limit: limits::DEFAULT_DEADLINE, context: Vec::new() }
+    }
+
+    /// Calls made through the result end after `d` (at most [`limits::MAX_DEADLINE`], and at most what is
+    /// left to the turn they are made in).
+    #[must_use]
+    pub fn with_deadline(mut self, d: Duration) -> Self {
+        self.limit = d.min(limits::MAX_DEADLINE);
+        self
+    }
+
+    /// Adds an entry to the request context of calls made through the result.
+    #[must_use]
+    pub fn with_context(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.context.push((name.into(), value.into()));
+        self
+    }
+
+    /// A reference that belongs to no turn, for grain fields and spawned work: default deadline, no chain.
+    /// What it sends from an activation is still fenced by that activation's lease.
+    #[must_use]
+    pub fn detached(mut self) -> Self {
+        self.origin = self.origin.map(|o| {
+            Arc::new(Origin {
+                grain: o.grain.clone(),
+                deadline: BootTime::NEVER,
+                request: self.road.deps.fresh_request(),
+                chain: millet_core::Chain(None),
+                context: o.context.clone(),
+                session: o.session,
+                epoch: o.epoch,
+                fence: o.fence.clone(),
+                calls: std::sync::atomic::AtomicU32::new(0),
+            })
+        });
+        self
+    }
+
+    /// The grain's key; `BadKey` if it is not one of this type's.
+    pub fn key(&self) -> Result<&Key, PlatformError> {
+        self.key.as_ref().map_err(|kind| kind.clone().into())
+    }
+
+    /// What is called, or why it cannot be.
+    fn target(&self) -> Result<Target<'_>, PlatformError> {
+        match (&self.road.ty, &self.key) {
+            (Ok(ty), Ok(key)) => Ok(Target { ty, key }),
+            (Err(kind), _) | (_, Err(kind)) => Err(kind.clone().into()),
+        }
+    }
+
+    /// Calls a method and waits for its end, at the latest at the deadline.
+    ///
+    /// # Errors
+    /// Every kind of docs/errors.md except `Moved` and `Fenced`, which are followed. `Unknown` and
+    /// `DeadlineExceeded` name what was in the way.
+    ///
+    /// Cancel safety: dropping the future abandons the reply; a turn that has started runs to its end.
+    pub async fn call<M: HostedMethod<Service = S>>(
+        &self,
+        args: M::Args,
+    ) -> Result<M::Res, CallError<M::Error>> {
+        let to = self.target()?;
+        let now = self.road.deps.clock.boottime();
+        let head = self.head::<M>(to, now, false).map_err(|kind| to.refused(kind))?;
+        let now = if self.leaves_now() { now } else { Box::pin(self.until_it_leaves(head.deadline)).await? };
+        match self.call_here::<M>(to, args, head, now) {
+            Ok(answer) => {
+                // A call that is answered on its caller's stack never waits: a loop of such calls would keep its
+                // thread from everything else, timers and the session's probe among it (R26). Not before it is
+                // delivered: a later tell would overtake it.
+                tokio::task::coop::consume_budget().await;
+                answer.map_err(|e| e.at(&to.id()))
+            }
+            Err(Unanswered::Elsewhere(args, head)) => {
+                let outcome = self.send_elsewhere::<M>(to, args, head)?.await;
+                M::decode_result(outcome).map_err(|e| e.at(&to.id()))
+            }
+            // Boxed: most calls need no room for it.
+            Err(Unanswered::Waits(answer, head, pushed)) => {
+                let answered = self.answered_later::<M>(to, answer, head, pushed);
+                Box::pin(answered).await.map_err(|e| e.at(&to.id()))
+            }
+        }
+    }
+
+    /// The short road: an idle grain that is active here runs on this stack, until its turn first waits.
+    #[inline]
+    fn call_here<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        args: M::Args,
+        head: Head,
+        now: BootTime,
+    ) -> Result<Ended<M>, Unanswered<M>> {
+        let Some(host) = &self.road.host else { return Err(Unanswered::Elsewhere(args, head)) };
+        let (tx, mut rx) = oneshot::channel();
+        let parcel =
+            Parcel { head: head.clone(), msg: M::into_msg(args, Reply::caller(tx)), bounce: bounce::<M> };
+        let kind = match host.deliver(to.key, parcel, FirstPoll::Inline(now), Activate::IfPreferred) {
+            Ok(()) => match rx.try_recv() {
+                Ok(Answer::Done(result)) => return Ok(result),
+                Ok(Answer::Back(args)) => return Err(Unanswered::Elsewhere(args, head)),
+                Err(TryRecvError::Empty) => return Err(Unanswered::Waits(rx, head, now)),
+                Err(TryRecvError::Closed) => unanswered(),
+            },
+            Err(back) => match *back {
+                (NotDelivered::Refused(kind), _) => kind,
+                (NotDelivered::Elsewhere, parcel) => match M::from_msg(parcel.msg) {
+                    Ok((args, _reply)) => return Err(Unanswered::Elsewhere(args, head)),
+                    Err(_) => unanswered(),
+                },
+            },
+        };
+        Ok(Err(PlatformError::new(kind).into()))
+    }
+
+    /// Waits for the answer of a grain that is here, or was when it was called.
+    async fn answered_later<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        mut answer: oneshot::Receiver<Answer<M>>,
+        head: Head,
+        pushed: BootTime,
+    ) -> Result<M::Res, CallError<M::Error>> {
+        let heard = match hear(&self.road.deps, &mut answer, head.deadline).await {
+            Heard::Answer(answer) => Ok(answer),
+            Heard::Nothing => Err(unanswered()),
+            Heard::Late => {
+                let blocker = || self.road.host.as_ref().and_then(|host| host.blocker(to.key));
+                too_late(&mut answer, blocker, pushed)
+            }
+        };
+        match heard {
+            Ok(Answer::Done(result)) => result,
+            Ok(Answer::Back(args)) => M::decode_result(self.send_elsewhere::<M>(to, args, head)?.await),
+            Err(kind) => Err(PlatformError::new(kind).into()),
+        }
+    }
+
+    /// The directory's road, which ends the call at its deadline.
+    #[inline(never)]
+    fn send_elsewhere<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        args: M::Args,
+        head: Head,
+    ) -> Result<BoxFuture<'static, Outcome>, PlatformError> {
+        let envelope = self.envelope::<M>(to, &args, head).map_err(|kind| to.refused(kind))?;
+        Ok(self.road.deps.owners.call(envelope))
+    }
+
+    /// Sends without waiting for a reply: at most once. `Ok` means that it was accepted here or is on its
+    /// way; what is lost later is counted and logged (R29). To a grain that is active here, tells and calls of
+    /// one sender come in their order; elsewhere a later call may overtake a tell.
+    ///
+    /// # Errors
+    /// What refused it before it left: it will not run.
+    pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
+        let to = self.target()?;
+        let now = self.road.deps.clock.boottime();
+        let head = self.head::<M>(to, now, true).map_err(|kind| to.refused(kind))?;
+        match self.origin.as_ref().map_or(Standing::Valid, |o| o.standing()) {
+            Standing::Valid => {}
+            Standing::Frozen => return Err(to.refused(frozen())),
+            Standing::Ended => return Err(self.fenced()),
+        }
+        let args = match &self.road.host {
+            None => args,
+            Some(host) => {
+                let parcel = Parcel {
+                    head: head.clone(),
+                    msg: M::into_msg(args, Reply::nobody()),
+                    bounce: <S as Hosted>::reject,
+                };
+                match host.deliver(to.key, parcel, FirstPoll::Spawned, Activate::IfPreferred) {
+                    Ok(()) => return Ok(()),
+                    Err(back) => match *back {
+                        (NotDelivered::Refused(kind), _) => return Err(to.refused(kind)),
+                        (NotDelivered::Elsewhere, parcel) => match M::from_msg(parcel.msg) {
+                            Ok((args, _)) => args,
+                            Err(_) => return Err(to.refused(unanswered())),
+                        },
+                    },
+                }
+            }
+        };
+        self.envelope::<M>(to, &args, head)
+            .and_then(|envelope| self.road.deps.send_away(envelope, Duration::ZERO))
+            .map_err(|kind| to.refused(kind))
+    }
+
+    /// What rides along: deadline, request, chain, context. Refuses cycles and too much context.
+    #[inline]
+    fn head<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        now: BootTime,
+        one_way: bool,
+    ) -> Result<Head, ErrorKind> {
+        let own = now.after(self.limit);
+        let head = |deadline, request, chain, context| Head {
+            sent: now,
+            deadline,
+            request,
+            chain,
+            context,
+            one_way,
+            by_road: false,
+            waited: Waited::default(),
+        };
+        let Some(origin) = &self.origin else {
+            let context = merged(None, &self.context)?;
+            let request = self.road.deps.fresh_request();
+            return Ok(head(own, request, millet_core::Chain(None), context));
+        };
+        let context = merged(origin.context.as_ref(), &self.context)?;
+        if one_way {
+            // Nobody waits for a tell, so it cannot close a cycle and has a deadline of its own.
+            let request = origin.next_request();
+            return Ok(head(own, request, millet_core::Chain(None), context));
+        }
+        check_chain(&origin.chain, (to.ty, to.key), M::INFO.shared)?;
+        let deadline = own.min(origin.deadline);
+        if deadline <= now {
+            return Err(ErrorKind::DeadlineExceeded { blocker: None });
+        }
+        Ok(head(deadline, origin.next_request(), origin.chain.clone(), context))
+    }
+
+    /// A call made by an activation is an output of it: it leaves only under a valid lease.
+    #[inline]
+    fn leaves_now(&self) -> bool {
+        self.origin.as_ref().is_none_or(|origin| origin.standing() == Standing::Valid)
+    }
+
+    /// Waits until it may leave; the time then.
+    async fn until_it_leaves(&self, until: BootTime) -> Result<BootTime, PlatformError> {
+        match &self.origin {
+            Some(origin) if !origin.leave(until).await => Err(self.fenced()),
+            Some(_) | None => Ok(self.road.deps.clock.boottime()),
+        }
+    }
+
+    fn fenced(&self) -> PlatformError {
+        let error = PlatformError::new(ErrorKind::Fenced);
+        match &self.origin {
+            Some(o) => error.at(&o.grain),
+            None => error,
+        }
+    }
+
+    fn envelope<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        args: &M::Args,
+        head: Head,
+    ) -> Result<Envelope, ErrorKind> {
+        Ok(Envelope {
+            target: to.id(),
+            method: M::INFO.id,
+            args: M::encode_args(args)?,
+            request: head.request,
+            deadline: head.deadline,
+            chain: head.chain,
+            sender: self.origin.as_ref().map(|o| o.sender()),
+            grant: None,
+            one_way: head.one_way,
+            context: head.context.unwrap_or_else(no_context),
+        })
+    }
+}
+
+/// How a call ended.
+type Ended<M> = Result<<M as Method>::Res, CallError<<M as Method>::Error>>;
+
+/// A call that was not answered on its caller's stack.
+enum Unanswered<M: HostedMethod> {
+    /// It is in the grain's mailbox since then.
+    Waits(oneshot::Receiver<Answer<M>>, Head, BootTime),
+    /// The grain is to be looked for elsewhere.
+    Elsewhere(M::Args, Head),
+}
+
+/// A grain, as far as a call needs it: its name is put together only to be said.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    ty: &'a GrainType,
+    key: &'a Key,
+}
+
+impl Target<'_> {
+    fn id(self) -> GrainId {
+        GrainId::new(self.ty.clone(), self.key.clone())
+    }
+    fn refused(self, kind: ErrorKind) -> PlatformError {
+        PlatformError::new(kind).at(&self.id())
+    }
+}
+
+/// The caller's context with this reference's entries over it, within the limits.
+#[inline]
+fn merged(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
+    if own.is_empty() { Ok(inherited.cloned()) } else { over(inherited, own) }
+}
+
+#[cold]
+fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
+    let mut all: Vec<_> = inherited.map(|i| i.to_vec()).unwrap_or_default();
+    all.retain(|(name, _)| own.iter().all(|(n, _)| n != name));
+    all.extend_from_slice(own);
+    let bytes: usize = all.iter().map(|(n, v)| n.len() + v.len()).sum();
+    if all.len() > limits::CONTEXT_ENTRIES || bytes > limits::CONTEXT_BYTES {
+        let what = format!("request context of {} entries and {bytes} bytes", all.len());
+        return Err(ErrorKind::TooLarge { what, limit: limits::CONTEXT_BYTES });
+    }
+    Ok(Some(Arc::new(all)))
+}

@@ -1,0 +1,76 @@
+//! What a host without its type shows of its grains, and lets operators do to one.
+
+use millet_core::{GrainId, Key, model::Ownership};
+use tokio::sync::oneshot;
+
+use crate::{
+    EndReason, Grain, GrainFailure, GrainFilter, GrainReport,
+    activation::{
+        cold::{EndGuard, System},
+        failures::Failed,
+        host::Host,
+        reading::Shown,
+    },
+    operate::{inspect, inspect::Rows, steer::Destination},
+};
+
+pub(crate) trait Inspected {
+    fn ownership(&self) -> Ownership;
+    /// False: it is not active, or has not begun.
+    fn end_one(&self, key: &Key, guard: &EndGuard) -> bool;
+    /// As `end_one`; false also where it is ending by itself.
+    fn move_one(&self, key: &Key, to: Destination) -> bool;
+    fn release(&self, key: &Key) -> bool;
+    /// Rows of one part of the catalog, in no order; of grains in quarantine, all of them.
+    fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows;
+    /// What is known here of one grain, without its states.
+    fn report(&self, key: &Key) -> GrainReport;
+    fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>>;
+}
+
+impl<G: Grain> Inspected for Host<G> {
+    fn ownership(&self) -> Ownership {
+        self.options.ownership
+    }
+
+    fn end_one(&self, key: &Key, guard: &EndGuard) -> bool {
+        let end = System::End(EndReason::Operator, Some(guard.clone()));
+        self.catalog.find(key).is_some_and(|act| act.push_system(end))
+    }
+
+    fn move_one(&self, key: &Key, to: Destination) -> bool {
+        self.catalog.find(key).is_some_and(|act| act.push_system(System::Move(to)))
+    }
+
+    fn release(&self, key: &Key) -> bool {
+        let now = self.deps.clock.boottime();
+        self.with_troubles(|t| t.release(key, now))
+    }
+
+    fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows {
+        let now = self.deps.clock.boottime();
+        if filter.quarantined {
+            let waits: Vec<_> =
+                self.troubles.lock().quarantined(now).map(|(key, left)| (key.clone(), left)).collect();
+            return inspect::quarantined(&self.ty, waits.into_iter(), after);
+        }
+        let acts = self.catalog.pick(part, usize::MAX, |a| after.is_none_or(|key| a.key > *key));
+        Rows { looked_at: acts.len(), found: acts.iter().filter_map(|a| a.row(filter, now)).collect() }
+    }
+
+    fn report(&self, key: &Key) -> GrainReport {
+        let now = self.deps.clock.boottime();
+        let row = self.catalog.find(key).and_then(|a| a.row(&GrainFilter::default(), now)).or_else(|| {
+            let left = self.troubles.lock().quarantine_of(key, now)?;
+            Some(inspect::quarantined_row(GrainId::new(self.ty.clone(), key.clone()), left))
+        });
+        let failed = self.failures.lock().of(key);
+        let shown =
+            |Failed { at, method, what }| GrainFailure { ago: now.since(at), method, what: what.into() };
+        GrainReport { row, failures: failed.into_iter().map(shown).collect(), ..GrainReport::default() }
+    }
+
+    fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>> {
+        self.catalog.find(key)?.look()
+    }
+}

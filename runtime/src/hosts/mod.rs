@@ -1,0 +1,4 @@
+//! Hosts.
+
+pub(crate) mod dispatch;
+pub(crate) mod inspected;

@@ -1,0 +1,426 @@
+//! Lists of what is active on this node, and everything that is known of one grain: for people who ask
+//! what a node does.
+//!
+//! A list looks at one part of a catalog at a time, so nothing that happens meanwhile waits for it, and
+//! yields between parts. It is no picture of one instant: see [`Runtime::page`].
+
+use std::{cmp::Reverse, collections::BinaryHeap, fmt, str::FromStr, sync::Arc, time::Duration};
+
+use millet_core::{GrainId, GrainType, Grant, Key, KeyKind, SessionId, ShardId};
+
+use crate::{
+    Runtime,
+    activation::{catalog::PARTS, host::AnyHost, reading::Shown},
+};
+
+/// Activations that a list looks at before it lets other tasks of its thread go first.
+const YIELD_AFTER: usize = 4096;
+/// Activations that one page looks at, whether they pass its filter or not: a page that is empty is better
+/// than an answer that does not come.
+const LOOKED_AT: usize = 131_072;
+
+/// Which grains are meant. Everything empty: all that are active.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GrainFilter {
+    /// Of this type only.
+    pub ty: Option<GrainType>,
+    /// Not called for at least this long, and idle.
+    pub idle: Duration,
+    /// At least this many messages wait.
+    pub mailbox: usize,
+    /// What it does lasts at least this long: a turn, an activation, an end.
+    pub running: Duration,
+    /// Grains in quarantine instead: those are not active.
+    pub quarantined: bool,
+}
+
+impl GrainFilter {
+    /// Every activation (of its type) passes.
+    fn is_open(&self) -> bool {
+        self.idle.is_zero() && self.mailbox == 0 && self.running.is_zero()
+    }
+}
+
+/// What comes first in a list that has an order. Equal ones come in the order of their names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GrainOrder {
+    /// The most messages that wait.
+    Mailbox,
+    /// The grain whose current turn has run longest.
+    Running,
+    /// The grain that has been idle longest.
+    Idle,
+}
+
+/// Where a grain stands, as people see it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GrainPhase {
+    /// Obtaining the right to run.
+    Claiming,
+    /// Being made: states are loaded, `activate` runs.
+    Loading,
+    /// Active, with no turn running and no message waiting.
+    Idle,
+    /// A turn runs, or messages wait for theirs.
+    Running,
+    /// The activation is ending.
+    Draining,
+    /// Not active, and not to be activated for a while: it panicked too often.
+    Quarantined,
+}
+
+impl GrainPhase {
+    /// The phase's name in lower case, as lists show it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Claiming => "claiming",
+            Self::Loading => "loading",
+            Self::Idle => "idle",
+            Self::Running => "running",
+            Self::Draining => "draining",
+            Self::Quarantined => "quarantined",
+        }
+    }
+}
+
+/// What a grain does at the moment.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Running {
+    /// The method, or what else.
+    pub what: &'static str,
+    /// For how long; of shared turns, the one that began last.
+    pub lasts: Duration,
+}
+
+/// One grain in a list.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GrainRow {
+    /// The grain's type and key.
+    pub grain: GrainId,
+    /// The phase that the grain is in.
+    pub phase: GrainPhase,
+    /// How many messages wait in its mailbox.
+    pub mailbox: usize,
+    /// What it does; `None`: nothing, or it is between two turns.
+    pub running: Option<Running>,
+    /// How long nobody has called it; zero unless it is idle.
+    pub idle: Duration,
+    /// The session it runs under; `None` before it has the right to run. So for the next three.
+    pub session: Option<SessionId>,
+    /// The grant it runs under.
+    pub grant: Option<Grant>,
+    /// Which activation of this process it is.
+    pub activation: Option<u32>,
+    /// Its shard, for sharded types.
+    pub shard: Option<ShardId>,
+    /// How long the quarantine still lasts.
+    pub quarantined: Option<Duration>,
+}
+
+/// Where the next page begins. Its text form stands in tokens.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GrainCursor {
+    ty: GrainType,
+    part: usize,
+    /// After this key.
+    key: Option<Key>,
+}
+
+/// A page of a list.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GrainPage {
+    /// Its rows: by type, within a type in the catalog's order.
+    pub rows: Vec<GrainRow>,
+    /// Where the next page begins; `None`: this was the last.
+    pub next: Option<GrainCursor>,
+}
+
+/// A failure of a grain.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GrainFailure {
+    /// How long ago the failure happened.
+    pub ago: Duration,
+    /// In what: a method, or what else it did.
+    pub method: &'static str,
+    /// The text of the failure.
+    pub what: String,
+}
+
+/// Everything that is known here of one grain.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GrainReport {
+    /// `None`: neither active nor in quarantine here.
+    pub row: Option<GrainRow>,
+    /// Its states as JSON, by name.
+    pub states: Vec<(String, String)>,
+    /// Its last failures here, the newest first.
+    pub failures: Vec<GrainFailure>,
+    /// Why a part is missing.
+    pub notes: Vec<String>,
+}
+
+impl Runtime {
+    /// The next rows after `after` (`None`: from the beginning), at most `limit`.
+    ///
+    /// A grain that is active from the first page to the last is on exactly one of them; one that comes,
+    /// goes or is activated again meanwhile may be on none or on one, never on two. A page may be empty and
+    /// still not be the last.
+    pub async fn page(&self, filter: &GrainFilter, after: Option<&GrainCursor>, limit: usize) -> GrainPage {
+        let mut page = GrainPage::default();
+        let mut looked = Looked::default();
+        for (ty, host) in self.chosen(filter) {
+            let (mut part, mut key) = match after {
+                Some(after) if ty < after.ty => continue,
+                Some(after) if ty == after.ty => (after.part, after.key.as_ref()),
+                Some(_) | None => (0, None),
+            };
+            let parts = if filter.quarantined { 1 } else { PARTS };
+            while part < parts {
+                let room = limit - page.rows.len();
+                let mut rows = host.rows(part, key, filter);
+                looked.at(rows.looked_at).await;
+                if rows.found.len() > room {
+                    rows.found.sort_unstable_by(|a, b| a.grain.key.cmp(&b.grain.key));
+                    rows.found.truncate(room);
+                    // A limit of nothing is answered with the place where it began.
+                    let key = rows.found.last().map(|r| r.grain.key.clone()).or(key.cloned());
+                    page.rows.append(&mut rows.found);
+                    page.next = Some(GrainCursor { ty, part, key });
+                    return page;
+                }
+                page.rows.append(&mut rows.found);
+                (part, key) = (part + 1, None);
+                if looked.all > LOOKED_AT {
+                    page.next = Some(GrainCursor { ty, part, key: None });
+                    return page;
+                }
+            }
+        }
+        page
+    }
+
+    /// The first `limit` grains in an order. Looks at every activation, keeps no more than `limit` rows.
+    pub async fn top(&self, filter: &GrainFilter, order: GrainOrder, limit: usize) -> Vec<GrainRow> {
+        let mut best: BinaryHeap<Reverse<Ranked>> = BinaryHeap::new();
+        let mut looked = Looked::default();
+        for (_, host) in self.chosen(filter) {
+            for part in 0..if filter.quarantined { 1 } else { PARTS } {
+                let rows = host.rows(part, None, filter);
+                looked.at(rows.looked_at).await;
+                for row in rows.found {
+                    best.push(Reverse(Ranked::new(row, order)));
+                    if best.len() > limit {
+                        best.pop();
+                    }
+                }
+            }
+        }
+        let mut best: Vec<_> = best.into_iter().map(|Reverse(ranked)| ranked).collect();
+        best.sort_unstable_by(|a, b| b.cmp(a));
+        best.into_iter().map(|ranked| ranked.row).collect()
+    }
+
+    /// How many grains of each type pass the filter; types without any are left out.
+    pub async fn count(&self, filter: &GrainFilter) -> Vec<(GrainType, u64)> {
+        let mut counts = Vec::new();
+        let mut looked = Looked::default();
+        for (ty, host) in self.chosen(filter) {
+            let mut n = 0;
+            if filter.quarantined {
+                n = host.quarantined();
+            } else if filter.is_open() {
+                n = host.len();
+            } else {
+                for part in 0..PARTS {
+                    let rows = host.rows(part, None, filter);
+                    looked.at(rows.looked_at).await;
+                    n += rows.found.len();
+                }
+            }
+            if n > 0 {
+                counts.push((ty, n as u64));
+            }
+        }
+        counts
+    }
+
+    /// What is known here of one grain. With `states`, it is asked to show them between two turns and waited
+    /// for so long; a busy grain does not, and a note says so.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn report(&self, grain: &GrainId, states: Option<Duration>) -> GrainReport {
+        let Some(host) = self.hosts.by_name.get(&grain.ty) else {
+            let notes = vec![format!("grains of type {} are not hosted here", grain.ty)];
+            return GrainReport { notes, ..GrainReport::default() };
+        };
+        let mut report = host.report(&grain.key);
+        let (Some(limit), Some(row)) = (states, &report.row) else { return report };
+        let shown = match host.look(&grain.key) {
+            _ if row.phase == GrainPhase::Quarantined => None,
+            None => Some(note("states are not shown: it is ending, or too many look at it")),
+            Some(shown) => Some(match tokio::time::timeout(limit, shown).await {
+                Ok(Ok(shown)) => shown,
+                Ok(Err(_)) => note("states are not shown: it ended meanwhile; ask again"),
+                Err(_) => note(&format!("states are not shown: it was busy for {limit:?}")),
+            }),
+        };
+        let Shown { states, notes } = shown.unwrap_or_default();
+        report.states = states.into_iter().map(|(name, json)| (name.to_owned(), json)).collect();
+        report.notes.extend(notes);
+        report
+    }
+
+    /// The types that a filter lets through, by name.
+    fn chosen(&self, filter: &GrainFilter) -> Vec<(GrainType, Arc<dyn AnyHost>)> {
+        let wanted = |ty: &GrainType| filter.ty.as_ref().is_none_or(|t| t == ty);
+        let mut chosen: Vec<_> = self
+            .hosts
+            .by_name
+            .iter()
+            .filter(|(ty, _)| wanted(ty))
+            .map(|(ty, host)| (ty.clone(), host.clone()))
+            .collect();
+        chosen.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        chosen
+    }
+}
+
+fn note(text: &str) -> Shown {
+    Shown { states: Vec::new(), notes: vec![text.to_owned()] }
+}
+
+/// Rows of one part of a catalog.
+#[derive(Default)]
+pub(crate) struct Rows {
+    pub(crate) found: Vec<GrainRow>,
+    pub(crate) looked_at: usize,
+}
+
+/// How much a list has looked at.
+#[derive(Default)]
+struct Looked {
+    all: usize,
+    since_yield: usize,
+}
+
+impl Looked {
+    async fn at(&mut self, activations: usize) {
+        self.all += activations;
+        self.since_yield += activations;
+        if self.since_yield >= YIELD_AFTER {
+            self.since_yield = 0;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// A row with its place in an order: the greatest comes first.
+struct Ranked {
+    rank: u128,
+    row: GrainRow,
+}
+
+impl Ranked {
+    fn new(row: GrainRow, order: GrainOrder) -> Self {
+        let rank = match order {
+            GrainOrder::Mailbox => row.mailbox as u128,
+            GrainOrder::Running => row.running.as_ref().map_or(0, |r| r.lasts.as_nanos()),
+            GrainOrder::Idle => row.idle.as_nanos(),
+        };
+        Self { rank, row }
+    }
+}
+
+impl Ord for Ranked {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.rank.cmp(&other.rank).then_with(|| other.row.grain.cmp(&self.row.grain))
+    }
+}
+impl PartialOrd for Ranked {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+impl PartialEq for Ranked {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+impl Eq for Ranked {}
+
+impl fmt::Display for GrainCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.ty, self.part)?;
+        match &self.key {
+            Some(Key::Int(n)) => write!(f, "/i{n}"),
+            Some(Key::Text(text)) => write!(f, "/t{text}"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A text that no list has given out.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("this is no place in a list of grains; begin again without a token")]
+pub struct BadCursor;
+
+impl FromStr for GrainCursor {
+    type Err = BadCursor;
+    fn from_str(s: &str) -> Result<Self, BadCursor> {
+        let mut pieces = s.splitn(3, '/');
+        let ty = GrainType::new(pieces.next().unwrap_or_default()).map_err(|_| BadCursor)?;
+        let part = pieces.next().and_then(|p| p.parse().ok()).filter(|p| *p <= PARTS).ok_or(BadCursor)?;
+        let key = pieces.next().map(|key| match key.split_at_checked(1) {
+            Some(("i", n)) => Key::parse(KeyKind::Int, n).map_err(|_| BadCursor),
+            Some(("t", text)) => Key::parse(KeyKind::Text, text).map_err(|_| BadCursor),
+            _ => Err(BadCursor),
+        });
+        Ok(Self { ty, part, key: key.transpose()? })
+    }
+}
+
+/// Rows of grains in quarantine, as far as a list asks for them.
+pub(crate) fn quarantined(
+    ty: &GrainType,
+    waits: impl Iterator<Item = (Key, Duration)>,
+    after: Option<&Key>,
+) -> Rows {
+    let found: Vec<_> = waits
+        .filter(|(key, _)| after.is_none_or(|a| key > a))
+        .map(|(key, left)| quarantined_row(GrainId::new(ty.clone(), key), left))
+        .collect();
+    Rows { looked_at: found.len(), found }
+}
+
+pub(crate) fn quarantined_row(grain: GrainId, left: Duration) -> GrainRow {
+    GrainRow {
+        grain,
+        phase: GrainPhase::Quarantined,
+        mailbox: 0,
+        running: None,
+        idle: Duration::ZERO,
+        session: None,
+        grant: None,
+        activation: None,
+        shard: None,
+        quarantined: Some(left),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Cursors survive their text form; other texts are refused.
+    #[test]
+    fn a_cursor_is_read_back_from_its_text() {
+        let ty = GrainType::new("realm.Player").expect("a good name");
+        for key in [None, Some(Key::Int(42)), Some(Key::text("a/b:ü").expect("a good key"))] {
+            let cursor = GrainCursor { ty: ty.clone(), part: 17, key };
+            assert_eq!(cursor.to_string().parse(), Ok(cursor));
+        }
+        for bad in ["", "x", "x/", "x/y", "x/999", "x/1/", "x/1/q", "x/1/i", "x/1/i07", "x/1/t", " /1"] {
+            assert_eq!(bad.parse::<GrainCursor>(), Err(BadCursor), "{bad:?}");
+        }
+    }
+}

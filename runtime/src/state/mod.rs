@@ -1,0 +1,5 @@
+//! Persistent state: the field that a grain declares, its stored form, loading and saving.
+
+pub(crate) mod persistent;
+pub(crate) mod saving;
+pub(crate) mod stored;

@@ -1,0 +1,201 @@
+//! A hierarchical timer wheel: six levels of 64 slots, O(1) insert and cancel.
+//!
+//! Pure: it counts ticks and knows no clock. `timers` drives it. (Varghese and Lauck, 1987; the level
+//! arithmetic follows tokio's.)
+
+use super::slab::{Slab, SlabKey};
+
+const LEVELS: usize = 6;
+const SLOTS: u64 = 64;
+/// The farthest tick ahead, about 21 years at 10 ms: a slot less than the wheel has, or what is as far as that would lie
+/// in the slot of now and hide what comes before it.
+const HORIZON: u64 = (SLOTS - 1) << (6 * (LEVELS - 1));
+const NIL: u32 = u32::MAX;
+
+struct Entry<T> {
+    at: u64,
+    item: T,
+    slot: u16,
+    prev: u32,
+    next: u32,
+}
+
+pub(crate) struct Wheel<T> {
+    now: u64,
+    entries: Slab<Entry<T>>,
+    heads: Box<[u32]>,
+    occupied: [u64; LEVELS],
+}
+
+impl<T> Wheel<T> {
+    pub(crate) fn new(now: u64) -> Self {
+        Self {
+            now,
+            entries: Slab::default(),
+            heads: vec![NIL; LEVELS * SLOTS as usize].into(),
+            occupied: [0; LEVELS],
+        }
+    }
+
+    /// Arranges for `item` to come out of `advance` at tick `at`; the next tick if that has passed.
+    pub(crate) fn insert(&mut self, at: u64, item: T) -> SlabKey {
+        let at = at.clamp(self.now + 1, self.now + HORIZON);
+        let id = self.entries.insert(Entry { at, item, slot: 0, prev: NIL, next: NIL });
+        self.link(id.index);
+        id
+    }
+
+    /// Takes an entry out before it fires.
+    pub(crate) fn cancel(&mut self, id: SlabKey) -> Option<T> {
+        self.entries.get_mut(id)?;
+        self.unlink(id.index);
+        self.entries.remove(id).map(|e| e.item)
+    }
+
+    /// Moves time to `to` and returns what is due, earliest first.
+    pub(crate) fn advance(&mut self, to: u64) -> Vec<T> {
+        let mut due = Vec::new();
+        while let Some((level, slot, at)) = self.next_slot() {
+            if at > to {
+                break;
+            }
+            self.now = at;
+            let head = level * SLOTS as usize + slot;
+            let mut at_index = std::mem::replace(&mut self.heads[head], NIL);
+            self.occupied[level] &= !(1 << slot);
+            while at_index != NIL {
+                let (at, next) = (self.entry(at_index).at, self.entry(at_index).next);
+                if at <= self.now {
+                    due.extend(self.entries.remove_at(at_index).map(|e| e.item));
+                } else {
+                    self.link(at_index);
+                }
+                at_index = next;
+            }
+        }
+        self.now = self.now.max(to);
+        due
+    }
+
+    /// The tick at which `advance` has something to do.
+    pub(crate) fn next_tick(&self) -> Option<u64> {
+        self.next_slot().map(|(_, _, at)| at)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// The first occupied slot after now: lower levels come first.
+    fn next_slot(&self) -> Option<(usize, usize, u64)> {
+        (0..LEVELS).find_map(|level| {
+            let occupied = self.occupied[level];
+            if occupied == 0 {
+                return None;
+            }
+            let shift = 6 * level;
+            let now_slot = (self.now >> shift) & (SLOTS - 1);
+            let ahead =
+                u64::from(occupied.rotate_right(u32::try_from(now_slot).expect("below 64")).trailing_zeros());
+            let slot = (now_slot + ahead) & (SLOTS - 1);
+            let range = SLOTS << shift;
+            let mut at = (self.now & !(range - 1)) + (slot << shift);
+            if at <= self.now {
+                at += range;
+            }
+            Some((level, usize::try_from(slot).expect("below 64"), at))
+        })
+    }
+
+    fn link(&mut self, index: u32) {
+        let at = self.entry(index).at;
+        // The level is that of the highest digit (base 64) in which `at` differs from now.
+        let differs = (self.now ^ at) | (SLOTS - 1);
+        let level = ((63 - differs.leading_zeros() as usize) / 6).min(LEVELS - 1);
+        let slot = ((at >> (6 * level)) & (SLOTS - 1)) as usize;
+        let head = level * SLOTS as usize + slot;
+        let first = std::mem::replace(&mut self.heads[head], index);
+        if first != NIL {
+            self.entry(first).prev = index;
+        }
+        let e = self.entry(index);
+        (e.prev, e.next) = (NIL, first);
+        e.slot = u16::try_from(head).expect("384 slots");
+        self.occupied[level] |= 1 << slot;
+    }
+
+    fn unlink(&mut self, index: u32) {
+        let (prev, next, head) = {
+            let e = self.entry(index);
+            (e.prev, e.next, usize::from(e.slot))
+        };
+        if next != NIL {
+            self.entry(next).prev = prev;
+        }
+        if prev == NIL {
+            self.heads[head] = next;
+            if next == NIL {
+                self.occupied[head / SLOTS as usize] &= !(1 << (head % SLOTS as usize));
+            }
+        } else {
+            self.entry(prev).next = next;
+        }
+    }
+
+    /// One that is linked, or about to be.
+    #[inline]
+    fn entry(&mut self, index: u32) -> &mut Entry<T> {
+        self.entries.at(index).expect("links lead to entries")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// At 124 days of uptime the highest level goes on by a slot.
+    #[test]
+    fn what_is_never_due_hides_nothing() {
+        let start = (1 << (6 * (LEVELS - 1))) - 100;
+        let mut wheel = Wheel::new(start);
+        wheel.insert(u64::MAX, "never");
+        wheel.insert(start + 200, "soon");
+        assert_eq!((wheel.advance(start + 199), wheel.advance(start + 200)), (vec![], vec!["soon"]));
+    }
+
+    proptest! {
+        /// Every entry comes out exactly once, in the advance that reaches its tick, unless cancelled.
+        #[test]
+        fn fires_once_and_on_time(
+            ats in prop::collection::vec(1u64..400_000, 1..80),
+            steps in prop::collection::vec(1u64..20_000, 1..60),
+            cancelled in prop::collection::vec(any::<bool>(), 80),
+        ) {
+            let mut w = Wheel::new(17);
+            let ids: Vec<_> = ats.iter().enumerate().map(|(i, at)| w.insert(17 + at, i)).collect();
+            let mut fired = vec![None; ats.len()];
+            for (i, id) in ids.iter().enumerate() {
+                if cancelled[i] {
+                    prop_assert_eq!(w.cancel(*id), Some(i));
+                    prop_assert_eq!(w.cancel(*id), None);
+                }
+            }
+            let mut now = 17;
+            for step in steps.iter().copied().chain([500_000]) {
+                let before = now;
+                now += step;
+                for i in w.advance(now) {
+                    prop_assert!(fired[i].replace(now).is_none());
+                    prop_assert!(17 + ats[i] > before && 17 + ats[i] <= now);
+                }
+                prop_assert!(w.next_tick().is_none_or(|t| t > now));
+            }
+            for (i, f) in fired.iter().enumerate() {
+                prop_assert_eq!(f.is_some(), !cancelled[i]);
+            }
+            prop_assert_eq!(w.len(), 0);
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Shared turns: they overlap one another on the run's one task, and never an exclusive turn.
+
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use futures::{StreamExt, stream::FuturesUnordered};
+use millet_core::limits;
+use tracing::{Instrument as _, Span};
+
+use super::{
+    run::{Batch, LastTurn, NotAdmitted, admitted, has_panicked},
+    traced,
+};
+use crate::{
+    Ctx, Dispatch, Grain, Hosted,
+    activation::Activation,
+    calling::{
+        Caught,
+        parcel::{Parcel, is_reentrant},
+    },
+};
+
+/// Shared turns of one activation under way at once; more wait in the mailbox.
+const OPEN_READERS: usize = 1024;
+/// So many join in one poll; then those under way are looked at again.
+const BUDGET: usize = limits::TURN_BUDGET as usize;
+
+/// Runs shared turns, admitting more while they last, until all have ended. True if one panicked. The first
+/// runs where it is pinned: most end without waiting, and then there is nobody to join. `batch` is what the run has
+/// taken out of the mailbox.
+pub(crate) async fn readers<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &G,
+    mut lead: Pin<&mut (impl Future<Output = Read> + Send)>,
+    batch: &mut Batch<G>,
+) -> bool {
+    let mut panicked = match poll_fn(|cx| Poll::Ready(lead.as_mut().poll(cx))).await {
+        Poll::Ready(ended) => return ended.panicked,
+        Poll::Pending => false,
+    };
+    act.lay_down(batch);
+    let mut leads = true;
+    let mut open = FuturesUnordered::new();
+    poll_fn(|cx| {
+        let mut joined = 0;
+        if leads && let Poll::Ready(ended) = lead.as_mut().poll(cx) {
+            leads = false;
+            panicked |= ended.panicked;
+            if ended.woke_a_lane && !open.is_empty() {
+                // As between exclusive turns.
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+        }
+        loop {
+            match open.poll_next_unpin(cx) {
+                Poll::Ready(Some(Read { panicked: also, woke_a_lane })) => {
+                    panicked |= also;
+                    if woke_a_lane && (leads || !open.is_empty()) {
+                        cx.waker().wake_by_ref();
+                        return Poll::Pending;
+                    }
+                }
+                Poll::Ready(None) if !leads => return Poll::Ready(()),
+                Poll::Ready(None) | Poll::Pending => {
+                    let room = OPEN_READERS.saturating_sub(open.len() + usize::from(leads));
+                    let joining = join(act, (room, !panicked), cx.waker());
+                    if joining.is_empty() {
+                        return Poll::Pending;
+                    }
+                    joined += joining.len();
+                    for parcel in joining {
+                        open.push(read_turn(act, g, parcel));
+                    }
+                    if joined >= BUDGET {
+                        // Who came first is polled, and others on this thread.
+                        cx.waker().wake_by_ref();
+                        return Poll::Pending;
+                    }
+                }
+            }
+        }
+    })
+    .await;
+    act.no_more_readers();
+    panicked
+}
+
+/// A shared turn that has ended.
+pub(crate) struct Read {
+    panicked: bool,
+    woke_a_lane: bool,
+}
+
+pub(crate) async fn read_turn<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &G,
+    mut parcel: Parcel<G::Service>,
+) -> Read {
+    let name = G::Service::info(&parcel.msg).name;
+    let span = traced::begin(act, &mut parcel.head, name);
+    let ctx = Ctx::new(act.clone(), parcel.head, true);
+    shared_turn(&ctx, g, parcel.msg, span, name).await
+}
+
+/// Runs a shared turn.
+pub(crate) async fn shared_turn<G: Grain>(
+    ctx: &Ctx<G>,
+    g: &G,
+    msg: <G::Service as Hosted>::Msg,
+    span: Option<Box<Span>>,
+    name: &'static str,
+) -> Read {
+    let turn = Caught(pin!(G::Service::read(g, ctx, msg)));
+    let ended = match span {
+        None => turn.await,
+        Some(span) => Box::pin(turn.instrument(*span)).await,
+    };
+    Read { panicked: has_panicked(ctx, ended, name), woke_a_lane: ctx.wakes_a_lane() }
+}
+
+/// Shared turns that may join those under way: from the front of the mailbox up to the first exclusive
+/// one, and calls of chains that this grain waits in (they would wait for themselves behind a writer). `all`
+/// is false after a panic: only those of chains join then, or the turns under way would never end. None: nothing may join at the moment, and a waker is left for what comes.
+fn join<G: Grain>(
+    act: &Arc<Activation<G>>,
+    (room, all): (usize, bool),
+    waker: &Waker,
+) -> Vec<Parcel<G::Service>> {
+    loop {
+        let mut taken = take_readers(act, (room, all), waker).into_iter();
+        if taken.len() == 0 {
+            return Vec::new();
+        }
+        let mut joining = Vec::with_capacity(taken.len());
+        while let Some(mut parcel) = taken.next() {
+            let now = act.host.deps.clock.boottime();
+            match admitted(act, &parcel, &LastTurn::default(), now) {
+                Ok(()) => {
+                    act.mark_turn(G::Service::info(&parcel.msg).id, &mut parcel.head, now);
+                    joining.push(parcel);
+                }
+                Err(NotAdmitted::Refused(kind)) => act.refuse(parcel, kind),
+                // Nobody joins any more. What was taken goes back in its order.
+                Err(NotAdmitted::Over(_)) => {
+                    act.lay_down(&mut std::iter::once(parcel).chain(taken).collect());
+                    return joining;
+                }
+            }
+        }
+        // If all were refused, no waker has been left: look again.
+        if !joining.is_empty() {
+            return joining;
+        }
+    }
+}
+
+/// Takes the messages that may join; leaves a waker if there are none.
+fn take_readers<G: Grain>(
+    act: &Arc<Activation<G>>,
+    (room, all): (usize, bool),
+    waker: &Waker,
+) -> Vec<Parcel<G::Service>> {
+    let shared = |p: &Parcel<G::Service>| G::Service::info(&p.msg).shared;
+    let reentrant =
+        |p: &Parcel<G::Service>| shared(p) && is_reentrant(&p.head.chain, act.host.ty.as_str(), &act.key);
+    let all = all && !act.holds_readers_up();
+    act.more_readers(waker, |laid_down, queue| {
+        let mut joining = Vec::new();
+        while all && joining.len() < room && laid_down.front().is_some_and(shared) {
+            joining.extend(laid_down.pop_front());
+        }
+        if all && laid_down.is_empty() {
+            let front = queue.iter().take(room - joining.len()).take_while(|p| shared(p)).count();
+            joining.extend(queue.drain(..front));
+        }
+        let mut at = 0;
+        while at < laid_down.len() {
+            if reentrant(&laid_down[at]) { joining.extend(laid_down.remove(at)) } else { at += 1 }
+        }
+        if queue.iter().any(reentrant) {
+            joining.extend(queue.extract_if(.., |p| reentrant(p)));
+        }
+        joining
+    })
+}

@@ -1,0 +1,401 @@
+//! A run: from the message that wakes an activation until both its lanes are empty.
+//!
+//! The run owns the grain, so that nothing a caller does can drop a turn half-way. Exclusive turns run
+//! alone; shared turns overlap one another on this one task and never an exclusive one.
+
+use std::{
+    cell::Cell,
+    collections::VecDeque,
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Poll, Waker},
+};
+
+use millet_core::{
+    BootTime, BoxFuture, ErrorKind, RequestId,
+    control::{Rule, off},
+    limits,
+    world::Spawner,
+};
+use tracing::{Instrument as _, Span};
+
+use super::{
+    readers::{read_turn, readers, shared_turn},
+    system_lane::system_lane,
+    traced,
+};
+use crate::{
+    Ctx, Dispatch, EndReason, Grain, Hosted,
+    activation::{
+        Activation, Next,
+        fence::{Standing, attended, frozen},
+        panics::answer_panic,
+    },
+    calling::{
+        Caught, Panic,
+        parcel::{Blocker, FirstPoll, Head, Parcel},
+    },
+    life,
+    together::woke,
+};
+
+pub(crate) type Batch<G> = VecDeque<Parcel<<G as Grain>::Service>>;
+
+thread_local! {
+    /// First polls of runs on this thread's stack.
+    static DEPTH: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Starts a run. Its first poll may happen here; whatever is not ready then goes to the spawner.
+#[inline]
+pub(crate) fn start<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    grain: Option<Box<G>>,
+    first: Option<Parcel<G::Service>>,
+    poll: FirstPoll<'_>,
+) {
+    if spawner.is_elsewhere() {
+        start_away(act, spawner, grain, first, poll);
+    } else {
+        start_here(act, spawner, grain, first, poll);
+    }
+}
+
+/// On a thread of somebody else: a timer that the turn starts must not end with that one's runtime.
+#[cold]
+fn start_away<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    grain: Option<Box<G>>,
+    first: Option<Parcel<G::Service>>,
+    poll: FirstPoll<'_>,
+) {
+    let mut all = Some((act, grain, first));
+    spawner.within(&mut || {
+        if let Some((act, grain, first)) = all.take() {
+            start_here(act, spawner, grain, first, poll);
+        }
+    });
+}
+
+#[inline]
+fn start_here<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    grain: Option<Box<G>>,
+    first: Option<Parcel<G::Service>>,
+    poll: FirstPoll<'_>,
+) {
+    let depth = DEPTH.get();
+    let now = match poll {
+        FirstPoll::Inline(now) if depth < limits::INLINE_DEPTH => now,
+        FirstPoll::Inline(_) | FirstPoll::Spawned => {
+            woke();
+            return spawner.spawn("grain-run", later(act, grain, first));
+        }
+        FirstPoll::With(others) => return others.add(later(act, grain, first)),
+    };
+    DEPTH.set(depth + 1);
+    let rest = match (grain, first) {
+        (Some(g), Some(parcel)) if may_run(&act, &parcel, now) => {
+            polled(Box::pin(alone(act, g, parcel, now)))
+        }
+        (grain, first) => polled(Box::pin(run(act, grain, first))),
+    };
+    DEPTH.set(depth);
+    if let Some(rest) = rest {
+        woke();
+        spawner.spawn("grain-run", rest);
+    }
+}
+
+/// A run that somebody else polls.
+fn later<G: Grain>(
+    act: Arc<Activation<G>>,
+    grain: Option<Box<G>>,
+    first: Option<Parcel<G::Service>>,
+) -> BoxFuture<'static, ()> {
+    match (grain, first) {
+        // More tells follow one, as a rule, and nobody has to hear of it before those.
+        (Some(g), Some(parcel)) if !parcel.head.one_way => Box::pin(async move {
+            let now = act.host.deps.clock.boottime();
+            if may_run(&act, &parcel, now) {
+                return alone(act, g, parcel, now).await;
+            }
+            Box::pin(run(act, Some(g), Some(parcel))).await;
+        }),
+        (grain, first) => Box::pin(run(act, grain, first)),
+    }
+}
+
+/// Polls a run for the first time; what is left of it.
+#[inline]
+fn polled(mut run: Pin<Box<impl Future<Output = ()> + Send + 'static>>) -> Option<BoxFuture<'static, ()>> {
+    let polled = run.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    polled.is_pending().then_some(run as _)
+}
+
+/// A turn that finds its grain idle. Most are over within the first poll, and so this has room for one turn
+/// and nothing else; whatever follows is `turns`'. The entry check was made at `now`.
+fn alone<G: Grain>(
+    act: Arc<Activation<G>>,
+    mut g: Box<G>,
+    mut parcel: Parcel<G::Service>,
+    now: BootTime,
+) -> impl Future<Output = ()> + Send {
+    let info = G::Service::info(&parcel.msg);
+    act.mark_turn(info.id, &mut parcel.head, now);
+    let span = traced::begin(&act, &mut parcel.head, info.name);
+    let (shared, msg) = (info.shared, parcel.msg);
+    let ctx = Ctx::new(act, parcel.head, shared);
+    async move {
+        let panicked = if shared {
+            let lead = pin!(shared_turn(&ctx, &g, msg, span, info.name));
+            let mut none = Batch::<G>::new();
+            let turns = pin!(readers(ctx.activation(), &g, lead, &mut none));
+            attended(ctx.activation(), turns, || ()).await
+        } else {
+            let turn = pin!(exclusive_turn(&ctx, &mut g, msg, span, info.name));
+            attended(ctx.activation(), turn, || ()).await
+        };
+        let act = ctx.activation();
+        if let Some(end) = ended(act, panicked) {
+            return Box::pin(life::finish(act, g, end)).await;
+        }
+        if let Some(g) = act.rest(g) {
+            let last = LastTurn(Some((info.name, now)));
+            Box::pin(turns(ctx, g, Batch::<G>::new(), last)).await;
+        }
+    }
+}
+
+/// Brings the grain to life if it is not, and runs until both lanes are empty.
+async fn run<G: Grain>(
+    act: Arc<Activation<G>>,
+    grain: Option<Box<G>>,
+    mut first: Option<Parcel<G::Service>>,
+) {
+    if let Some(g) = grain {
+        let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
+        return turns(ctx, g, Batch::<G>::from_iter(first), LastTurn::default()).await;
+    }
+    let mut lay_down = || act.lay_down(&mut first.take().into_iter().collect());
+    let born = attended(&act, pin!(life::birth(&act)), &mut lay_down).await;
+    if born.is_err() {
+        lay_down();
+    }
+    match (born, first) {
+        (Err(end), _) => Box::pin(life::stillborn(&act, end)).await,
+        (Ok((g, now)), Some(parcel)) if may_run(&act, &parcel, now) => {
+            act.note_taken(0);
+            alone(act, g, parcel, now).await;
+        }
+        (Ok((g, _)), first) => {
+            let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
+            Box::pin(turns(ctx, g, Batch::<G>::from_iter(first), LastTurn::default())).await;
+        }
+    }
+}
+
+/// Turn after turn until both lanes are empty, or the activation is over.
+async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, mut last: LastTurn) {
+    let mut budget = limits::TURN_BUDGET;
+    // Whoever heard the turn before this run may wait on this thread, too.
+    let (mut told, mut woke_a_lane) = (false, last.0.is_some());
+    let end = loop {
+        let act = ctx.activation();
+        if act.has_system() {
+            lane_first(&mut woke_a_lane).await;
+            act.lay_down(&mut batch);
+            if let Err(end) = attended(act, Box::pin(system_lane(act, &mut g)).as_mut(), || ()).await {
+                break end;
+            }
+            spend(&mut budget).await;
+        }
+        if batch.is_empty() {
+            if act.wants_to_quit() && act.may_be_collected(0, 0) {
+                break EndReason::Requested;
+            }
+            match act.refill(g, &mut batch, told) {
+                Next::Idle => return,
+                Next::More(back) => g = back,
+                Next::Nothing(back) => {
+                    // Whoever tells one thing after the other is telling the next: going to sleep and being
+                    // woken for it costs more than its turn.
+                    (g, told) = (back, false);
+                    once_more().await;
+                }
+            }
+        }
+        if !batch.is_empty() {
+            lane_first(&mut woke_a_lane).await;
+        }
+        let Some(mut parcel) = batch.pop_front() else { continue };
+        act.note_taken(batch.len());
+        let now = act.host.deps.clock.boottime();
+        match admitted(act, &parcel, &last, now) {
+            Ok(()) => {}
+            Err(NotAdmitted::Refused(kind)) => {
+                act.refuse(parcel, kind);
+                spend(&mut budget).await;
+                continue;
+            }
+            Err(NotAdmitted::Over(end)) => {
+                batch.push_front(parcel);
+                break end;
+            }
+        }
+        let info = G::Service::info(&parcel.msg);
+        act.mark_turn(info.id, &mut parcel.head, now);
+        // Not of the message that began the run: one alone is no stream.
+        told = parcel.head.one_way && last.0.is_some();
+        woke_a_lane = parcel.head.wakes_a_lane();
+        last = LastTurn(Some((info.name, now)));
+        let panicked = if info.shared {
+            let lead = pin!(read_turn(act, &g, parcel));
+            attended(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
+        } else {
+            let span = traced::begin(act, &mut parcel.head, info.name);
+            ctx.next(parcel.head);
+            let turn = pin!(exclusive_turn(&ctx, &mut g, parcel.msg, span, info.name));
+            let act = ctx.activation();
+            attended(act, turn, || act.lay_down(&mut batch)).await
+        };
+        if let Some(end) = ended(ctx.activation(), panicked) {
+            break end;
+        }
+        spend(&mut budget).await;
+    };
+    ctx.activation().lay_down(&mut batch);
+    Box::pin(life::finish(ctx.activation(), g, end)).await;
+}
+
+/// A lane that the last turn woke waits where no other thread can take it over, and the next turn may be a long one.
+#[inline]
+async fn lane_first(woken: &mut bool) {
+    if std::mem::take(woken) {
+        once_more().await;
+    }
+}
+
+/// Others on this thread go first after so many turns and refusals.
+#[inline]
+async fn spend(budget: &mut u32) {
+    *budget -= 1;
+    if *budget == 0 {
+        *budget = limits::TURN_BUDGET;
+        tokio::task::yield_now().await;
+    }
+}
+
+/// After a turn: why the activation is over, if it is.
+fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
+    act.between_turns();
+    if panicked {
+        Some(EndReason::Panicked)
+    } else if act.is_broken() {
+        Some(EndReason::SaveFailed)
+    } else {
+        None
+    }
+}
+
+/// Runs an exclusive turn; true if it panicked.
+async fn exclusive_turn<G: Grain>(
+    ctx: &Ctx<G>,
+    g: &mut G,
+    msg: <G::Service as Hosted>::Msg,
+    span: Option<Box<Span>>,
+    name: &'static str,
+) -> bool {
+    let turn = Caught(pin!(G::Service::write(g, ctx, msg)));
+    let ended = match span {
+        _ if off(Rule::OwnTurn) => callers_own(ctx.deadline_left(), turn).await,
+        None => turn.await,
+        Some(span) => Box::pin(turn.instrument(*span)).await,
+    };
+    has_panicked(ctx, ended, name)
+}
+
+/// Whether a turn panicked, which is answered here.
+pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
+    let Err(panic) = ended else { return false };
+    answer_panic(ctx.activation(), panic, name);
+    true
+}
+
+/// Lets other tasks of this worker go first. Unlike tokio's `yield_now`, any worker may go on with it.
+pub(crate) async fn once_more() {
+    let mut asked = false;
+    poll_fn(|cx| match std::mem::replace(&mut asked, true) {
+        true => Poll::Ready(()),
+        false => {
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }
+    })
+    .await;
+}
+
+/// A turn that ends with its caller, half-way: what the control `OwnTurn` does without the rule.
+async fn callers_own<E>(
+    left: std::time::Duration,
+    turn: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    tokio::time::timeout(left, turn).await.unwrap_or(Ok(()))
+}
+
+/// The last turn of this run: what kept a call waiting past its deadline.
+#[derive(Default)]
+pub(crate) struct LastTurn(Option<(&'static str, BootTime)>);
+
+/// Why a turn does not start.
+pub(crate) enum NotAdmitted {
+    /// The message is to be answered with this.
+    Refused(ErrorKind),
+    /// The activation is over; the message did not run.
+    Over(EndReason),
+}
+
+/// A message that finds its grain idle may start at once: nothing but calls is to be done, and the entry check
+/// is passed.
+#[inline]
+fn may_run<G: Grain>(act: &Activation<G>, parcel: &Parcel<G::Service>, now: BootTime) -> bool {
+    act.has_nothing_else() && now < parcel.head.deadline && act.standing_at(now) == Standing::Valid
+}
+
+/// The entry check: held, session valid, deadline not past. `now` was read just before.
+#[inline]
+pub(crate) fn admitted<G: Grain>(
+    act: &Activation<G>,
+    parcel: &Parcel<G::Service>,
+    last: &LastTurn,
+    now: BootTime,
+) -> Result<(), NotAdmitted> {
+    match act.standing_at(now) {
+        Standing::Valid if now < parcel.head.deadline => Ok(()),
+        Standing::Valid => Err(NotAdmitted::Refused(too_late(act, last, now))),
+        Standing::Ended => Err(NotAdmitted::Over(lost(act))),
+        Standing::Frozen => Err(NotAdmitted::Refused(frozen())),
+    }
+}
+
+#[cold]
+fn too_late<G: Grain>(act: &Activation<G>, last: &LastTurn, now: BootTime) -> ErrorKind {
+    act.host.meter.expired.add(1);
+    let blocker = last.0.map(|(what, since)| {
+        Blocker { grain: act.id(), what, busy_for: now.since(since), alone_since: None }.to_string()
+    });
+    ErrorKind::DeadlineExceeded { blocker }
+}
+
+/// Why a right has gone.
+pub(crate) fn lost<G: Grain>(act: &Activation<G>) -> EndReason {
+    if act.born.get().is_some_and(|b| b.session.is_dead()) {
+        EndReason::SessionEnded
+    } else {
+        EndReason::Outranked
+    }
+}

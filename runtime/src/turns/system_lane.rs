@@ -1,0 +1,124 @@
+//! What a run does beside calls: timers, results of spawned work, flushes, ends. It goes ahead of calls.
+
+use std::sync::Arc;
+
+use millet_core::BoxFuture;
+
+use super::run::lost;
+use crate::{
+    Ctx, EndReason, Grain,
+    activation::{
+        Activation,
+        cold::System,
+        fence::Standing,
+        panics::{answer_panic, let_go},
+        reading,
+    },
+    calling::{caught, parcel::Head},
+    state::saving,
+};
+
+/// So many turns that nobody called for go ahead of a call that waits.
+const AHEAD: usize = 16;
+
+/// Works off the system lane, or the first [`AHEAD`] of it. The run has laid down what it has taken out of the mailbox.
+/// An error ends the activation.
+pub(crate) async fn system_lane<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), EndReason> {
+    let mut items = act.take_system(AHEAD);
+    while let Some(item) = items.pop_front() {
+        if matches!(item, System::Collect) && items.iter().any(|other| !matches!(other, System::Collect)) {
+            // What came with it would be lost, and may come with it each time.
+            items.push_back(item);
+            continue;
+        }
+        if let Err(end) = system_item(act, g, item).await {
+            for item in items {
+                match item {
+                    System::End(_, guard) => act.keep_guard(guard),
+                    other => drop(let_go(act, other)),
+                }
+            }
+            return Err(end);
+        }
+    }
+    Ok(())
+}
+
+async fn system_item<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &mut G,
+    item: System<G>,
+) -> Result<(), EndReason> {
+    match item {
+        System::End(reason, guard) => {
+            act.keep_guard(guard);
+            Err(reason)
+        }
+        System::Move(to) => {
+            act.set_destination(to);
+            Err(EndReason::Migrated)
+        }
+        System::Look(look) => {
+            reading::show(act, g, look);
+            Ok(())
+        }
+        System::Collect => {
+            let now = act.host.deps.clock.boottime();
+            let idle = act.host.idle_ms.is_some_and(|idle| act.may_be_collected(act.host.deps.ms(now), idle));
+            if idle && act.standing_at(now) == Standing::Valid {
+                return Err(EndReason::Idle);
+            }
+            // Looked at again after another idle period, so that a sweep gets to others.
+            act.touch(now);
+            Ok(())
+        }
+        System::Flush => {
+            act.flush_fired();
+            may_start(act).await?;
+            saving::flush(act, g).await.map_err(|_| EndReason::SaveFailed)
+        }
+        System::WorkPanicked(panic) => {
+            answer_panic(act, panic, "(spawned work)");
+            Err(EndReason::Panicked)
+        }
+        System::Continue(work) => {
+            may_start(act).await?;
+            background_turn(act, g, work).await
+        }
+        System::Tick(id) => {
+            // It may be cancelled while it waits.
+            may_start(act).await?;
+            let Some(due) = act.timer_due(id) else { return Ok(()) };
+            let turn = background_turn(act, g, |g, ctx| (due.fire)(g, ctx)).await;
+            let panicked = act.rearm(id, due).is_some_and(|fire| let_go(act, fire));
+            if panicked { turn.and(Err(EndReason::Panicked)) } else { turn }
+        }
+    }
+}
+
+/// A turn that nobody called for; saves what it changed.
+async fn background_turn<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &mut G,
+    work: impl for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send,
+) -> Result<(), EndReason> {
+    let now = act.host.deps.clock.boottime();
+    act.mark_background(now);
+    let ctx = Ctx::new(act.clone(), Head::background(now, act.host.deps.fresh_request()), false);
+    // Within: a continuation that is no future runs when it is called.
+    let ran = caught(async { work(g, &ctx).await }).await;
+    act.between_turns();
+    if let Err(panic) = ran {
+        answer_panic(act, panic, "(timer or continuation)");
+        return Err(EndReason::Panicked);
+    }
+    if act.is_broken() {
+        return Err(EndReason::SaveFailed);
+    }
+    saving::settle(act, g, ctx.deadline()).await.map_err(|_| EndReason::SaveFailed)
+}
+
+/// No turn starts in a frozen session.
+async fn may_start<G: Grain>(act: &Activation<G>) -> Result<(), EndReason> {
+    if act.standing() == Standing::Valid || act.thawed().await { Ok(()) } else { Err(lost(act)) }
+}

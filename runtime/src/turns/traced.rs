@@ -1,0 +1,53 @@
+//! Spans of turns, on demand: a call whose request context has a sampled `traceparent` runs in a span of its
+//! own, and the calls that its turn makes name that span as theirs. Calls without one, which are most, cost a
+//! look at whether there is a context.
+
+use std::sync::Arc;
+
+use millet_core::trace::{TRACEPARENT, TRACESTATE, TraceParent};
+use tracing::Span;
+
+use crate::{Grain, activation::Activation, calling::parcel::Head};
+
+/// The target of the spans: whoever records them asks for it.
+pub const TARGET: &str = "millet::turn";
+
+/// The span of a turn that is about to start, if its caller traces and somebody records. What the turn
+/// calls is below it. Boxed: most turns have none, and need no room for it.
+#[inline]
+pub(crate) fn begin<G: Grain>(
+    act: &Activation<G>,
+    head: &mut Head,
+    method: &'static str,
+) -> Option<Box<Span>> {
+    if head.context.is_some() { below(act, head, method) } else { None }
+}
+
+#[cold]
+fn below<G: Grain>(act: &Activation<G>, head: &mut Head, method: &'static str) -> Option<Box<Span>> {
+    let caller = TraceParent::of(head.context.as_ref()?).filter(TraceParent::is_sampled)?;
+    if !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
+        return None;
+    }
+    let state = head.context.as_ref()?.iter().find(|(name, _)| name == TRACESTATE).map(|(_, state)| &**state);
+    let own = caller.at(act.host.deps.entropy.next_u64().max(1));
+    let span = tracing::info_span!(
+        target: TARGET,
+        parent: None,
+        "turn",
+        grain = %act.id(),
+        method,
+        session = act.session().map(|s| s.0),
+        trace_id = %format_args!("{:032x}", own.trace),
+        span_id = %format_args!("{:016x}", own.span),
+        parent_id = %format_args!("{:016x}", caller.span),
+        trace_state = state,
+    );
+    head.context
+        .as_mut()
+        .map(Arc::make_mut)?
+        .iter_mut()
+        .filter(|(name, _)| name == TRACEPARENT)
+        .for_each(|(_, value)| *value = own.to_string());
+    Some(Box::new(span))
+}
