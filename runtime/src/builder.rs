@@ -17,10 +17,12 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Grain, GrainOptions, Runtime,
-    activation::host::{AnyHost, Deliver, Host},
-    calling::road::{Road, Roads},
-    deps::{Deps, Hosts},
+    activation::host::Host,
+    calling::road::{Deliver, Road, Roads},
+    deps::Deps,
+    hosts::AnyHost,
     metrics::stats::Counters,
+    runtime::Hosts,
     stripe::STRIPES,
     time::timers::Timers,
 };

@@ -10,7 +10,7 @@ use std::{
 };
 
 use millet_core::{
-    BootTime, Clock, GrainType, RequestId,
+    BootTime, Clock, RequestId,
     store::StateStore,
     world::{Entropy, Spawner},
 };
@@ -18,9 +18,7 @@ use millet_directory::Owners;
 use tokio::sync::Semaphore;
 
 use crate::{
-    Hosted,
-    activation::host::AnyHost,
-    calling::road::{Road, Roads},
+    calling::road::Roads,
     metrics::stats::Counters,
     stripe::{Apart, STRIPES, stripe},
     time::timers::Timers,
@@ -45,12 +43,6 @@ pub(crate) struct Deps {
     pub(crate) roads: OnceLock<Vec<Weak<Roads>>>,
 }
 
-/// The hosted types of a runtime.
-#[derive(Default)]
-pub(crate) struct Hosts {
-    pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<dyn AnyHost>>,
-}
-
 impl Deps {
     /// Milliseconds since this runtime's start; wraps after 49 days, used for differences only.
     #[inline]
@@ -67,14 +59,5 @@ impl Deps {
         let n = self.requests[stripe].0.fetch_add(1, Ordering::Relaxed);
         let n = n.wrapping_mul(STRIPES as u64) | stripe as u64;
         RequestId((u128::from(self.request_prefix) << 64) | u128::from(n))
-    }
-
-    /// The road to the grains of a service, hosted here or not.
-    pub(crate) fn road<S: Hosted>(self: &Arc<Self>) -> Arc<Road<S>> {
-        match self.roads.get().and_then(|roads| roads[stripe()].upgrade()) {
-            Some(roads) => roads.of(self),
-            // The runtime has ended, or has not begun.
-            None => Arc::new(Road::foreign(self)),
-        }
     }
 }

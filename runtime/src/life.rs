@@ -11,61 +11,32 @@ use millet_directory::Claim;
 use crate::{
     Create, Ctx, EndReason, Grain,
     activation::{
-        Activation, Born,
-        cold::Cold,
-        fence::{Standing, attended},
+        Activation, Batch, Born, Stillborn,
+        cold::{Destination, Remains},
+        fence::{attended, lost},
         host::Host,
-        panics::{answer_panic, let_go, said},
+        panics::answer_panic,
         phase::Event,
+        slots::Slot,
     },
     calling::{
-        Caught, caught, caught_now,
+        origin::Standing,
         parcel::{FirstPoll, Head},
     },
     grain::create::CannotCreate,
-    operate::{orders, steer::Destination},
-    state::{persistent::Slot, saving, saving::LoadError},
-    turns::{
-        run,
-        run::{Batch, lost},
-    },
+    state::{edit, loading, loading::LoadError, saving},
+    turns::run,
+    unwind::{Caught, caught, caught_now, said},
 };
-
-/// Why an activation did not come to life.
-pub(crate) enum Stillborn {
-    /// No claim: the grain is elsewhere, or nothing is known.
-    Refused(ErrorKind),
-    /// The claim was lost while loading.
-    Fenced,
-    /// The store did not answer.
-    Unavailable(String),
-    /// The grain's own code or state failed.
-    Failed(String),
-    Panicked(String),
-}
-
-/// What an ended activation leaves behind: the guards of those who wait for its end, continuations that
-/// never ran.
-pub(crate) struct Remains<G: Grain>(pub(crate) Option<Box<Cold<G>>>);
-
-impl<G: Grain> Remains<G> {
-    /// Continuations first; then those who wait hear of the end.
-    fn let_go(self, act: &Activation<G>) {
-        let Some(mut cold) = self.0 else { return };
-        for item in cold.system.drain(..) {
-            let_go(act, item);
-        }
-    }
-}
 
 /// Claims, creates, loads and activates. With the grain comes the time at which its right was last looked at.
 pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), Stillborn> {
     let host = &act.host;
     let made = made(act).await;
     let (mut g, visited) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
-    orders::carry_out(act, &mut *g).await?;
+    edit::carry_out(act, &mut *g).await?;
     if !visited.is_empty() {
-        Box::pin(saving::load(act, &mut *g, &visited)).await.map_err(|e| match e {
+        Box::pin(loading::load(act, &mut *g, &visited)).await.map_err(|e| match e {
             LoadError::Fenced => Stillborn::Fenced,
             LoadError::Unavailable(why) => Stillborn::Unavailable(why),
             LoadError::Unusable(why) => Stillborn::Failed(why),

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use millet_core::{
     BootTime, BoxFuture, Call, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key, Outcome,
-    PlatformError, ServiceInfo, SessionId, ShardId,
+    PlatformError, ServiceInfo, SessionId, ShardId, limits,
 };
 use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
@@ -13,11 +13,17 @@ use crate::{
     Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
     activation::cold::EndGuard,
     calling::road::Roads,
-    deps::{Deps, Hosts},
-    hosts::dispatch::failed,
+    deps::Deps,
+    hosts::{AnyHost, dispatch::failed},
     stripe::stripe,
     together::Together,
 };
+
+/// The hosted types of a runtime.
+#[derive(Default)]
+pub(crate) struct Hosts {
+    pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<dyn AnyHost>>,
+}
 
 /// The grains of one node. Dropping it lets go of every activation, without saving.
 pub struct Runtime {
@@ -196,6 +202,20 @@ impl Runtime {
             if tokio::time::timeout(wait, &mut gone).await.is_ok() {
                 return 0;
             }
+        }
+    }
+}
+
+/// Between two looks whether all have left.
+const LOOK: Duration = Duration::from_millis(10);
+
+impl Runtime {
+    /// Waits until no tell is on its way to another node: for a node that leaves.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn tells_sent(&self) {
+        while self.deps.tells.available_permits() < limits::TELLS {
+            tokio::time::sleep(LOOK).await;
         }
     }
 }

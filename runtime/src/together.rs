@@ -9,14 +9,13 @@
 use std::{
     cell::{Cell, RefCell},
     collections::VecDeque,
+    future::poll_fn,
     sync::Arc,
-    task::{Context, Waker},
+    task::{Context, Poll, Waker},
 };
 
 use millet_core::{BoxFuture, limits, world::Spawner};
 use parking_lot::Mutex;
-
-use crate::turns::run::once_more;
 
 /// Runs that nobody has polled.
 type Runs = Mutex<VecDeque<BoxFuture<'static, ()>>>;
@@ -87,4 +86,17 @@ async fn work_off(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
         // What else this thread has to do comes first, then.
         once_more().await;
     }
+}
+
+/// Lets other tasks of this worker go first. Unlike tokio's `yield_now`, any worker may go on with it.
+pub(crate) async fn once_more() {
+    let mut asked = false;
+    poll_fn(|cx| match std::mem::replace(&mut asked, true) {
+        true => Poll::Ready(()),
+        false => {
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }
+    })
+    .await;
 }

@@ -9,17 +9,28 @@ use std::{
 };
 
 use futures::future::AbortHandle;
-use millet_core::{BootTime, BoxFuture};
+use millet_core::{BootTime, BoxFuture, SessionId};
+use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use super::reading::Look;
+use super::{Activation, Batch, panics::let_go};
 use crate::{
     Ctx, EndReason, Grain,
-    calling::Panic,
-    operate::steer::Destination,
     time::slab::{Slab, SlabKey},
-    turns::run::Batch,
+    unwind::Panic,
 };
+
+/// Who looks at the states of a grain.
+pub(crate) type Look = oneshot::Sender<Shown>;
+
+/// The states of one activation, as they are shown to an operator.
+#[derive(Default)]
+pub(crate) struct Shown {
+    /// Name and JSON of every state that can be shown.
+    pub(crate) states: Vec<(&'static str, String)>,
+    /// What cannot, and why; what differs from the store.
+    pub(crate) notes: Vec<String>,
+}
 
 /// Work spawned by one activation and not finished, and timers it has; more are refused.
 pub(crate) const OFF_TURN: usize = 1024;
@@ -112,5 +123,35 @@ impl<G: Grain> Cold<G> {
             && self.guards.is_empty()
             && self.flush.is_none()
             && self.no_work.is_none()
+    }
+}
+
+/// What an ended activation leaves behind: the guards of those who wait for its end, continuations that
+/// never ran.
+pub(crate) struct Remains<G: Grain>(pub(crate) Option<Box<Cold<G>>>);
+
+impl<G: Grain> Remains<G> {
+    /// Continuations first; then those who wait hear of the end.
+    pub(crate) fn let_go(self, act: &Activation<G>) {
+        let Some(mut cold) = self.0 else { return };
+        for item in cold.system.drain(..) {
+            let_go(act, item);
+        }
+    }
+}
+
+/// Where the lease of an activation goes when it has ended, and who hears of it.
+pub(crate) struct Destination {
+    pub(crate) to: SessionId,
+    /// Gets what will be known of the lease. Dropped where the activation ends in another way.
+    pub(crate) told: oneshot::Sender<BoxFuture<'static, HandedTo>>,
+}
+
+impl<G: Grain> Activation<G> {
+    pub(crate) fn set_destination(&self, to: Destination) {
+        self.inner.lock().cold().destination = Some(to);
+    }
+    pub(crate) fn take_destination(&self) -> Option<Destination> {
+        self.inner.lock().cold.as_mut()?.destination.take()
     }
 }

@@ -2,7 +2,6 @@
 //! session and a fresh clock read, never stored (R12). And what ends its right for good.
 
 use std::{
-    collections::VecDeque,
     future::poll_fn,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering},
@@ -10,32 +9,18 @@ use std::{
 };
 
 use millet_core::{
-    BootTime, BoxFuture, ErrorKind, SessionId,
+    BootTime, BoxFuture, SessionId,
     control::{Point, Rule, off, reached},
 };
 
-use super::{Activation, Inner};
+use super::Activation;
 use crate::{
-    Grain,
-    calling::parcel::{FirstPoll, Parcel, calls_of},
+    EndReason, Grain,
+    calling::{
+        origin::{Fence, Standing, frozen},
+        parcel::{FirstPoll, Parcel, calls_of},
+    },
 };
-
-/// Whether the outputs of an activation may leave now. Always computed, never stored (R12).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
-    /// Its session is valid.
-    Valid,
-    /// Its session is past its local deadline and not known to be dead: wait (R4).
-    Frozen,
-    /// Its right has ended: outputs are dropped.
-    Ended,
-}
-
-/// What a call hears that comes to a frozen session.
-#[cold]
-pub(crate) fn frozen() -> ErrorKind {
-    ErrorKind::Unavailable { what: "this node's session is frozen".into() }
-}
 
 /// Its right has gone: nothing starts, nothing leaves, whatever its session says.
 const REVOKED: u8 = 2;
@@ -119,20 +104,6 @@ impl<G: Grain> Activation<G> {
         any
     }
 
-    /// The calls that wait for their turn, where others than the run can reach them.
-    pub(crate) fn take_calls(&self) -> Vec<Parcel<G::Service>> {
-        let mut inner = self.inner.lock();
-        let Inner { queue, cold, .. } = &mut *inner;
-        match cold.as_mut().filter(|cold| !cold.laid_down.is_empty()) {
-            None => calls_of(&mut VecDeque::new(), queue.waiting()),
-            Some(cold) => {
-                let calls = calls_of(&mut cold.laid_down, queue.waiting());
-                self.note_taken(cold.laid_down.len());
-                calls
-            }
-        }
-    }
-
     fn fenced(&self) -> bool {
         self.host.meter.fenced_outputs.add(1);
         false
@@ -197,17 +168,20 @@ pub(crate) async fn attended<G: Grain, T>(
     .await
 }
 
-/// An activation without its type: what its outputs are checked against after they have left the turn.
-pub(crate) trait Fence: Send + Sync {
-    fn now(&self) -> Standing;
-    fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
-}
-
 impl<G: Grain> Fence for Activation<G> {
     fn now(&self) -> Standing {
         self.standing()
     }
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
         Box::pin(async move { self.may_leave(until).await })
+    }
+}
+
+/// Why a right has gone.
+pub(crate) fn lost<G: Grain>(act: &Activation<G>) -> EndReason {
+    if act.born.get().is_some_and(|b| b.session.is_dead()) {
+        EndReason::SessionEnded
+    } else {
+        EndReason::Outranked
     }
 }

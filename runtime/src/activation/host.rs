@@ -2,7 +2,6 @@
 //! right has gone.
 
 use std::{
-    any::{Any, TypeId},
     collections::HashSet,
     sync::{
         Arc, Weak,
@@ -11,51 +10,30 @@ use std::{
     time::Duration,
 };
 
-use millet_core::{
-    BootTime, BoxFuture, ErrorKind, GrainId, GrainType, Grant, Key, MethodId, MethodInfo, Service, SessionId,
-    ShardId,
-    hash::{key_hash, shard_of},
-    model::Ownership,
-};
-use millet_directory::Answers;
+use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
 use parking_lot::Mutex;
 
 use super::{
-    Activation, NotTaken,
-    catalog::{Catalog, PARTS},
-    cold::{EndGuard, System},
-    failures::Failures,
-    fence::frozen,
-    panics::answer_panic,
+    Activation, catalog::Catalog, failures::Failures, lanes::NotTaken, orders::Orders, slots::Slot,
     trouble::Troubles,
 };
 use crate::{
-    EndReason, Grain, GrainOptions, Hosted, RuntimeStats, TypeFigures,
+    Grain, GrainOptions,
     calling::{
-        caught_now,
+        origin::frozen,
         parcel::{Blocker, FirstPoll, Parcel},
+        road::{Activate, Deliver, NotDelivered, Undelivered},
     },
     deps::Deps,
-    grain::create::Source,
-    hosts::inspected::Inspected,
-    life,
     metrics::measure::Meter,
-    operate::orders::{Ordered, Orders},
-    state::persistent::Slot,
-    time::timers::{Timed, What},
-    together::Together,
     turns::run,
 };
 
-/// Activations a sweep ends per part and tick; the rest waits for the next round.
-const SWEPT_AT_ONCE: usize = 64;
-/// Parts of the catalog per sweep: a round takes [`PARTS`] / this sweeps.
-const PARTS_AT_ONCE: usize = 16;
 /// Keys remembered whose last write has an unknown outcome; beyond it every activation of the type opens.
 const UNSETTLED: usize = 16_384;
 
 pub(crate) struct Host<G: Grain> {
-    me: Weak<Self>,
+    pub(crate) me: Weak<Self>,
     pub(crate) ty: GrainType,
     pub(crate) options: GrainOptions,
     pub(crate) idle_ms: Option<u32>,
@@ -63,46 +41,14 @@ pub(crate) struct Host<G: Grain> {
     pub(crate) catalog: Catalog<G>,
     pub(crate) meter: Meter,
     numbers: AtomicU32,
-    slots: Mutex<Vec<(String, Arc<Slot>)>>,
+    pub(crate) slots: Mutex<Vec<(String, Arc<Slot>)>>,
     pub(crate) troubles: Mutex<Troubles>,
-    troubled: AtomicUsize,
+    pub(crate) troubled: AtomicUsize,
     pub(crate) failures: Mutex<Failures>,
     pub(crate) orders: Orders,
     unsettled: Mutex<HashSet<Key>>,
     all_unsettled: AtomicBool,
-    swept: AtomicUsize,
-}
-
-/// Who may be made to take a message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Activate {
-    /// An activation is made if there is none.
-    Yes,
-    /// Only where the directory would put the grain here.
-    IfPreferred,
-}
-
-/// Why a message was not taken.
-pub(crate) enum NotDelivered {
-    /// Not active here, and not to be activated here.
-    Elsewhere,
-    /// It will not run.
-    Refused(ErrorKind),
-}
-
-/// A message that was not taken, and why.
-pub(crate) type Undelivered<S> = Box<(NotDelivered, Parcel<S>)>;
-
-/// The way to grains of a service on this node, blind to the type that implements them.
-pub(crate) trait Deliver<S: Hosted>: Send + Sync {
-    fn deliver(
-        &self,
-        key: &Key,
-        parcel: Parcel<S>,
-        poll: FirstPoll<'_>,
-        activate: Activate,
-    ) -> Result<(), Undelivered<S>>;
-    fn blocker(&self, key: &Key) -> Option<Blocker>;
+    pub(crate) swept: AtomicUsize,
 }
 
 impl<G: Grain> Host<G> {
@@ -238,7 +184,7 @@ impl<G: Grain> Host<G> {
         out
     }
 
-    fn in_quarantine(&self) -> usize {
+    pub(crate) fn in_quarantine(&self) -> usize {
         let now = self.deps.clock.boottime();
         self.troubles.lock().quarantined(now).count()
     }
@@ -261,60 +207,6 @@ impl<G: Grain> Host<G> {
     }
 
     // ------------------------------------------------------------ ends
-
-    /// Drops an activation whose right has gone. Idle: at once. Running: after its turn, which nobody hears.
-    /// What waits for it goes elsewhere.
-    fn drop_revoked(&self, act: &Arc<Activation<G>>, reason: EndReason) -> u64 {
-        if !act.lose() {
-            return 0;
-        }
-        let Some(mut g) = act.seize_idle() else {
-            act.refuse_waiting();
-            // Wakes a run that waits among readers or for its session.
-            act.push_system(System::End(reason, None));
-            return 0;
-        };
-        let dirty = life::count_dirty(act, &mut *g, reason);
-        if let Err(panic) = caught_now(|| drop(g)) {
-            answer_panic(act, panic, "drop");
-        }
-        life::bury(act, reason);
-        dirty
-    }
-
-    fn end_where(&self, wanted: impl Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
-        for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, &wanted) {
-                act.push_system(System::End(reason, Some(guard.clone())));
-            }
-        }
-    }
-}
-
-impl<G: Grain> Source for Host<G> {
-    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
-        let mut slots = self.slots.lock();
-        if let Some((_, slot)) = slots.iter().find(|(s, slot)| s == store && slot.name == name) {
-            return Ok(slot.clone());
-        }
-        let found = self.deps.stores.get(store).ok_or_else(|| {
-            let mut known: Vec<_> = self.deps.stores.keys().map(String::as_str).collect();
-            known.sort_unstable();
-            format!(
-                "no state store {store:?} for state {name:?}; known: {}; add it with `.store({store:?}, …)`",
-                known.join(", ")
-            )
-        })?;
-        let slot = Slot::new(name, found.clone());
-        slots.push((store.to_owned(), slot.clone()));
-        Ok(slot)
-    }
-
-    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String> {
-        let found = self.deps.resources.get(&ty).cloned();
-        found
-            .ok_or_else(|| format!("no resource of type {name}; give one to the builder with `.resource(…)`"))
-    }
 }
 
 impl<G: Grain> Deliver<G::Service> for Host<G> {
@@ -329,153 +221,5 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
     }
     fn blocker(&self, key: &Key) -> Option<Blocker> {
         self.catalog.find(key)?.blocker()
-    }
-}
-
-/// A host without its type.
-pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
-    fn dispatch(self: Arc<Self>, envelope: millet_core::Envelope)
-    -> BoxFuture<'static, millet_core::Outcome>;
-    /// `now` was read when it came.
-    fn deliver_for(
-        &self,
-        envelope: millet_core::Envelope,
-        now: BootTime,
-        runs: &Together<'_>,
-        to: (&Arc<dyn Answers>, u64),
-    );
-    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
-    /// Starts the idle sweep.
-    fn start(&self);
-    fn session_ended(&self, session: SessionId) -> (u64, u64);
-    fn session_frozen(&self, session: SessionId);
-    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
-    fn drain(&self, guard: &EndGuard);
-    fn outranked(&self, key: &Key, grant: Grant);
-    fn len(&self) -> usize;
-    fn quarantined(&self) -> usize;
-    fn add_to(&self, stats: &mut RuntimeStats);
-    fn figures(&self) -> TypeFigures;
-    fn clear(&self);
-}
-
-impl<G: Grain> AnyHost for Host<G> {
-    fn dispatch(
-        self: Arc<Self>,
-        envelope: millet_core::Envelope,
-    ) -> BoxFuture<'static, millet_core::Outcome> {
-        crate::hosts::dispatch::dispatch(self, envelope)
-    }
-    fn deliver_for(
-        &self,
-        envelope: millet_core::Envelope,
-        now: BootTime,
-        runs: &Together<'_>,
-        to: (&Arc<dyn Answers>, u64),
-    ) {
-        crate::hosts::dispatch::deliver(self, envelope, now, runs, to);
-    }
-    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
-        crate::hosts::dispatch::overdue(self, grain, since)
-    }
-
-    fn start(&self) {
-        self.sweep_later();
-    }
-
-    fn session_ended(&self, session: SessionId) -> (u64, u64) {
-        let (mut ended, mut dirty) = (0, 0);
-        for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
-                ended += 1;
-                dirty += self.drop_revoked(&act, EndReason::SessionEnded);
-            }
-        }
-        (ended, dirty)
-    }
-
-    fn session_frozen(&self, session: SessionId) {
-        for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
-                act.refuse_if_frozen(Activation::take_calls);
-            }
-        }
-    }
-
-    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
-        let Ownership::Sharded { shards } = self.options.ownership else { return };
-        let of_shard = |a: &Activation<G>| match a.born.get() {
-            Some(born) => born.shard == Some(shard) && born.grant <= grant,
-            // Its claim may just have been granted: it ends before its first turn.
-            None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
-        };
-        self.end_where(of_shard, EndReason::ShardMoved, guard);
-    }
-
-    fn drain(&self, guard: &EndGuard) {
-        if self.options.ownership == Ownership::Leased {
-            self.end_where(|_| true, EndReason::Drain, guard);
-        }
-    }
-
-    fn outranked(&self, key: &Key, grant: Grant) {
-        if let Some(act) = self.catalog.find(key)
-            && act.born.get().is_some_and(|b| b.grant < grant)
-        {
-            tracing::warn!(grain = %act.id(), %grant, "outranked: another activation holds a higher grant");
-            self.drop_revoked(&act, EndReason::Outranked);
-        }
-    }
-
-    fn len(&self) -> usize {
-        self.catalog.len()
-    }
-    fn quarantined(&self) -> usize {
-        self.in_quarantine()
-    }
-    fn add_to(&self, stats: &mut RuntimeStats) {
-        stats.activations += self.len() as u64;
-        stats.quarantined += self.in_quarantine() as u64;
-        self.meter.add_to(stats);
-    }
-    fn figures(&self) -> TypeFigures {
-        self.meter.read(&self.ty, self.len() as u64, self.in_quarantine() as u64)
-    }
-    fn clear(&self) {
-        self.catalog.clear();
-    }
-}
-
-impl<G: Grain> Timed for Host<G> {
-    fn due(self: Arc<Self>, _: What, others: &Together<'_>) {
-        self.sweep(others);
-        self.sweep_later();
-    }
-}
-
-impl<G: Grain> Host<G> {
-    fn sweep_later(&self) {
-        let Some(idle) = self.options.idle_after else { return };
-        let rounds = u32::try_from(PARTS / PARTS_AT_ONCE).expect("a small number");
-        let every = (idle / (4 * rounds)).clamp(Duration::from_millis(10), Duration::from_secs(1));
-        self.deps.timers.after(every, self.me.clone(), What::Sweep);
-    }
-
-    /// Looks at some parts of the catalog and ends activations that nobody has called for long.
-    fn sweep(&self, others: &Together<'_>) {
-        let Some(idle_ms) = self.idle_ms else { return };
-        let clock = self.deps.clock.boottime();
-        let now = self.deps.ms(clock);
-        let first = self.swept.fetch_add(PARTS_AT_ONCE, Ordering::Relaxed);
-        for part in first..first + PARTS_AT_ONCE {
-            for act in self.catalog.pick(part, SWEPT_AT_ONCE, |a| a.is_idle_since(now, idle_ms)) {
-                if !act.push_system_with(System::Collect, FirstPoll::With(others)) {
-                    act.touch(clock);
-                }
-            }
-        }
-        if self.troubled.load(Ordering::Acquire) > 0 {
-            self.with_troubles(|t| t.forget(clock));
-        }
     }
 }

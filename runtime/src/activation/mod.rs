@@ -8,13 +8,18 @@ pub(crate) mod cold;
 pub(crate) mod failures;
 pub(crate) mod fence;
 pub(crate) mod host;
+pub(crate) mod lanes;
 #[doc(hidden)]
 pub mod mailbox;
 pub(crate) mod off_turn;
 pub(crate) mod onward;
+pub(crate) mod options;
+pub(crate) mod orders;
 pub(crate) mod panics;
 pub mod phase;
 pub(crate) mod reading;
+pub(crate) mod report;
+pub(crate) mod slots;
 pub(crate) mod trouble;
 
 use std::{
@@ -34,15 +39,28 @@ use parking_lot::Mutex;
 
 use crate::{
     Grain,
-    calling::parcel::{FirstPoll, Head, Parcel},
-    life::Remains,
+    calling::parcel::{Head, Parcel},
     metrics::measure::Waited,
-    turns::{run, run::Batch},
 };
-use cold::{Cold, EndGuard, System};
+use cold::{Cold, EndGuard, Remains};
 use host::Host;
 use mailbox::Mailbox;
 use phase::{Event, Illegal, Phase};
+
+/// Why an activation did not come to life.
+pub(crate) enum Stillborn {
+    /// No claim: the grain is elsewhere, or nothing is known.
+    Refused(ErrorKind),
+    /// The claim was lost while loading.
+    Fenced,
+    /// The store did not answer.
+    Unavailable(String),
+    /// The grain's own code or state failed.
+    Failed(String),
+    Panicked(String),
+}
+
+pub(crate) type Batch<G> = VecDeque<Parcel<<G as Grain>::Service>>;
 
 /// The right under which an activation lives, for ever (R12).
 pub(crate) struct Born {
@@ -136,28 +154,6 @@ fn out_of_order(illegal: Illegal) {
     tracing::error!(%illegal, "activation phase");
 }
 
-/// Why a mailbox did not take a message, which comes back.
-pub(crate) enum NotTaken<G: Grain> {
-    /// The activation has ended: look again.
-    Gone(Arc<Activation<G>>, Parcel<G::Service>),
-    /// Its right has gone while its last turn still runs: the grain is elsewhere.
-    Lost(Parcel<G::Service>),
-    /// Its session is frozen (R4).
-    Frozen(Parcel<G::Service>),
-    /// The mailbox is full.
-    Full(Arc<Activation<G>>, Parcel<G::Service>),
-}
-
-/// What is left when both lanes were looked at.
-pub(crate) enum Next<G: Grain> {
-    /// The grain was put back; the run is over.
-    Idle,
-    /// There is more to do.
-    More(Box<G>),
-    /// There is nothing at the moment.
-    Nothing(Box<G>),
-}
-
 impl<G: Grain> Activation<G> {
     pub(crate) fn new(key: Key, host: Arc<Host<G>>) -> Self {
         Self {
@@ -196,98 +192,6 @@ impl<G: Grain> Activation<G> {
         GrainId::new(self.host.ty.clone(), self.key.clone())
     }
 
-    /// Takes a message: an idle activation starts to run with it, a busy one queues it. `host` is its own.
-    #[inline]
-    pub(crate) fn push(
-        self: Arc<Self>,
-        host: &Host<G>,
-        parcel: Parcel<G::Service>,
-        poll: FirstPoll<'_>,
-    ) -> Result<(), NotTaken<G>> {
-        let grain = {
-            let mut inner = self.inner.lock();
-            match inner.phase {
-                Phase::Gone => {
-                    drop(inner);
-                    return Err(NotTaken::Gone(self, parcel));
-                }
-                Phase::New => {
-                    inner.go(Event::Called);
-                    self.note_taken(1);
-                    None
-                }
-                Phase::Idle => {
-                    inner.go(Event::Woken);
-                    inner.grain.take()
-                }
-                // It would wait for something that may last, and then go elsewhere.
-                Phase::Loading | Phase::Running | Phase::Draining if self.is_lost() => {
-                    return Err(NotTaken::Lost(parcel));
-                }
-                Phase::Loading | Phase::Running | Phase::Draining if self.is_frozen_for(poll) => {
-                    return Err(NotTaken::Frozen(parcel));
-                }
-                Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                    if let Err(parcel) = inner.queue.push(parcel, host.options.mailbox) {
-                        drop(inner);
-                        return Err(NotTaken::Full(self, parcel));
-                    }
-                    let wake = inner.reader_wake();
-                    drop(inner);
-                    if let Some(w) = wake {
-                        w.wake();
-                    }
-                    return Ok(());
-                }
-            }
-        };
-        run::start(self, &*host.deps.spawner, grain, Some(parcel), poll);
-        Ok(())
-    }
-
-    /// Puts an item into the system lane. False if the activation takes none: not begun, or ending.
-    pub(crate) fn push_system(self: &Arc<Self>, item: System<G>) -> bool {
-        self.push_system_with(item, FirstPoll::Spawned)
-    }
-
-    /// The same, where others begin, too.
-    pub(crate) fn push_system_with(self: &Arc<Self>, item: System<G>, poll: FirstPoll<'_>) -> bool {
-        let flag = if matches!(item, System::Look(_)) { LOOKS } else { SYSTEM };
-        let grain = {
-            let mut inner = self.inner.lock();
-            match inner.phase {
-                Phase::New | Phase::Gone => return false,
-                Phase::Draining => {
-                    // It ends already: who waits for the end waits for this one.
-                    let System::End(_, Some(guard)) = item else { return false };
-                    inner.cold().guards.push(guard);
-                    return true;
-                }
-                // A called one is not idle; it need not be told. One that has timers is, also while they are due.
-                Phase::Claiming | Phase::Loading if matches!(item, System::Collect) => return false,
-                Phase::Running if matches!(item, System::Collect) && self.is_called() => return false,
-                Phase::Claiming | Phase::Loading | Phase::Running | Phase::Idle => {}
-            }
-            if flag == LOOKS && !inner.cold().may_look() {
-                return false;
-            }
-            inner.cold().system.push_back(item);
-            self.flags.fetch_or(flag, Ordering::Release);
-            if inner.phase != Phase::Idle {
-                let wake = inner.reader_wake();
-                drop(inner);
-                if let Some(w) = wake {
-                    w.wake();
-                }
-                return true;
-            }
-            inner.go(Event::Woken);
-            inner.grain.take()
-        };
-        run::start(self.clone(), &*self.host.deps.spawner, grain, None, poll);
-        true
-    }
-
     // ------------------------------------------------------------ for the run that owns the grain
 
     /// Nothing but calls is to be done, and nothing keeps it from them.
@@ -303,121 +207,6 @@ impl<G: Grain> Activation<G> {
     /// No reader joins those under way: what waits in the system lane goes first.
     pub(crate) fn holds_readers_up(&self) -> bool {
         self.flags.load(Ordering::Acquire) & SYSTEM != 0
-    }
-
-    /// Takes what waits in the system lane, at most `limit`.
-    pub(crate) fn take_system(&self, limit: usize) -> VecDeque<System<G>> {
-        let mut inner = self.inner.lock();
-        let waiting = inner.cold.as_mut().map(|c| &mut c.system);
-        if let Some(waiting) = waiting.filter(|w| w.len() > limit) {
-            return waiting.drain(..limit).collect();
-        }
-        self.flags.fetch_and(!(SYSTEM | LOOKS), Ordering::AcqRel);
-        inner.cold.as_mut().map(|c| std::mem::take(&mut c.system)).unwrap_or_default()
-    }
-
-    /// After a turn that came alone: puts the grain back, unless there is more to do.
-    #[inline]
-    pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {
-        let mut inner = self.inner.lock();
-        if !inner.queue.is_empty() || !self.has_nothing_else() || inner.cold.is_some() {
-            return Some(grain);
-        }
-        drop(inner.queue.take());
-        inner.grain = Some(grain);
-        inner.go(Event::Emptied);
-        None
-    }
-
-    /// Fills `batch`, which is empty, with what has gathered, or puts the grain back if nothing has. Who would
-    /// `linger` keeps the grain.
-    pub(crate) fn refill(&self, grain: Box<G>, batch: &mut Batch<G>, linger: bool) -> Next<G> {
-        let mut old_waker = None;
-        let mut inner = self.inner.lock();
-        if let Some(cold) = inner.cold.as_mut()
-            && !cold.laid_down.is_empty()
-        {
-            std::mem::swap(&mut cold.laid_down, batch);
-            return Next::More(grain);
-        }
-        if inner.queue.is_empty() {
-            if self.has_system() {
-                return Next::More(grain);
-            }
-            if linger {
-                return Next::Nothing(grain);
-            }
-            drop(inner.queue.take());
-            if let Some(cold) = inner.cold.take_if(|c| c.is_empty()) {
-                inner.timers_set = cold.timers.turns();
-            }
-            if let Some(cold) = inner.cold.as_mut() {
-                // It has timers, and may have them for long.
-                cold.laid_down = Batch::<G>::new();
-                old_waker = cold.reader_wake.take();
-            }
-            inner.grain = Some(grain);
-            inner.go(Event::Emptied);
-            drop(inner);
-            drop(old_waker);
-            return Next::Idle;
-        }
-        inner.queue.swap(batch, self.host.options.mailbox);
-        Next::More(grain)
-    }
-
-    /// Where others can reach it, the run lays down what it has taken out of the mailbox while it waits for a turn:
-    /// if the right to the grain goes meanwhile, that goes elsewhere at once. [`Self::refill`] gives it back.
-    pub(crate) fn lay_down(&self, batch: &mut Batch<G>) {
-        if batch.is_empty() {
-            return;
-        }
-        {
-            let mut inner = self.inner.lock();
-            let laid_down = &mut inner.cold().laid_down;
-            batch.append(laid_down);
-            std::mem::swap(laid_down, batch);
-            self.note_taken(laid_down.len());
-        }
-        // Whoever took the right away has looked here already, or will.
-        if self.is_lost() {
-            self.refuse_waiting();
-        }
-    }
-
-    /// For an activation whose right has gone: what waits goes elsewhere.
-    pub(crate) fn refuse_waiting(&self) {
-        let waiting = {
-            let mut inner = self.inner.lock();
-            self.note_taken(0);
-            inner.take_waiting()
-        };
-        for parcel in waiting {
-            self.refuse(parcel, ErrorKind::Fenced);
-        }
-    }
-
-    /// Readers wait here for more readers: takes those that may join from what was laid down and from the queue, or
-    /// leaves a waker.
-    pub(crate) fn more_readers(
-        &self,
-        waker: &Waker,
-        take: impl FnOnce(&mut Batch<G>, &mut Vec<Parcel<G::Service>>) -> Vec<Parcel<G::Service>>,
-    ) -> Vec<Parcel<G::Service>> {
-        let mut inner = self.inner.lock();
-        let Inner { queue, cold, timers_set, .. } = &mut *inner;
-        let cold = cold.get_or_insert_with(|| Box::new(Cold::after(*timers_set)));
-        let taken = take(&mut cold.laid_down, queue.waiting());
-        self.note_taken(cold.laid_down.len());
-        if taken.is_empty() {
-            cold.reader_wake = Some(waker.clone());
-        }
-        taken
-    }
-
-    pub(crate) fn no_more_readers(&self) {
-        let wake = self.inner.lock().reader_wake();
-        drop(wake);
     }
 
     /// Notes that the turn of a message starts; some are timed.

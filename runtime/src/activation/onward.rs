@@ -1,61 +1,20 @@
 //! Messages that will not run here: an answer for who waits for one, and for tells, whose senders wait for nothing,
 //! the way to wherever their grain is now. And tells that leave this node in the first place.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use millet_core::{Envelope, ErrorKind, PlatformError, Sender, limits};
+use millet_core::{Envelope, ErrorKind, PlatformError, Sender};
 
-use super::{
-    Activation,
-    panics::{answer_panic, said},
-};
+use super::{Activation, panics::answer_panic};
 use crate::{
-    Grain, Hosted, Runtime,
-    calling::{caught_now, parcel::Parcel},
-    deps::Deps,
-    together::woke,
+    Grain, Hosted,
+    calling::parcel::Parcel,
+    unwind::{caught_now, said},
 };
 
 /// A tell that came from another node and follows its grain waits so long: two nodes that each believe the other to
 /// have it, until they have heard the same, or a store that refuses every owner, would send it to and fro all the time.
 const AGAIN: Duration = Duration::from_millis(100);
-/// Between two looks whether all have left.
-const LOOK: Duration = Duration::from_millis(10);
-
-impl Deps {
-    /// A task per tell that is on its way, so many and no more (G6): nobody waits for one, so nothing else
-    /// slows its sender down.
-    pub(crate) fn send_away(self: &Arc<Self>, envelope: Envelope, pause: Duration) -> Result<(), ErrorKind> {
-        let Ok(place) = self.tells.clone().try_acquire_owned() else {
-            self.counters.overloaded.add(1);
-            let what = format!("{} tells are on their way to other nodes", limits::TELLS);
-            return Err(ErrorKind::Overloaded { retry_after: Duration::from_millis(100), what });
-        };
-        let grain = envelope.target.clone();
-        let mine = self.clone();
-        // It leaves with the call: tells of one sender in their order, and one that has to wait not before that.
-        let sent = if pause.is_zero() { Ok(self.owners.call(envelope)) } else { Err(envelope) };
-        woke();
-        self.spawner.spawn(
-            "tell",
-            Box::pin(async move {
-                let sent = match sent {
-                    Ok(sent) => sent,
-                    Err(envelope) => {
-                        tokio::time::sleep(pause).await;
-                        mine.owners.call(envelope)
-                    }
-                };
-                if let Err(error) = sent.await {
-                    mine.counters.tells_lost.add(1);
-                    tracing::warn!(%grain, %error, "tell lost");
-                }
-                drop(place);
-            }),
-        );
-        Ok(())
-    }
-}
 
 impl<G: Grain> Activation<G> {
     /// Answers a message that has not run and will not run here. A tell whose grain is elsewhere follows it there, as
@@ -108,16 +67,5 @@ impl<G: Grain> Activation<G> {
             context: head.context.unwrap_or_default(),
         };
         deps.send_away(envelope, pause)
-    }
-}
-
-impl Runtime {
-    /// Waits until no tell is on its way to another node: for a node that leaves.
-    ///
-    /// Cancel safety: may be dropped at any time.
-    pub async fn tells_sent(&self) {
-        while self.deps.tells.available_permits() < limits::TELLS {
-            tokio::time::sleep(LOOK).await;
-        }
     }
 }

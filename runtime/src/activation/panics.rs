@@ -3,10 +3,11 @@
 
 use millet_core::{ErrorKind, PlatformError};
 
-use super::{Activation, fence::Standing};
+use super::Activation;
 use crate::{
-    Grain,
-    calling::{Panic, caught_now},
+    Ctx, Grain,
+    calling::origin::Standing,
+    unwind::{Panic, caught_now, said},
 };
 
 /// Lets go of one thing that a grain's code left, whose `Drop` may panic. True if it did.
@@ -35,11 +36,9 @@ pub(crate) fn answer_panic<G: Grain>(act: &Activation<G>, panic: Panic, what: &'
     }
 }
 
-/// What a panic said.
-pub(crate) fn said(payload: &(dyn std::any::Any + Send)) -> &str {
-    payload
-        .downcast_ref::<&'static str>()
-        .copied()
-        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("(a panic without a message)")
+/// Whether a turn panicked, which is answered here.
+pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
+    let Err(panic) = ended else { return false };
+    answer_panic(ctx.activation(), panic, name);
+    true
 }

@@ -12,30 +12,13 @@ use std::{
 use millet_core::{BootTime, MethodId};
 use tokio::sync::oneshot;
 
-use super::{Activation, BETWEEN, cold::System, fence::Standing, phase::Phase};
-use crate::{
-    Grain,
-    calling::{caught_now, parcel::Blocker},
-    operate::inspect::{GrainFilter, GrainPhase, GrainRow, Running},
-    state::saving,
+use super::{
+    Activation, BETWEEN,
+    cold::{Shown, System},
+    phase::Phase,
+    report::{GrainFilter, GrainPhase, GrainRow, Running},
 };
-
-/// A state of one grain, as JSON; a larger one is named, not shown. People read it on a screen.
-const STATE_SHOWN: usize = 64 * 1024;
-/// All states of one grain together: what is answered travels as one message.
-const STATES_SHOWN: usize = 1024 * 1024;
-
-/// Who looks at the states of a grain.
-pub(crate) type Look = oneshot::Sender<Shown>;
-
-/// The states of one activation, as they are shown to an operator.
-#[derive(Default)]
-pub(crate) struct Shown {
-    /// Name and JSON of every state that can be shown.
-    pub(crate) states: Vec<(&'static str, String)>,
-    /// What cannot, and why; what differs from the store.
-    pub(crate) notes: Vec<String>,
-}
+use crate::{Grain, calling::parcel::Blocker};
 
 impl<G: Grain> Activation<G> {
     /// Notes since when it does what its phase says, where that may take long. No turn: nothing is counted.
@@ -154,38 +137,4 @@ impl<G: Grain> Activation<G> {
         let (look, shown) = oneshot::channel();
         self.push_system(System::Look(look)).then_some(shown)
     }
-}
-
-/// Shows the states to someone who looks, unless they have gone away meanwhile. What is shown is an output
-/// of the activation: under a right that has gone or is frozen it does not leave (R12).
-pub(crate) fn show<G: Grain>(act: &Activation<G>, g: &mut G, look: Look) {
-    if look.is_closed() {
-        return;
-    }
-    let seen = caught_now(|| {
-        let (mut shown, mut left) = (Shown::default(), STATES_SHOWN);
-        saving::visit(g, |state| {
-            let name = state.slot().name;
-            match state.show(STATE_SHOWN.min(left)) {
-                Ok(json) => {
-                    left -= json.len();
-                    shown.states.push((name, json));
-                }
-                Err(why) => shown.notes.push(why),
-            }
-            if state.dirty() {
-                shown.notes.push(format!("state {name:?} has changes that are not saved yet"));
-            }
-        });
-        shown
-    });
-    let note = |text: String| Shown { states: Vec::new(), notes: vec![text] };
-    let shown = match (seen, act.standing()) {
-        (Ok(shown), Standing::Valid) => shown,
-        (Err(_), Standing::Valid) => note("a state cannot be written as JSON: its Serialize panics".into()),
-        (_, Standing::Frozen) => note("states are not shown: this node's session is frozen".into()),
-        (_, Standing::Ended) => note("states are not shown: the right to run the grain has ended".into()),
-    };
-    // Whoever looked may be gone.
-    let _ = look.send(shown);
 }

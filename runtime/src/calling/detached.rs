@@ -11,7 +11,8 @@ use millet_core::{
     SessionId, limits,
 };
 
-use crate::{activation::fence::Fence, deps::Deps};
+use super::origin::Fence;
+use crate::deps::Deps;
 
 /// See [`Ctx::detached`](crate::Ctx::detached). Cheap to clone; it does not keep its activation alive.
 #[derive(Clone)]

@@ -1,15 +1,39 @@
 //! The turn that a call comes from: what nested calls inherit, and the fence their outputs pass.
 
 use std::sync::{
-    Weak,
+    Arc, Weak,
     atomic::{AtomicU32, Ordering},
 };
 
-use millet_core::{BootTime, Chain, Epoch, GrainId, RequestId, Sender, SessionId, hash::grain_hash};
+use millet_core::{
+    BootTime, BoxFuture, Chain, Epoch, ErrorKind, GrainId, RequestId, Sender, SessionId, hash::grain_hash,
+};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::parcel::Context;
-use crate::activation::fence::{Fence, Standing};
+
+/// Whether the outputs of an activation may leave now. Always computed, never stored (R12).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Standing {
+    /// Its session is valid.
+    Valid,
+    /// Its session is past its local deadline and not known to be dead: wait (R4).
+    Frozen,
+    /// Its right has ended: outputs are dropped.
+    Ended,
+}
+
+/// What a call hears that comes to a frozen session.
+#[cold]
+pub(crate) fn frozen() -> ErrorKind {
+    ErrorKind::Unavailable { what: "this node's session is frozen".into() }
+}
+
+/// An activation without its type: what its outputs are checked against after they have left the turn.
+pub(crate) trait Fence: Send + Sync {
+    fn now(&self) -> Standing;
+    fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
+}
 
 pub(crate) struct Origin {
     pub(crate) grain: GrainId,

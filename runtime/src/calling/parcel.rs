@@ -5,8 +5,12 @@ use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
 
-use super::caught_now;
-use crate::{Hosted, activation::panics::said, metrics::measure::Waited, together::Together};
+use crate::{
+    Hosted,
+    metrics::measure::Waited,
+    together::Together,
+    unwind::{caught_now, said},
+};
 
 /// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;

@@ -11,20 +11,13 @@ use millet_core::{
 use tokio::sync::{oneshot, oneshot::error::TryRecvError};
 
 use super::{
-    Answer, bounce,
-    origin::Origin,
+    origin::{Origin, Standing, frozen},
     parcel::{Context, FirstPoll, Head, Parcel, check_chain},
-    road::Road,
+    reply::Answer,
+    road::{Activate, NotDelivered, Road},
+    wait::{Heard, hear, too_late, unanswered},
 };
-use crate::{
-    Hosted, HostedMethod, Reply,
-    activation::{
-        fence::{Standing, frozen},
-        host::{Activate, NotDelivered},
-    },
-    hosts::dispatch::{Heard, hear, too_late, unanswered},
-    metrics::measure::Waited,
-};
+use crate::{Hosted, HostedMethod, Reply, metrics::measure::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
@@ -374,4 +367,16 @@ fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<
         return Err(ErrorKind::TooLarge { what, limit: limits::CONTEXT_BYTES });
     }
     Ok(Some(Arc::new(all)))
+}
+
+/// Answers a message of a local caller that will not run: `Moved` and `Fenced` give the arguments back,
+/// so that the caller takes the road to wherever the grain is now.
+pub(crate) fn bounce<M: HostedMethod>(msg: <M::Service as Hosted>::Msg, error: PlatformError) {
+    if !error.kind().is_followed() {
+        return <M::Service as Hosted>::reject(msg, error);
+    }
+    match M::from_msg(msg) {
+        Ok((args, reply)) => reply.give_back(args, error),
+        Err(msg) => <M::Service as Hosted>::reject(msg, error),
+    }
 }

@@ -6,10 +6,43 @@ use std::{
     sync::Arc,
 };
 
-use millet_core::{ErrorKind, GrainType, map::HashMap};
+use millet_core::{ErrorKind, GrainType, Key, map::HashMap};
 use parking_lot::Mutex;
 
-use crate::{Hosted, activation::host::Deliver, deps::Deps};
+use super::parcel::{Blocker, FirstPoll, Parcel};
+use crate::{Hosted, deps::Deps, stripe::stripe};
+
+/// Who may be made to take a message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Activate {
+    /// An activation is made if there is none.
+    Yes,
+    /// Only where the directory would put the grain here.
+    IfPreferred,
+}
+
+/// Why a message was not taken.
+pub(crate) enum NotDelivered {
+    /// Not active here, and not to be activated here.
+    Elsewhere,
+    /// It will not run.
+    Refused(ErrorKind),
+}
+
+/// A message that was not taken, and why.
+pub(crate) type Undelivered<S> = Box<(NotDelivered, Parcel<S>)>;
+
+/// The way to grains of a service on this node, blind to the type that implements them.
+pub(crate) trait Deliver<S: Hosted>: Send + Sync {
+    fn deliver(
+        &self,
+        key: &Key,
+        parcel: Parcel<S>,
+        poll: FirstPoll<'_>,
+        activate: Activate,
+    ) -> Result<(), Undelivered<S>>;
+    fn blocker(&self, key: &Key) -> Option<Blocker>;
+}
 
 /// What the references to one service share: the type, and its host on this node.
 pub(crate) struct Road<S: Hosted> {
@@ -61,5 +94,16 @@ impl<S: Hosted> Road<S> {
     /// To a service that is not hosted here.
     pub(crate) fn foreign(deps: &Arc<Deps>) -> Self {
         Self { deps: deps.clone(), host: None, ty: GrainType::of_service(S::NAME) }
+    }
+}
+
+impl Deps {
+    /// The road to the grains of a service, hosted here or not.
+    pub(crate) fn road<S: Hosted>(self: &Arc<Self>) -> Arc<Road<S>> {
+        match self.roads.get().and_then(|roads| roads[stripe()].upgrade()) {
+            Some(roads) => roads.of(self),
+            // The runtime has ended, or has not begun.
+            None => Arc::new(Road::foreign(self)),
+        }
     }
 }

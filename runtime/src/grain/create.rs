@@ -1,12 +1,17 @@
 //! What a grain sees while it is made: its key, its states, the process's resources.
 
-use std::{any::Any, marker::PhantomData, sync::Arc};
+use std::{
+    any::{Any, TypeId},
+    marker::PhantomData,
+    sync::Arc,
+};
 
 use millet_core::Key;
 
 use crate::{
     Grain, Persistent,
-    state::persistent::{Slot, Storable},
+    activation::{host::Host, slots::Slot},
+    state::stored::Storable,
 };
 
 /// What [`Grain::create`] works with.
@@ -72,4 +77,30 @@ pub(crate) fn find_resource<T: Send + Sync + 'static>(source: &dyn Source) -> Re
     let name = std::any::type_name::<T>();
     let found = source.resource(std::any::TypeId::of::<T>(), name)?;
     found.downcast().map_err(|_| format!("the resource under {name} is of another type"))
+}
+
+impl<G: Grain> Source for Host<G> {
+    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
+        let mut slots = self.slots.lock();
+        if let Some((_, slot)) = slots.iter().find(|(s, slot)| s == store && slot.name == name) {
+            return Ok(slot.clone());
+        }
+        let found = self.deps.stores.get(store).ok_or_else(|| {
+            let mut known: Vec<_> = self.deps.stores.keys().map(String::as_str).collect();
+            known.sort_unstable();
+            format!(
+                "no state store {store:?} for state {name:?}; known: {}; add it with `.store({store:?}, …)`",
+                known.join(", ")
+            )
+        })?;
+        let slot = Slot::new(name, found.clone());
+        slots.push((store.to_owned(), slot.clone()));
+        Ok(slot)
+    }
+
+    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String> {
+        let found = self.deps.resources.get(&ty).cloned();
+        found
+            .ok_or_else(|| format!("no resource of type {name}; give one to the builder with `.resource(…)`"))
+    }
 }

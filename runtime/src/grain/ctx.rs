@@ -20,17 +20,24 @@ use millet_core::{
 
 use super::create::find_resource;
 use crate::{
-    Detached, Grain, GrainRef, Hosted, Reply,
+    Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
     activation::{
         Activation, Born,
         cold::{System, Work},
-        fence::{Fence, Standing},
         off_turn::HasTimers,
     },
-    calling::{caught, caught_now, origin::Origin, parcel::Head},
-    state::saving,
+    calling::{
+        origin::{Fence, Origin, Standing},
+        parcel::Head,
+    },
+    state::{
+        persistent::Field as _,
+        saving,
+        saving::{Changed, encoded, save, write},
+    },
     time::slab::SlabKey,
     together::woke,
+    unwind::{caught, caught_now},
 };
 
 /// The context of one turn.
@@ -389,7 +396,7 @@ struct Ticket<G: Grain> {
 
 impl<G: Grain> Ticket<G> {
     /// Brings the result back as a turn.
-    fn done(self, result: Result<Work<G>, crate::calling::Panic>) {
+    fn done(self, result: Result<Work<G>, crate::unwind::Panic>) {
         if let Some(act) = self.act.upgrade() {
             // The item first: without work and without items an activation may be collected.
             act.push_system(match result {
@@ -409,5 +416,33 @@ impl<G: Grain> Drop for Ticket<G> {
                 act.push_system(System::Continue(Box::new(|_, _| Box::pin(std::future::ready(())))));
             }
         }
+    }
+}
+
+impl<T: Storable> Persistent<T> {
+    /// Saves now, whatever the mode, changed or not. An error has ended the activation: return, nothing
+    /// leaves it any more and its caller gets `Unknown`.
+    ///
+    /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
+    pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        let changed = Changed { slot: self.slot().clone(), version: self.version(), value: encoded(self) };
+        let version = save(ctx.activation(), &changed, ctx.deadline()).await;
+        self.saved(version.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))?);
+        Ok(())
+    }
+
+    /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
+    pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        let act = ctx.activation();
+        let version =
+            write(act, self.slot(), self.version(), None, ctx.deadline()).await.map_err(|kind| {
+                act.break_down();
+                act.host.deps.counters.saves_failed.add(1);
+                act.host.failed(&act.key, act.does(), &kind.to_string());
+                PlatformError::new(kind).at(&ctx.grain())
+            })?;
+        self.reset();
+        self.saved(version);
+        Ok(())
     }
 }

@@ -1,17 +1,18 @@
 //! What a host without its type shows of its grains, and lets operators do to one.
 
-use millet_core::{GrainId, Key, model::Ownership};
+use std::time::Duration;
+
+use millet_core::{GrainId, GrainType, Key, model::Ownership};
 use tokio::sync::oneshot;
 
 use crate::{
     EndReason, Grain, GrainFailure, GrainFilter, GrainReport,
     activation::{
-        cold::{EndGuard, System},
+        cold::{Destination, EndGuard, Shown, System},
         failures::Failed,
         host::Host,
-        reading::Shown,
+        report::{GrainPhase, GrainRow},
     },
-    operate::{inspect, inspect::Rows, steer::Destination},
 };
 
 pub(crate) trait Inspected {
@@ -52,7 +53,7 @@ impl<G: Grain> Inspected for Host<G> {
         if filter.quarantined {
             let waits: Vec<_> =
                 self.troubles.lock().quarantined(now).map(|(key, left)| (key.clone(), left)).collect();
-            return inspect::quarantined(&self.ty, waits.into_iter(), after);
+            return quarantined(&self.ty, waits.into_iter(), after);
         }
         let acts = self.catalog.pick(part, usize::MAX, |a| after.is_none_or(|key| a.key > *key));
         Rows { looked_at: acts.len(), found: acts.iter().filter_map(|a| a.row(filter, now)).collect() }
@@ -62,7 +63,7 @@ impl<G: Grain> Inspected for Host<G> {
         let now = self.deps.clock.boottime();
         let row = self.catalog.find(key).and_then(|a| a.row(&GrainFilter::default(), now)).or_else(|| {
             let left = self.troubles.lock().quarantine_of(key, now)?;
-            Some(inspect::quarantined_row(GrainId::new(self.ty.clone(), key.clone()), left))
+            Some(quarantined_row(GrainId::new(self.ty.clone(), key.clone()), left))
         });
         let failed = self.failures.lock().of(key);
         let shown =
@@ -72,5 +73,40 @@ impl<G: Grain> Inspected for Host<G> {
 
     fn look(&self, key: &Key) -> Option<oneshot::Receiver<Shown>> {
         self.catalog.find(key)?.look()
+    }
+}
+
+/// Rows of one part of a catalog.
+#[derive(Default)]
+pub(crate) struct Rows {
+    pub(crate) found: Vec<GrainRow>,
+    pub(crate) looked_at: usize,
+}
+
+/// Rows of grains in quarantine, as far as a list asks for them.
+pub(crate) fn quarantined(
+    ty: &GrainType,
+    waits: impl Iterator<Item = (Key, Duration)>,
+    after: Option<&Key>,
+) -> Rows {
+    let found: Vec<_> = waits
+        .filter(|(key, _)| after.is_none_or(|a| key > a))
+        .map(|(key, left)| quarantined_row(GrainId::new(ty.clone(), key), left))
+        .collect();
+    Rows { looked_at: found.len(), found }
+}
+
+pub(crate) fn quarantined_row(grain: GrainId, left: Duration) -> GrainRow {
+    GrainRow {
+        grain,
+        phase: GrainPhase::Quarantined,
+        mailbox: 0,
+        running: None,
+        idle: Duration::ZERO,
+        session: None,
+        grant: None,
+        activation: None,
+        shard: None,
+        quarantined: Some(left),
     }
 }

@@ -2,3 +2,174 @@
 
 pub(crate) mod dispatch;
 pub(crate) mod inspected;
+pub(crate) mod ordered;
+pub(crate) mod sweep;
+
+use std::sync::Arc;
+
+use millet_core::{
+    BootTime, BoxFuture, ErrorKind, GrainId, Grant, Key, SessionId, ShardId,
+    hash::{key_hash, shard_of},
+    model::Ownership,
+};
+use millet_directory::Answers;
+
+use crate::{
+    EndReason, Grain, RuntimeStats, TypeFigures,
+    activation::{
+        Activation,
+        catalog::PARTS,
+        cold::{EndGuard, System},
+        host::Host,
+        panics::answer_panic,
+    },
+    life,
+    together::Together,
+    unwind::caught_now,
+};
+use inspected::Inspected;
+use ordered::Ordered;
+
+impl<G: Grain> Host<G> {
+    /// Drops an activation whose right has gone. Idle: at once. Running: after its turn, which nobody hears.
+    /// What waits for it goes elsewhere.
+    fn drop_revoked(&self, act: &Arc<Activation<G>>, reason: EndReason) -> u64 {
+        if !act.lose() {
+            return 0;
+        }
+        let Some(mut g) = act.seize_idle() else {
+            act.refuse_waiting();
+            // Wakes a run that waits among readers or for its session.
+            act.push_system(System::End(reason, None));
+            return 0;
+        };
+        let dirty = life::count_dirty(act, &mut *g, reason);
+        if let Err(panic) = caught_now(|| drop(g)) {
+            answer_panic(act, panic, "drop");
+        }
+        life::bury(act, reason);
+        dirty
+    }
+
+    fn end_where(&self, wanted: impl Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
+        for part in 0..PARTS {
+            for act in self.catalog.pick(part, usize::MAX, &wanted) {
+                act.push_system(System::End(reason, Some(guard.clone())));
+            }
+        }
+    }
+}
+
+/// A host without its type.
+pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
+    fn dispatch(self: Arc<Self>, envelope: millet_core::Envelope)
+    -> BoxFuture<'static, millet_core::Outcome>;
+    /// `now` was read when it came.
+    fn deliver_for(
+        &self,
+        envelope: millet_core::Envelope,
+        now: BootTime,
+        runs: &Together<'_>,
+        to: (&Arc<dyn Answers>, u64),
+    );
+    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
+    /// Starts the idle sweep.
+    fn start(&self);
+    fn session_ended(&self, session: SessionId) -> (u64, u64);
+    fn session_frozen(&self, session: SessionId);
+    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
+    fn drain(&self, guard: &EndGuard);
+    fn outranked(&self, key: &Key, grant: Grant);
+    fn len(&self) -> usize;
+    fn quarantined(&self) -> usize;
+    fn add_to(&self, stats: &mut RuntimeStats);
+    fn figures(&self) -> TypeFigures;
+    fn clear(&self);
+}
+
+impl<G: Grain> AnyHost for Host<G> {
+    fn dispatch(
+        self: Arc<Self>,
+        envelope: millet_core::Envelope,
+    ) -> BoxFuture<'static, millet_core::Outcome> {
+        crate::hosts::dispatch::dispatch(self, envelope)
+    }
+    fn deliver_for(
+        &self,
+        envelope: millet_core::Envelope,
+        now: BootTime,
+        runs: &Together<'_>,
+        to: (&Arc<dyn Answers>, u64),
+    ) {
+        crate::hosts::dispatch::deliver(self, envelope, now, runs, to);
+    }
+    fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
+        crate::hosts::dispatch::overdue(self, grain, since)
+    }
+
+    fn start(&self) {
+        self.sweep_later();
+    }
+
+    fn session_ended(&self, session: SessionId) -> (u64, u64) {
+        let (mut ended, mut dirty) = (0, 0);
+        for part in 0..PARTS {
+            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
+                ended += 1;
+                dirty += self.drop_revoked(&act, EndReason::SessionEnded);
+            }
+        }
+        (ended, dirty)
+    }
+
+    fn session_frozen(&self, session: SessionId) {
+        for part in 0..PARTS {
+            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
+                act.refuse_if_frozen(Activation::take_calls);
+            }
+        }
+    }
+
+    fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
+        let Ownership::Sharded { shards } = self.options.ownership else { return };
+        let of_shard = |a: &Activation<G>| match a.born.get() {
+            Some(born) => born.shard == Some(shard) && born.grant <= grant,
+            // Its claim may just have been granted: it ends before its first turn.
+            None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
+        };
+        self.end_where(of_shard, EndReason::ShardMoved, guard);
+    }
+
+    fn drain(&self, guard: &EndGuard) {
+        if self.options.ownership == Ownership::Leased {
+            self.end_where(|_| true, EndReason::Drain, guard);
+        }
+    }
+
+    fn outranked(&self, key: &Key, grant: Grant) {
+        if let Some(act) = self.catalog.find(key)
+            && act.born.get().is_some_and(|b| b.grant < grant)
+        {
+            tracing::warn!(grain = %act.id(), %grant, "outranked: another activation holds a higher grant");
+            self.drop_revoked(&act, EndReason::Outranked);
+        }
+    }
+
+    fn len(&self) -> usize {
+        self.catalog.len()
+    }
+    fn quarantined(&self) -> usize {
+        self.in_quarantine()
+    }
+    fn add_to(&self, stats: &mut RuntimeStats) {
+        stats.activations += self.len() as u64;
+        stats.quarantined += self.in_quarantine() as u64;
+        self.meter.add_to(stats);
+    }
+    fn figures(&self) -> TypeFigures {
+        self.meter.read(&self.ty, self.len() as u64, self.in_quarantine() as u64)
+    }
+    fn clear(&self) {
+        self.catalog.clear();
+    }
+}

@@ -6,11 +6,16 @@
 
 use std::{cmp::Reverse, collections::BinaryHeap, fmt, str::FromStr, sync::Arc, time::Duration};
 
-use millet_core::{GrainId, GrainType, Grant, Key, KeyKind, SessionId, ShardId};
+use millet_core::{GrainId, GrainType, Key, KeyKind};
 
 use crate::{
     Runtime,
-    activation::{catalog::PARTS, host::AnyHost, reading::Shown},
+    activation::{
+        catalog::PARTS,
+        cold::Shown,
+        report::{GrainFilter, GrainPhase, GrainReport, GrainRow},
+    },
+    hosts::AnyHost,
 };
 
 /// Activations that a list looks at before it lets other tasks of its thread go first.
@@ -18,28 +23,6 @@ const YIELD_AFTER: usize = 4096;
 /// Activations that one page looks at, whether they pass its filter or not: a page that is empty is better
 /// than an answer that does not come.
 const LOOKED_AT: usize = 131_072;
-
-/// Which grains are meant. Everything empty: all that are active.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GrainFilter {
-    /// Of this type only.
-    pub ty: Option<GrainType>,
-    /// Not called for at least this long, and idle.
-    pub idle: Duration,
-    /// At least this many messages wait.
-    pub mailbox: usize,
-    /// What it does lasts at least this long: a turn, an activation, an end.
-    pub running: Duration,
-    /// Grains in quarantine instead: those are not active.
-    pub quarantined: bool,
-}
-
-impl GrainFilter {
-    /// Every activation (of its type) passes.
-    fn is_open(&self) -> bool {
-        self.idle.is_zero() && self.mailbox == 0 && self.running.is_zero()
-    }
-}
 
 /// What comes first in a list that has an order. Equal ones come in the order of their names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,71 +33,6 @@ pub enum GrainOrder {
     Running,
     /// The grain that has been idle longest.
     Idle,
-}
-
-/// Where a grain stands, as people see it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum GrainPhase {
-    /// Obtaining the right to run.
-    Claiming,
-    /// Being made: states are loaded, `activate` runs.
-    Loading,
-    /// Active, with no turn running and no message waiting.
-    Idle,
-    /// A turn runs, or messages wait for theirs.
-    Running,
-    /// The activation is ending.
-    Draining,
-    /// Not active, and not to be activated for a while: it panicked too often.
-    Quarantined,
-}
-
-impl GrainPhase {
-    /// The phase's name in lower case, as lists show it.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Claiming => "claiming",
-            Self::Loading => "loading",
-            Self::Idle => "idle",
-            Self::Running => "running",
-            Self::Draining => "draining",
-            Self::Quarantined => "quarantined",
-        }
-    }
-}
-
-/// What a grain does at the moment.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Running {
-    /// The method, or what else.
-    pub what: &'static str,
-    /// For how long; of shared turns, the one that began last.
-    pub lasts: Duration,
-}
-
-/// One grain in a list.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GrainRow {
-    /// The grain's type and key.
-    pub grain: GrainId,
-    /// The phase that the grain is in.
-    pub phase: GrainPhase,
-    /// How many messages wait in its mailbox.
-    pub mailbox: usize,
-    /// What it does; `None`: nothing, or it is between two turns.
-    pub running: Option<Running>,
-    /// How long nobody has called it; zero unless it is idle.
-    pub idle: Duration,
-    /// The session it runs under; `None` before it has the right to run. So for the next three.
-    pub session: Option<SessionId>,
-    /// The grant it runs under.
-    pub grant: Option<Grant>,
-    /// Which activation of this process it is.
-    pub activation: Option<u32>,
-    /// Its shard, for sharded types.
-    pub shard: Option<ShardId>,
-    /// How long the quarantine still lasts.
-    pub quarantined: Option<Duration>,
 }
 
 /// Where the next page begins. Its text form stands in tokens.
@@ -133,30 +51,6 @@ pub struct GrainPage {
     pub rows: Vec<GrainRow>,
     /// Where the next page begins; `None`: this was the last.
     pub next: Option<GrainCursor>,
-}
-
-/// A failure of a grain.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GrainFailure {
-    /// How long ago the failure happened.
-    pub ago: Duration,
-    /// In what: a method, or what else it did.
-    pub method: &'static str,
-    /// The text of the failure.
-    pub what: String,
-}
-
-/// Everything that is known here of one grain.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GrainReport {
-    /// `None`: neither active nor in quarantine here.
-    pub row: Option<GrainRow>,
-    /// Its states as JSON, by name.
-    pub states: Vec<(String, String)>,
-    /// Its last failures here, the newest first.
-    pub failures: Vec<GrainFailure>,
-    /// Why a part is missing.
-    pub notes: Vec<String>,
 }
 
 impl Runtime {
@@ -289,13 +183,6 @@ fn note(text: &str) -> Shown {
     Shown { states: Vec::new(), notes: vec![text.to_owned()] }
 }
 
-/// Rows of one part of a catalog.
-#[derive(Default)]
-pub(crate) struct Rows {
-    pub(crate) found: Vec<GrainRow>,
-    pub(crate) looked_at: usize,
-}
-
 /// How much a list has looked at.
 #[derive(Default)]
 struct Looked {
@@ -376,34 +263,6 @@ impl FromStr for GrainCursor {
             _ => Err(BadCursor),
         });
         Ok(Self { ty, part, key: key.transpose()? })
-    }
-}
-
-/// Rows of grains in quarantine, as far as a list asks for them.
-pub(crate) fn quarantined(
-    ty: &GrainType,
-    waits: impl Iterator<Item = (Key, Duration)>,
-    after: Option<&Key>,
-) -> Rows {
-    let found: Vec<_> = waits
-        .filter(|(key, _)| after.is_none_or(|a| key > a))
-        .map(|(key, left)| quarantined_row(GrainId::new(ty.clone(), key), left))
-        .collect();
-    Rows { looked_at: found.len(), found }
-}
-
-pub(crate) fn quarantined_row(grain: GrainId, left: Duration) -> GrainRow {
-    GrainRow {
-        grain,
-        phase: GrainPhase::Quarantined,
-        mailbox: 0,
-        running: None,
-        idle: Duration::ZERO,
-        session: None,
-        grant: None,
-        activation: None,
-        shard: None,
-        quarantined: Some(left),
     }
 }
 

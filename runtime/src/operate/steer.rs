@@ -5,18 +5,11 @@
 
 use std::time::Duration;
 
-use millet_core::{BoxFuture, GrainId, SessionId, model::Ownership};
+use millet_core::{GrainId, SessionId, model::Ownership};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use crate::{Grain, Runtime, activation::Activation};
-
-/// Where the lease of an activation goes when it has ended, and who hears of it.
-pub(crate) struct Destination {
-    pub(crate) to: SessionId,
-    /// Gets what will be known of the lease. Dropped where the activation ends in another way.
-    pub(crate) told: oneshot::Sender<BoxFuture<'static, HandedTo>>,
-}
+use crate::{Runtime, activation::cold::Destination};
 
 /// What became of an activation that was to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,15 +36,6 @@ pub enum Migrated {
     Later,
     /// Its type has no leases: shards move, not grains.
     Sharded,
-}
-
-impl<G: Grain> Activation<G> {
-    pub(crate) fn set_destination(&self, to: Destination) {
-        self.inner.lock().cold().destination = Some(to);
-    }
-    pub(crate) fn take_destination(&self) -> Option<Destination> {
-        self.inner.lock().cold.as_mut()?.destination.take()
-    }
 }
 
 impl Runtime {

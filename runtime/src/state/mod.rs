@@ -1,5 +1,8 @@
 //! Persistent state: the field that a grain declares, its stored form, loading and saving.
 
+pub(crate) mod edit;
+pub(crate) mod loading;
 pub(crate) mod persistent;
 pub(crate) mod saving;
+pub(crate) mod show;
 pub(crate) mod stored;

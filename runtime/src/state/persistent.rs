@@ -12,20 +12,9 @@ use std::{
 use bytes::Bytes;
 use millet_core::store::Version;
 use millet_json::Kept;
-use serde::{Serialize, de::DeserializeOwned};
 
-pub(crate) use crate::state::stored::Slot;
-
-/// What can be kept in a [`Persistent`]: stored as JSON, so fields may be added and removed over time
-/// (`#[serde(default)]`). What a build does not know of a stored value stays in it.
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be kept as a state",
-    note = "add #[derive(serde::Serialize, serde::Deserialize, Default)] to it; it must be `Send + Sync`, too"
-)]
-pub trait Storable: Serialize + DeserializeOwned + Default + Send + Sync + 'static {}
-// Otherwise each bound that is missing is told of, and not the sentence above.
-#[diagnostic::do_not_recommend]
-impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Storable for T {}
+use super::stored::Storable;
+use crate::activation::slots::Slot;
 
 /// When a changed state is saved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

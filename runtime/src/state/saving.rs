@@ -6,31 +6,29 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::future::join_all;
 use millet_core::{
-    BootTime, ErrorKind, GrainId, PlatformError,
+    BootTime, ErrorKind,
     control::{Point, reached},
     limits,
-    model::Ownership,
-    store::{StoreError, Stored, Version, Write},
+    store::{StoreError, Version, Write},
 };
 
-use super::persistent::{Field, Mode, Persist, Slot};
+use super::persistent::{Field, Mode, Persist};
 use crate::{
-    Ctx, Grain, Persistent, Storable,
-    activation::{Activation, Born, fence::Standing, panics::said},
-    calling::{Panic, caught, caught_now},
+    Grain,
+    activation::{Activation, slots::Slot},
+    unwind::{Panic, caught, caught_now, said},
 };
 
 /// Pauses between tries while a store does nothing: a failover of the built-in one takes up to 2.5 s.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
 /// A changed state, ready to be saved.
-struct Changed {
-    slot: Arc<Slot>,
-    version: Version,
-    value: Result<Bytes, String>,
+pub(crate) struct Changed {
+    pub(crate) slot: Arc<Slot>,
+    pub(crate) version: Version,
+    pub(crate) value: Result<Bytes, String>,
 }
 
 impl Changed {
@@ -128,7 +126,7 @@ pub(crate) fn careful<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<
     caught_now(convert).unwrap_or_else(|panic| Err(format!("a state panicked: {}", said(&*panic.payload))))
 }
 
-fn encoded(field: &mut dyn Field) -> Result<Bytes, String> {
+pub(crate) fn encoded(field: &mut dyn Field) -> Result<Bytes, String> {
     careful(|| field.encode())
 }
 
@@ -154,7 +152,7 @@ impl<G: Grain> Drop for UntilKnown<'_, G> {
     }
 }
 
-async fn save<G: Grain>(
+pub(crate) async fn save<G: Grain>(
     act: &Activation<G>,
     changed: &Changed,
     until: BootTime,
@@ -246,136 +244,9 @@ pub(crate) async fn write<G: Grain>(
     }
 }
 
-/// Why states could not be loaded.
-pub(crate) enum LoadError {
-    /// A newer activation has opened the grain, or the session is known to have ended.
-    Fenced,
-    /// The store did not answer in time.
-    Unavailable(String),
-    /// What is stored cannot be used.
-    Unusable(String),
-}
-
-/// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`.
-pub(crate) async fn load<G: Grain>(
-    act: &Activation<G>,
-    g: &mut G,
-    slots: &[Arc<Slot>],
-) -> Result<(), LoadError> {
-    if slots.is_empty() {
-        return Ok(());
-    }
-    let born = act.born.get().expect("claimed before");
-    let grain = act.id();
-    let reopen = matches!(act.host.options.ownership, Ownership::Leased) || act.host.is_unsettled(&act.key);
-    let now = act.host.deps.clock.boottime();
-    act.note_since(now);
-    let until = now.after(limits::DEFAULT_DEADLINE);
-    let one = |slot: usize| load_one(act, &grain, &slots[slot], born, reopen, until);
-    let stored = match slots.len() {
-        1 => vec![one(0).await?],
-        // At once: the store takes them in one batch.
-        count => join_all((0..count).map(one)).await.into_iter().collect::<Result<_, _>>()?,
-    };
-    let mut error = None;
-    let mut stored = stored.into_iter();
-    visit(g, |f| {
-        if let Some(s) = stored.next()
-            && let Err(why) = careful(|| f.load(s.version, s.value.as_deref()))
-        {
-            error.get_or_insert(why);
-        }
-    });
-    if let Some(why) = error {
-        return Err(LoadError::Unusable(why));
-    }
-    if reopen {
-        act.host.mark_settled(&act.key);
-    }
-    Ok(())
-}
-
-/// Opens one state, whatever guards it: before a write that no load has gone ahead of.
-pub(crate) async fn open<G: Grain>(
-    act: &Activation<G>,
-    slot: &Slot,
-    until: BootTime,
-) -> Result<Stored, LoadError> {
-    let born = act.born.get().expect("claimed before");
-    load_one(act, &act.id(), slot, born, true, until).await
-}
-
-async fn load_one<G: Grain>(
-    act: &Activation<G>,
-    grain: &GrainId,
-    slot: &Slot,
-    born: &Born,
-    reopen: bool,
-    until: BootTime,
-) -> Result<Stored, LoadError> {
-    let mut pause = FIRST_PAUSE;
-    loop {
-        reached(Point::BeforeOpen);
-        let answer = answered(async {
-            match born.shard {
-                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, born.token()).await,
-                _ => slot.store.open(grain, slot.name, born.token()).await,
-            }
-        });
-        let answer = answer.await;
-        let error = match answer {
-            Ok(stored) => return Ok(stored),
-            Err(e) => e,
-        };
-        // Opening again is safe whatever became of this try: the token is the same.
-        let again = matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_));
-        if !again {
-            return Err(match error {
-                StoreError::Fenced { .. } | StoreError::SessionEnded(_) => LoadError::Fenced,
-                e => LoadError::Unusable(format!("state {:?}: {e}", slot.name)),
-            });
-        }
-        if act.standing() == Standing::Ended {
-            return Err(LoadError::Fenced);
-        }
-        if act.host.deps.clock.boottime().after(pause) >= until {
-            return Err(LoadError::Unavailable(format!("state {:?}: {error}", slot.name)));
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
-    }
-}
-
-impl<T: Storable> Persistent<T> {
-    /// Saves now, whatever the mode, changed or not. An error has ended the activation: return, nothing
-    /// leaves it any more and its caller gets `Unknown`.
-    ///
-    /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
-    pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        let changed = Changed { slot: self.slot().clone(), version: self.version(), value: encoded(self) };
-        let version = save(ctx.activation(), &changed, ctx.deadline()).await;
-        self.saved(version.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))?);
-        Ok(())
-    }
-
-    /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
-    pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        let act = ctx.activation();
-        let version =
-            write(act, self.slot(), self.version(), None, ctx.deadline()).await.map_err(|kind| {
-                act.break_down();
-                act.host.deps.counters.saves_failed.add(1);
-                act.host.failed(&act.key, act.does(), &kind.to_string());
-                PlatformError::new(kind).at(&ctx.grain())
-            })?;
-        self.reset();
-        self.saved(version);
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use crate::Persistent;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::*;

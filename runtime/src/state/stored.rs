@@ -3,43 +3,25 @@
 //! The form is `millet_json`'s: a state is saved only if it can be loaded again and is the same, and fields that
 //! only another build knows stay in it.
 
-use std::{collections::BTreeSet, sync::Arc};
-
 use bytes::Bytes;
-use millet_core::store::StateStore;
 use millet_json::{Error, Kept, Loaded};
-use parking_lot::Mutex;
+use serde::{Serialize, de::DeserializeOwned};
 
-use super::persistent::Storable;
+use crate::activation::slots::Slot;
 
-/// Names of fields that a state remembers to have told of.
-const TOLD: usize = 64;
+/// What can be kept in a [`Persistent`]: stored as JSON, so fields may be added and removed over time
+/// (`#[serde(default)]`). What a build does not know of a stored value stays in it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be kept as a state",
+    note = "add #[derive(serde::Serialize, serde::Deserialize, Default)] to it; it must be `Send + Sync`, too"
+)]
+pub trait Storable: Serialize + DeserializeOwned + Default + Send + Sync + 'static {}
 
-/// A named state of a grain type: which store it lives in. One per type and name, shared by all grains.
-pub(crate) struct Slot {
-    pub(crate) name: &'static str,
-    pub(crate) store: Arc<dyn StateStore>,
-    /// Stored fields that were told of: millions of grains have the same ones.
-    told: Mutex<BTreeSet<String>>,
-}
+// Otherwise each bound that is missing is told of, and not the sentence above.
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Storable for T {}
 
 impl Slot {
-    pub(crate) fn new(name: &'static str, store: Arc<dyn StateStore>) -> Arc<Self> {
-        Arc::new(Self { name, store, told: Mutex::default() })
-    }
-
-    /// Those of `fields` that are told of for the first time, under `what` becomes of them.
-    fn untold(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
-        let mut told = self.told.lock();
-        let mut new = Vec::new();
-        for field in fields {
-            if told.len() < TOLD && told.insert(format!("{what} {field}")) {
-                new.push(*field);
-            }
-        }
-        (!new.is_empty()).then(|| new.join(", "))
-    }
-
     /// The value to be stored, and what only another build knows of it: what is in there from now on.
     pub(crate) fn encode<T: Storable>(
         &self,
@@ -112,6 +94,8 @@ fn advice(error: &Error) -> String {
 mod tests {
     use millet_core::store::Version;
     use serde::{Deserialize, Serialize};
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{slab::SlabKey, wheel::Wheel};
-use crate::{together::Together, turns::run::once_more};
+use crate::together::{Together, once_more};
 
 const TICK_NS: u64 = 10_000_000;
 /// The task looks at the clock at least this often: a machine may have slept.

@@ -12,16 +12,14 @@ use millet_core::limits;
 use tracing::{Instrument as _, Span};
 
 use super::{
-    run::{Batch, LastTurn, NotAdmitted, admitted, has_panicked},
+    entry::{LastTurn, NotAdmitted, admitted},
     traced,
 };
 use crate::{
     Ctx, Dispatch, Grain, Hosted,
-    activation::Activation,
-    calling::{
-        Caught,
-        parcel::{Parcel, is_reentrant},
-    },
+    activation::{Activation, Batch, panics::has_panicked},
+    calling::parcel::{Parcel, is_reentrant},
+    unwind::Caught,
 };
 
 /// Shared turns of one activation under way at once; more wait in the mailbox.

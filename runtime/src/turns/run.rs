@@ -5,15 +5,13 @@
 
 use std::{
     cell::Cell,
-    collections::VecDeque,
-    future::poll_fn,
     pin::{Pin, pin},
     sync::Arc,
-    task::{Context, Poll, Waker},
+    task::{Context, Waker},
 };
 
 use millet_core::{
-    BootTime, BoxFuture, ErrorKind, RequestId,
+    BootTime, BoxFuture, RequestId,
     control::{Rule, off},
     limits,
     world::Spawner,
@@ -21,26 +19,19 @@ use millet_core::{
 use tracing::{Instrument as _, Span};
 
 use super::{
+    entry::{LastTurn, NotAdmitted, admitted, may_run},
     readers::{read_turn, readers, shared_turn},
     system_lane::system_lane,
     traced,
 };
 use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{
-        Activation, Next,
-        fence::{Standing, attended, frozen},
-        panics::answer_panic,
-    },
-    calling::{
-        Caught, Panic,
-        parcel::{Blocker, FirstPoll, Head, Parcel},
-    },
+    activation::{Activation, Batch, fence::attended, lanes::Next, panics::has_panicked},
+    calling::parcel::{FirstPoll, Head, Parcel},
     life,
-    together::woke,
+    together::{once_more, woke},
+    unwind::Caught,
 };
-
-pub(crate) type Batch<G> = VecDeque<Parcel<<G as Grain>::Service>>;
 
 thread_local! {
     /// First polls of runs on this thread's stack.
@@ -291,7 +282,7 @@ async fn spend(budget: &mut u32) {
 }
 
 /// After a turn: why the activation is over, if it is.
-fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
+pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
     act.between_turns();
     if panicked {
         Some(EndReason::Panicked)
@@ -319,83 +310,10 @@ async fn exclusive_turn<G: Grain>(
     has_panicked(ctx, ended, name)
 }
 
-/// Whether a turn panicked, which is answered here.
-pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
-    let Err(panic) = ended else { return false };
-    answer_panic(ctx.activation(), panic, name);
-    true
-}
-
-/// Lets other tasks of this worker go first. Unlike tokio's `yield_now`, any worker may go on with it.
-pub(crate) async fn once_more() {
-    let mut asked = false;
-    poll_fn(|cx| match std::mem::replace(&mut asked, true) {
-        true => Poll::Ready(()),
-        false => {
-            cx.waker().wake_by_ref();
-            Poll::Pending
-        }
-    })
-    .await;
-}
-
 /// A turn that ends with its caller, half-way: what the control `OwnTurn` does without the rule.
 async fn callers_own<E>(
     left: std::time::Duration,
     turn: impl Future<Output = Result<(), E>>,
 ) -> Result<(), E> {
     tokio::time::timeout(left, turn).await.unwrap_or(Ok(()))
-}
-
-/// The last turn of this run: what kept a call waiting past its deadline.
-#[derive(Default)]
-pub(crate) struct LastTurn(Option<(&'static str, BootTime)>);
-
-/// Why a turn does not start.
-pub(crate) enum NotAdmitted {
-    /// The message is to be answered with this.
-    Refused(ErrorKind),
-    /// The activation is over; the message did not run.
-    Over(EndReason),
-}
-
-/// A message that finds its grain idle may start at once: nothing but calls is to be done, and the entry check
-/// is passed.
-#[inline]
-fn may_run<G: Grain>(act: &Activation<G>, parcel: &Parcel<G::Service>, now: BootTime) -> bool {
-    act.has_nothing_else() && now < parcel.head.deadline && act.standing_at(now) == Standing::Valid
-}
-
-/// The entry check: held, session valid, deadline not past. `now` was read just before.
-#[inline]
-pub(crate) fn admitted<G: Grain>(
-    act: &Activation<G>,
-    parcel: &Parcel<G::Service>,
-    last: &LastTurn,
-    now: BootTime,
-) -> Result<(), NotAdmitted> {
-    match act.standing_at(now) {
-        Standing::Valid if now < parcel.head.deadline => Ok(()),
-        Standing::Valid => Err(NotAdmitted::Refused(too_late(act, last, now))),
-        Standing::Ended => Err(NotAdmitted::Over(lost(act))),
-        Standing::Frozen => Err(NotAdmitted::Refused(frozen())),
-    }
-}
-
-#[cold]
-fn too_late<G: Grain>(act: &Activation<G>, last: &LastTurn, now: BootTime) -> ErrorKind {
-    act.host.meter.expired.add(1);
-    let blocker = last.0.map(|(what, since)| {
-        Blocker { grain: act.id(), what, busy_for: now.since(since), alone_since: None }.to_string()
-    });
-    ErrorKind::DeadlineExceeded { blocker }
-}
-
-/// Why a right has gone.
-pub(crate) fn lost<G: Grain>(act: &Activation<G>) -> EndReason {
-    if act.born.get().is_some_and(|b| b.session.is_dead()) {
-        EndReason::SessionEnded
-    } else {
-        EndReason::Outranked
-    }
 }

@@ -4,18 +4,17 @@ use std::sync::Arc;
 
 use millet_core::BoxFuture;
 
-use super::run::lost;
 use crate::{
     Ctx, EndReason, Grain,
     activation::{
         Activation,
         cold::System,
-        fence::Standing,
+        fence::lost,
         panics::{answer_panic, let_go},
-        reading,
     },
-    calling::{caught, parcel::Head},
-    state::saving,
+    calling::{origin::Standing, parcel::Head},
+    state::{saving, show},
+    unwind::caught,
 };
 
 /// So many turns that nobody called for go ahead of a call that waits.
@@ -59,7 +58,7 @@ async fn system_item<G: Grain>(
             Err(EndReason::Migrated)
         }
         System::Look(look) => {
-            reading::show(act, g, look);
+            show::show(act, g, look);
             Ok(())
         }
         System::Collect => {

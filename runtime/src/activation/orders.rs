@@ -1,0 +1,159 @@
+//! An operator's writes to stored states, which wait for the next activation of their grain.
+
+use std::{
+    collections::HashMap,
+    sync::atomic::{AtomicU64, AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use millet_core::{ErrorKind, Key, store::Version};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::Stillborn;
+
+/// Orders that wait for activations of one type; more are refused.
+const ORDERS: usize = 256;
+
+/// What is to be written.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StateWrite {
+    /// The state's name.
+    pub state: String,
+    /// JSON; `None`: the state is cleared.
+    pub value: Option<Bytes>,
+    /// Only if this is the version that is stored.
+    pub if_version: Option<Version>,
+    /// Also if the grain cannot load it.
+    pub unread: bool,
+}
+
+/// What a write did.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StateWritten {
+    /// The version that it replaced: of whatever the last activation saved at its end.
+    pub was: Version,
+    /// How long that was; `None`: nothing was stored.
+    pub was_bytes: Option<usize>,
+    /// The version that it made.
+    pub version: Version,
+}
+
+/// Why a state was not written.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NotWritten {
+    /// The grain has no such state.
+    #[error("there is no state {state:?}; there are: {known}")]
+    NoSuchState {
+        /// What was asked for.
+        state: String,
+        /// The names of the grain's states, separated by commas, or `none`.
+        known: String,
+    },
+    /// Somebody has written meanwhile.
+    #[error("version {} is stored, not {}: look again, and decide anew", .stored.0, .wanted.0)]
+    Version {
+        /// The version in the store.
+        stored: Version,
+        /// The version that the write expected.
+        wanted: Version,
+    },
+    /// The grain could not load it.
+    #[error("the grain could not load it: {0}")]
+    Unfit(String),
+    /// Nothing was done: the grain is elsewhere, or cannot be made.
+    #[error("{0}")]
+    Refused(ErrorKind),
+    /// Nothing was done in time.
+    #[error("nothing was done within {0:?}: the grain was busy, or the store did not answer")]
+    Late(Duration),
+    /// It may be written or not.
+    #[error("outcome unknown: {0}")]
+    Unknown(String),
+}
+
+pub(crate) type Outcome = Result<StateWritten, NotWritten>;
+
+pub(crate) struct Order {
+    pub(crate) number: u64,
+    pub(crate) write: StateWrite,
+    pub(crate) told: oneshot::Sender<Outcome>,
+}
+
+/// An order that was accepted.
+pub(crate) struct Accepted {
+    pub(crate) number: u64,
+    pub(crate) heard: oneshot::Receiver<Outcome>,
+}
+
+/// The orders of one grain type: at most one a grain. Who asked takes theirs back when they go: see [`Standing`].
+#[derive(Default)]
+pub(crate) struct Orders {
+    waiting: AtomicUsize,
+    numbers: AtomicU64,
+    by_key: Mutex<HashMap<Key, Order>>,
+}
+
+impl Orders {
+    pub(crate) fn add(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten> {
+        let mut orders = self.by_key.lock();
+        if orders.contains_key(key) || orders.len() == ORDERS {
+            let what = "another write to a state is under way; ask again".into();
+            return Err(NotWritten::Refused(ErrorKind::Unavailable { what }));
+        }
+        let (told, heard) = oneshot::channel();
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        orders.insert(key.clone(), Order { number, write, told });
+        self.waiting.store(orders.len(), Ordering::Release);
+        Ok(Accepted { number, heard })
+    }
+
+    /// There are none, as a rule: every activation asks.
+    pub(crate) fn take(&self, key: &Key) -> Option<Order> {
+        self.take_if(key, |_| true)
+    }
+
+    pub(crate) fn take_if(&self, key: &Key, is_meant: impl FnOnce(&Order) -> bool) -> Option<Order> {
+        if self.waiting.load(Ordering::Acquire) == 0 {
+            return None;
+        }
+        let mut orders = self.by_key.lock();
+        let order = orders.get(key).is_some_and(is_meant).then(|| orders.remove(key)).flatten();
+        self.waiting.store(orders.len(), Ordering::Release);
+        order
+    }
+
+    /// An activation that could have carried it out did not come to life.
+    pub(crate) fn refuse(&self, key: &Key, why: &Stillborn) {
+        let Some(order) = self.take(key) else { return };
+        let kind = match why {
+            Stillborn::Refused(kind) => kind.clone(),
+            Stillborn::Fenced => ErrorKind::Fenced,
+            Stillborn::Unavailable(what) => ErrorKind::Unavailable { what: what.clone() },
+            Stillborn::Failed(why) | Stillborn::Panicked(why) => {
+                ErrorKind::ActivateFailed { why: why.clone() }
+            }
+        };
+        let _gone = order.told.send(Err(NotWritten::Refused(kind)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first order is being carried out when its time is up; the second one is somebody else's.
+    #[test]
+    fn nobody_takes_back_the_order_of_another() {
+        let orders = Orders::default();
+        let key = Key::Int(1);
+        let write = StateWrite { state: "one".into(), value: None, if_version: None, unread: false };
+        let first = orders.add(&key, write.clone()).expect("the first");
+        let begun = orders.take(&key).expect("there");
+        let second = orders.add(&key, write).expect("none waits");
+        assert!(orders.take_if(&key, |order| order.number == first.number).is_none());
+        assert_eq!(orders.take(&key).expect("there still").number, second.number);
+        drop(begun);
+    }
+}

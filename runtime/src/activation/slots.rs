@@ -1,0 +1,35 @@
+//! The named states of a grain type, and the store that each is in.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use millet_core::store::StateStore;
+use parking_lot::Mutex;
+
+/// Names of fields that a state remembers to have told of.
+const TOLD: usize = 64;
+
+/// A named state of a grain type: which store it lives in. One per type and name, shared by all grains.
+pub(crate) struct Slot {
+    pub(crate) name: &'static str,
+    pub(crate) store: Arc<dyn StateStore>,
+    /// Stored fields that were told of: millions of grains have the same ones.
+    told: Mutex<BTreeSet<String>>,
+}
+
+impl Slot {
+    pub(crate) fn new(name: &'static str, store: Arc<dyn StateStore>) -> Arc<Self> {
+        Arc::new(Self { name, store, told: Mutex::default() })
+    }
+
+    /// Those of `fields` that are told of for the first time, under `what` becomes of them.
+    pub(crate) fn untold(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
+        let mut told = self.told.lock();
+        let mut new = Vec::new();
+        for field in fields {
+            if told.len() < TOLD && told.insert(format!("{what} {field}")) {
+                new.push(*field);
+            }
+        }
+        (!new.is_empty()).then(|| new.join(", "))
+    }
+}

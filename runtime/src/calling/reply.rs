@@ -1,0 +1,175 @@
+//! Where the result of a call goes: to a caller in this process, to a lane, or to nobody.
+
+use std::sync::Arc;
+
+use millet_core::{CallError, Method, Outcome, PlatformError};
+use millet_directory::Answers;
+use tokio::sync::oneshot;
+
+use super::wait::unanswered;
+use crate::{
+    together::woke,
+    unwind::{ORPHANS, TURNS},
+};
+
+/// Where an encoded outcome goes. Dropping it says `Unknown`.
+pub struct WireReply(WireTo);
+
+enum WireTo {
+    /// Whoever waits for this one call.
+    One(oneshot::Sender<Outcome>),
+    /// A lane that has many under way, and the call's id there. Boxed: every local message has room for it.
+    Lane(Box<(Arc<dyn Answers>, u64)>),
+    /// Nobody, or nobody any more.
+    Nobody,
+}
+
+impl From<oneshot::Sender<Outcome>> for WireReply {
+    fn from(to: oneshot::Sender<Outcome>) -> Self {
+        Self(WireTo::One(to))
+    }
+}
+
+impl WireReply {
+    pub(crate) fn lane(to: &Arc<dyn Answers>, id: u64) -> Self {
+        Self(WireTo::Lane(Box::new((to.clone(), id))))
+    }
+    pub(crate) fn nobody() -> Self {
+        Self(WireTo::Nobody)
+    }
+
+    /// Says how the call has ended.
+    pub fn send(mut self, outcome: Outcome) {
+        match std::mem::replace(&mut self.0, WireTo::Nobody) {
+            // A caller that has gone away is no error: the turn ran all the same.
+            WireTo::One(to) => drop(to.send(outcome)),
+            WireTo::Lane(to) => answer(&to, outcome),
+            WireTo::Nobody => {}
+        }
+    }
+}
+
+fn answer((lane, id): &(Arc<dyn Answers>, u64), outcome: Outcome) {
+    if lane.answer(*id, outcome) {
+        woke();
+    }
+}
+
+impl Drop for WireReply {
+    fn drop(&mut self) {
+        // Whoever waits for one sees by itself that nothing comes.
+        if let WireTo::Lane(to) = std::mem::replace(&mut self.0, WireTo::Nobody) {
+            let say = move |error: PlatformError| answer(&to, Err(error.into()));
+            match std::thread::panicking() && TURNS.get() > 0 {
+                true => ORPHANS.with_borrow_mut(|o| o.push(Box::new(say))),
+                false => say(unanswered().into()),
+            }
+        }
+    }
+}
+
+/// Where the result of one call goes. Dropping it unanswered tells the caller `Unknown`; if that is
+/// because its turn panics, the runtime answers `Panicked`.
+pub struct Reply<M: Method>(ReplyTo<M>);
+
+enum ReplyTo<M: Method> {
+    /// A caller in this process: the value moves, nothing is encoded.
+    Local(oneshot::Sender<Result<M::Res, CallError<M::Error>>>),
+    /// A reference of this process, which also takes its arguments back if the turn did not start.
+    Caller(oneshot::Sender<Answer<M>>),
+    /// A caller elsewhere.
+    Wire(WireReply),
+    /// Nobody waits for a reply: the message is a tell.
+    Nobody,
+}
+
+/// What a local caller hears.
+pub(crate) enum Answer<M: Method> {
+    /// The call has ended.
+    Done(Result<M::Res, CallError<M::Error>>),
+    /// The turn did not start, and the grain is to be looked for elsewhere.
+    Back(M::Args),
+}
+
+impl<M: Method> Reply<M> {
+    /// To a caller in this process.
+    pub fn local(to: oneshot::Sender<Result<M::Res, CallError<M::Error>>>) -> Self {
+        Self(ReplyTo::Local(to))
+    }
+    /// To a caller elsewhere.
+    pub fn wire(to: WireReply) -> Self {
+        Self(ReplyTo::Wire(to))
+    }
+    /// A reply that nobody waits for, as for a tell.
+    pub fn nobody() -> Self {
+        Self(ReplyTo::Nobody)
+    }
+    pub(crate) fn caller(to: oneshot::Sender<Answer<M>>) -> Self {
+        Self(ReplyTo::Caller(to))
+    }
+
+    /// Hands the result over. Only the runtime calls this, after the exit check.
+    pub fn send(mut self, result: Result<M::Res, CallError<M::Error>>) {
+        self.take().send(result);
+    }
+
+    /// Whether anybody hears it.
+    #[inline]
+    pub(crate) fn is_to_nobody(&self) -> bool {
+        matches!(self.0, ReplyTo::Nobody)
+    }
+
+    pub(super) fn give_back(mut self, args: M::Args, error: PlatformError) {
+        match self.take() {
+            ReplyTo::Caller(to) => drop(to.send(Answer::Back(args))),
+            other => other.send(Err(error.into())),
+        }
+    }
+
+    fn take(&mut self) -> ReplyTo<M> {
+        std::mem::replace(&mut self.0, ReplyTo::Nobody)
+    }
+}
+
+impl<M: Method> ReplyTo<M> {
+    fn send(self, result: Result<M::Res, CallError<M::Error>>) {
+        // A caller that has gone away is no error: the turn ran all the same.
+        match self {
+            Self::Local(to) => {
+                woke();
+                drop(to.send(result));
+            }
+            Self::Caller(to) => {
+                woke();
+                drop(to.send(Answer::Done(result)));
+            }
+            Self::Wire(to) => to.send(match result {
+                Ok(v) => M::encode_result(Ok(v)),
+                Err(CallError::App(e)) => M::encode_result(Err(e)),
+                Err(CallError::Platform(p)) => Err(CallError::Platform(p)),
+            }),
+            Self::Nobody => {}
+        }
+    }
+}
+
+impl<M: Method> Drop for Reply<M> {
+    fn drop(&mut self) {
+        let to = self.take();
+        if matches!(to, ReplyTo::Nobody) || !std::thread::panicking() || TURNS.get() == 0 {
+            return;
+        }
+        ORPHANS.with_borrow_mut(|o| o.push(Box::new(move |e| to.send(Err(e.into())))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It is in every message, and moves with it.
+    #[test]
+    fn a_reply_takes_two_words() {
+        assert_eq!(size_of::<WireReply>(), 2 * size_of::<usize>());
+    }
+}

@@ -1,0 +1,95 @@
+//! What a host does for an operator who reads or replaces a stored state.
+
+use bytes::Bytes;
+use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
+
+use crate::{
+    Grain,
+    activation::{
+        Stillborn,
+        host::Host,
+        orders::{Accepted, NotWritten, StateWrite},
+    },
+    life,
+    state::{
+        edit::{fits, named},
+        saving,
+    },
+};
+
+/// A state as it lies in its store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredState {
+    /// The state's name within its grain.
+    pub name: &'static str,
+    /// Of the last write; 0: there was none.
+    pub version: Version,
+    /// Byte by byte; `None`: never written, or cleared.
+    pub value: Option<Bytes>,
+    /// Why the grain cannot load it.
+    pub problem: Option<String>,
+}
+
+/// What a host does for operators without its type.
+pub(crate) trait Ordered {
+    fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>>;
+    fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten>;
+    fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten>;
+    /// Takes the order with this number back. False: it is not there any more, but being carried out.
+    fn take_back(&self, key: &Key, number: u64) -> bool;
+    /// Activates a grain that nobody has called.
+    fn wake(&self, key: &Key);
+}
+
+impl<G: Grain> Host<G> {
+    /// A grain that is never activated: it knows what its states are.
+    fn sample(&self, key: &Key) -> Result<Box<G>, String> {
+        match life::create(key, self) {
+            Ok((g, _)) => Ok(g),
+            Err(Stillborn::Failed(why) | Stillborn::Panicked(why) | Stillborn::Unavailable(why)) => Err(why),
+            Err(Stillborn::Refused(kind)) => Err(kind.to_string()),
+            Err(Stillborn::Fenced) => Err(ErrorKind::Fenced.to_string()),
+        }
+    }
+}
+
+impl<G: Grain> Ordered for Host<G> {
+    fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>> {
+        Box::pin(async move {
+            let mut g = self.sample(key)?;
+            let grain = GrainId::new(self.ty.clone(), key.clone());
+            let mut all = Vec::new();
+            for slot in saving::slots(&mut *g) {
+                let name = slot.name;
+                let stored = saving::answered(slot.store.look(&grain, name)).await;
+                let stored = stored.map_err(|e| format!("state {name:?}: {e}"))?;
+                let problem = fits(&mut *g, name, stored.value.as_ref()).err();
+                all.push(StoredState { name, version: stored.version, value: stored.value, problem });
+            }
+            Ok(all)
+        })
+    }
+
+    fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
+        let unmade = |why| NotWritten::Refused(ErrorKind::ActivateFailed { why });
+        let mut g = self.sample(key).map_err(unmade)?;
+        named(&saving::slots(&mut *g), &write.state)?;
+        if write.unread {
+            Ok(())
+        } else {
+            fits(&mut *g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)
+        }
+    }
+
+    fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten> {
+        self.orders.add(key, write)
+    }
+
+    fn take_back(&self, key: &Key, number: u64) -> bool {
+        self.orders.take_if(key, |order| order.number == number).is_some()
+    }
+
+    fn wake(&self, key: &Key) {
+        self.begin(key);
+    }
+}

@@ -1,0 +1,83 @@
+//! Carries out an operator's write to a stored state.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use millet_core::{ErrorKind, store::Version};
+
+use super::{
+    loading,
+    loading::LoadError,
+    saving,
+    saving::{careful, visit},
+};
+use crate::{
+    Grain,
+    activation::{
+        Activation, Stillborn,
+        orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
+        slots::Slot,
+    },
+};
+
+/// What an order may take that is being carried out when its time is up.
+pub(crate) const GRACE: Duration = Duration::from_secs(5);
+
+/// Does what an operator has ordered, before the grain loads its states.
+pub(crate) async fn carry_out<G: Grain>(act: &Activation<G>, g: &mut G) -> Result<(), Stillborn> {
+    let Some(Order { write, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
+    let outcome = Box::pin(written(act, g, &write)).await;
+    let lost = match &outcome {
+        // A save with an unknown outcome ends the activation (R3).
+        Err(NotWritten::Unknown(why)) => Some(why.clone()),
+        Ok(_) | Err(_) => None,
+    };
+    let _gone = told.send(outcome);
+    lost.map_or(Ok(()), |why| Err(Stillborn::Unavailable(why)))
+}
+
+async fn written<G: Grain>(act: &Activation<G>, g: &mut G, write: &StateWrite) -> Outcome {
+    let slots = saving::slots(g);
+    let slot = named(&slots, &write.state)?;
+    let until = act.host.deps.clock.boottime().after(GRACE);
+    let stored = loading::open(act, slot, until).await.map_err(|e| match e {
+        LoadError::Fenced => NotWritten::Refused(ErrorKind::Fenced),
+        LoadError::Unavailable(what) | LoadError::Unusable(what) => {
+            NotWritten::Refused(ErrorKind::Unavailable { what })
+        }
+    })?;
+    if let Some(wanted) = write.if_version.filter(|wanted| *wanted != stored.version) {
+        return Err(NotWritten::Version { stored: stored.version, wanted });
+    }
+    if !write.unread {
+        fits(g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)?;
+    }
+    match saving::write(act, slot, stored.version, write.value.clone(), until).await {
+        Ok(version) => {
+            let was_bytes = stored.value.as_ref().map(Bytes::len);
+            Ok(StateWritten { was: stored.version, was_bytes, version })
+        }
+        Err(ErrorKind::Unknown { why }) => Err(NotWritten::Unknown(why)),
+        Err(kind) => Err(NotWritten::Refused(kind)),
+    }
+}
+
+pub(crate) fn named<'a>(slots: &'a [std::sync::Arc<Slot>], state: &str) -> Result<&'a Slot, NotWritten> {
+    let slot = slots.iter().find(|slot| slot.name == state);
+    slot.map(|slot| &**slot).ok_or_else(|| {
+        let known: Vec<_> = slots.iter().map(|slot| slot.name).collect();
+        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+        NotWritten::NoSuchState { state: state.to_owned(), known }
+    })
+}
+
+/// Whether a grain that was made for this can load a state.
+pub(crate) fn fits<G: Grain>(g: &mut G, state: &str, value: Option<&Bytes>) -> Result<(), String> {
+    let mut loaded = Ok(());
+    visit(g, |field| {
+        if field.slot().name == state {
+            loaded = careful(|| field.load(Version(0), value.map(|v| &v[..])));
+        }
+    });
+    loaded
+}

@@ -1,0 +1,119 @@
+//! Loads the states of an activation. Opening a store raises its floor, which fences earlier activations (R2).
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use millet_core::{
+    BootTime, GrainId,
+    control::{Point, reached},
+    limits,
+    model::Ownership,
+    store::{StoreError, Stored},
+};
+
+use super::saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, careful, visit};
+use crate::{
+    Grain,
+    activation::{Activation, Born, slots::Slot},
+    calling::origin::Standing,
+};
+
+/// Why states could not be loaded.
+pub(crate) enum LoadError {
+    /// A newer activation has opened the grain, or the session is known to have ended.
+    Fenced,
+    /// The store did not answer in time.
+    Unavailable(String),
+    /// What is stored cannot be used.
+    Unusable(String),
+}
+
+/// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`.
+pub(crate) async fn load<G: Grain>(
+    act: &Activation<G>,
+    g: &mut G,
+    slots: &[Arc<Slot>],
+) -> Result<(), LoadError> {
+    if slots.is_empty() {
+        return Ok(());
+    }
+    let born = act.born.get().expect("claimed before");
+    let grain = act.id();
+    let reopen = matches!(act.host.options.ownership, Ownership::Leased) || act.host.is_unsettled(&act.key);
+    let now = act.host.deps.clock.boottime();
+    act.note_since(now);
+    let until = now.after(limits::DEFAULT_DEADLINE);
+    let one = |slot: usize| load_one(act, &grain, &slots[slot], born, reopen, until);
+    let stored = match slots.len() {
+        1 => vec![one(0).await?],
+        // At once: the store takes them in one batch.
+        count => join_all((0..count).map(one)).await.into_iter().collect::<Result<_, _>>()?,
+    };
+    let mut error = None;
+    let mut stored = stored.into_iter();
+    visit(g, |f| {
+        if let Some(s) = stored.next()
+            && let Err(why) = careful(|| f.load(s.version, s.value.as_deref()))
+        {
+            error.get_or_insert(why);
+        }
+    });
+    if let Some(why) = error {
+        return Err(LoadError::Unusable(why));
+    }
+    if reopen {
+        act.host.mark_settled(&act.key);
+    }
+    Ok(())
+}
+
+/// Opens one state, whatever guards it: before a write that no load has gone ahead of.
+pub(crate) async fn open<G: Grain>(
+    act: &Activation<G>,
+    slot: &Slot,
+    until: BootTime,
+) -> Result<Stored, LoadError> {
+    let born = act.born.get().expect("claimed before");
+    load_one(act, &act.id(), slot, born, true, until).await
+}
+
+async fn load_one<G: Grain>(
+    act: &Activation<G>,
+    grain: &GrainId,
+    slot: &Slot,
+    born: &Born,
+    reopen: bool,
+    until: BootTime,
+) -> Result<Stored, LoadError> {
+    let mut pause = FIRST_PAUSE;
+    loop {
+        reached(Point::BeforeOpen);
+        let answer = answered(async {
+            match born.shard {
+                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, born.token()).await,
+                _ => slot.store.open(grain, slot.name, born.token()).await,
+            }
+        });
+        let answer = answer.await;
+        let error = match answer {
+            Ok(stored) => return Ok(stored),
+            Err(e) => e,
+        };
+        // Opening again is safe whatever became of this try: the token is the same.
+        let again = matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_));
+        if !again {
+            return Err(match error {
+                StoreError::Fenced { .. } | StoreError::SessionEnded(_) => LoadError::Fenced,
+                e => LoadError::Unusable(format!("state {:?}: {e}", slot.name)),
+            });
+        }
+        if act.standing() == Standing::Ended {
+            return Err(LoadError::Fenced);
+        }
+        if act.host.deps.clock.boottime().after(pause) >= until {
+            return Err(LoadError::Unavailable(format!("state {:?}: {error}", slot.name)));
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+    }
+}

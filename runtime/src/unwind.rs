@@ -1,0 +1,67 @@
+//! Catches panics of users' code. A reply that is dropped while a panic unwinds is kept, so that its caller
+//! can be told of the panic.
+
+use std::{
+    any::Any,
+    cell::{Cell, RefCell},
+    future::Future,
+    panic::AssertUnwindSafe,
+    pin::{Pin, pin},
+    task::{Context, Poll},
+};
+
+use millet_core::PlatformError;
+
+/// A reply whose turn panicked.
+pub(crate) type Orphan = Box<dyn FnOnce(PlatformError) + Send>;
+
+thread_local! {
+    /// How many polls of turns are on this thread's stack.
+    pub(crate) static TURNS: Cell<u32> = const { Cell::new(0) };
+    /// Replies dropped by a panic that unwinds through a turn, until the turn's `catch_unwind` takes them.
+    pub(crate) static ORPHANS: RefCell<Vec<Orphan>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A turn that panicked: what it said, and the callers it left without an answer.
+pub(crate) struct Panic {
+    pub(crate) payload: Box<dyn Any + Send>,
+    pub(crate) orphans: Vec<Orphan>,
+}
+
+/// Runs user code: a panic becomes a value.
+pub(crate) async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panic> {
+    Caught(pin!(work)).await
+}
+
+/// As [`caught`], for a future that lies where it is pinned: nothing is moved or kept twice.
+pub(crate) struct Caught<'a, F>(pub(crate) Pin<&'a mut F>);
+
+impl<F: Future> Future for Caught<'_, F> {
+    type Output = Result<F::Output, Panic>;
+
+    #[inline]
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match caught_now(|| self.0.as_mut().poll(cx)) {
+            Ok(Poll::Pending) => Poll::Pending,
+            Ok(Poll::Ready(done)) => Poll::Ready(Ok(done)),
+            Err(panic) => Poll::Ready(Err(panic)),
+        }
+    }
+}
+
+/// As [`caught`], for code that is no future.
+pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
+    TURNS.set(TURNS.get() + 1);
+    let done = std::panic::catch_unwind(AssertUnwindSafe(work));
+    TURNS.set(TURNS.get() - 1);
+    done.map_err(|payload| Panic { payload, orphans: ORPHANS.take() })
+}
+
+/// What a panic said.
+pub(crate) fn said(payload: &(dyn std::any::Any + Send)) -> &str {
+    payload
+        .downcast_ref::<&'static str>()
+        .copied()
+        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("(a panic without a message)")
+}
