@@ -15,7 +15,8 @@ use tokio::sync::oneshot;
 
 use super::{Activation, Batch, panics::let_go};
 use crate::{
-    Ctx, EndReason, Grain,
+    EndReason, Grain,
+    grain::ctx::{Fire, Work},
     time::slab::{Slab, SlabKey},
     unwind::Panic,
 };
@@ -34,11 +35,6 @@ pub(crate) struct Shown {
 
 /// Work spawned by one activation and not finished, and timers it has; more are refused.
 pub(crate) const OFF_TURN: usize = 1024;
-
-/// A piece of work that runs as an exclusive turn.
-pub(crate) type Work<G> = Box<dyn for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send>;
-/// What a timer runs.
-pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync>;
 
 /// Held by whoever ends; when all copies are dropped, the one who waits knows.
 pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;

@@ -17,9 +17,10 @@ use super::Activation;
 use crate::{
     EndReason, Grain,
     calling::{
-        origin::{Fence, Standing, frozen},
+        origin::{Fence, frozen},
         parcel::{FirstPoll, Parcel, calls_of},
     },
+    checks::Standing,
 };
 
 /// Its right has gone: nothing starts, nothing leaves, whatever its session says.

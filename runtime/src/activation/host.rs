@@ -7,30 +7,17 @@ use std::{
         Arc, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
 use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
 use parking_lot::Mutex;
 
 use super::{
-    Activation, catalog::Catalog, failures::Failures, lanes::NotTaken, orders::Orders, slots::Slot,
-    trouble::Troubles,
+    Activation, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot, trouble::Troubles,
 };
 use crate::{
-    Grain, GrainOptions,
-    calling::{
-        origin::frozen,
-        parcel::{Blocker, FirstPoll, Parcel},
-        road::{Activate, Deliver, NotDelivered, Undelivered},
-    },
-    deps::Deps,
-    metrics::measure::Meter,
-    turns::run,
+    Grain, GrainOptions, calling::parcel::FirstPoll, deps::Deps, metrics::measure::Meter, turns::run,
 };
-
-/// Keys remembered whose last write has an unknown outcome; beyond it every activation of the type opens.
-const UNSETTLED: usize = 16_384;
 
 pub(crate) struct Host<G: Grain> {
     pub(crate) me: Weak<Self>,
@@ -83,54 +70,6 @@ impl<G: Grain> Host<G> {
     pub(crate) fn next_number(&self) -> Option<u32> {
         let n = self.numbers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_add(1)).ok()?;
         n.checked_add(1)
-    }
-
-    #[inline]
-    fn deliver_here(
-        &self,
-        key: &Key,
-        mut parcel: Parcel<G::Service>,
-        poll: FirstPoll<'_>,
-        activate: Activate,
-    ) -> Result<(), Undelivered<G::Service>> {
-        loop {
-            let act = match self.catalog.find(key) {
-                Some(act) => act,
-                None => match self.make(key, activate) {
-                    Ok(act) => act,
-                    Err(not) => return Err(Box::new((not, parcel))),
-                },
-            };
-            match act.push(self, parcel, poll) {
-                Ok(()) => return Ok(()),
-                Err(NotTaken::Gone(act, back)) => {
-                    self.catalog.remove(&act);
-                    parcel = back;
-                }
-                Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
-                Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
-                Err(NotTaken::Full(act, back)) => {
-                    self.meter.overloaded.add(1);
-                    let what = format!("the mailbox of {} holds {} messages", act.id(), self.options.mailbox);
-                    let kind = ErrorKind::Overloaded { retry_after: Duration::from_millis(100), what };
-                    return Err(Box::new((NotDelivered::Refused(kind), back)));
-                }
-            }
-        }
-    }
-
-    fn make(&self, key: &Key, activate: Activate) -> Result<Arc<Activation<G>>, NotDelivered> {
-        if activate == Activate::IfPreferred
-            && !self.deps.owners.prefers_here(&GrainId::new(self.ty.clone(), key.clone()))
-        {
-            return Err(NotDelivered::Elsewhere);
-        }
-        self.may_activate(key).map_err(NotDelivered::Refused)?;
-        let made =
-            self.me.upgrade().and_then(|me| self.catalog.find_or(key, || Activation::new(key.clone(), me)));
-        made.ok_or_else(|| {
-            NotDelivered::Refused(ErrorKind::Unavailable { what: "this runtime has stopped".into() })
-        })
     }
 
     /// Activates a grain that nobody has called, unless it is active.
@@ -191,6 +130,13 @@ impl<G: Grain> Host<G> {
 
     // ------------------------------------------------------------ unknown outcomes (R3)
 
+    // ------------------------------------------------------------ ends
+}
+
+/// Keys remembered whose last write has an unknown outcome; beyond it every activation of the type opens.
+const UNSETTLED: usize = 16_384;
+
+impl<G: Grain> Host<G> {
     pub(crate) fn mark_unsettled(&self, key: &Key) {
         let mut unsettled = self.unsettled.lock();
         if unsettled.len() < UNSETTLED {
@@ -199,27 +145,12 @@ impl<G: Grain> Host<G> {
             self.all_unsettled.store(true, Ordering::Release);
         }
     }
+
     pub(crate) fn mark_settled(&self, key: &Key) {
         self.unsettled.lock().remove(key);
     }
+
     pub(crate) fn is_unsettled(&self, key: &Key) -> bool {
         self.all_unsettled.load(Ordering::Acquire) || self.unsettled.lock().contains(key)
-    }
-
-    // ------------------------------------------------------------ ends
-}
-
-impl<G: Grain> Deliver<G::Service> for Host<G> {
-    fn deliver(
-        &self,
-        key: &Key,
-        parcel: Parcel<G::Service>,
-        poll: FirstPoll<'_>,
-        activate: Activate,
-    ) -> Result<(), Undelivered<G::Service>> {
-        self.deliver_here(key, parcel, poll, activate)
-    }
-    fn blocker(&self, key: &Key) -> Option<Blocker> {
-        self.catalog.find(key)?.blocker()
     }
 }

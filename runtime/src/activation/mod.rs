@@ -31,17 +31,11 @@ use std::{
     task::Waker,
 };
 
-use millet_core::{
-    BootTime, Epoch, ErrorKind, GrainId, Grant, Key, MethodId, SessionLease, ShardId, store::Token,
-};
+use millet_core::{Epoch, ErrorKind, GrainId, Grant, Key, SessionLease, ShardId, store::Token};
 use millet_directory::Claim;
 use parking_lot::Mutex;
 
-use crate::{
-    Grain,
-    calling::parcel::{Head, Parcel},
-    metrics::measure::Waited,
-};
+use crate::{Grain, calling::parcel::Parcel};
 use cold::{Cold, EndGuard, Remains};
 use host::Host;
 use mailbox::Mailbox;
@@ -99,9 +93,6 @@ pub(crate) struct Activation<G: Grain> {
     /// Messages that the run has taken out of the queue and not started.
     pub(crate) taken: AtomicU16,
 }
-
-/// No turn is under way.
-pub(crate) const BETWEEN: u64 = 0;
 
 /// Something waits in the system lane.
 pub(crate) const SYSTEM: u8 = 1;
@@ -209,40 +200,6 @@ impl<G: Grain> Activation<G> {
         self.flags.load(Ordering::Acquire) & SYSTEM != 0
     }
 
-    /// Notes that the turn of a message starts; some are timed.
-    #[inline]
-    pub(crate) fn mark_turn(&self, method: MethodId, head: &mut Head, now: BootTime) {
-        let ms = self.host.deps.ms(now);
-        self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);
-        self.last_used.store(ms, Ordering::Relaxed);
-        if self.host.meter.turn(method) {
-            head.waited = Waited::of(now.since(head.sent));
-        }
-    }
-
-    /// The turn under way was called for.
-    fn is_called(&self) -> bool {
-        self.turn.load(Ordering::Acquire) >> 32 != 0
-    }
-
-    /// Notes that a turn starts that nobody called for.
-    pub(crate) fn mark_background(&self, now: BootTime) {
-        self.turn.store(u64::from(self.host.deps.ms(now)), Ordering::Release);
-        self.host.meter.background();
-    }
-
-    /// Notes that a turn has ended, before the clock is read for the next: a caller that still sees the
-    /// old turn after its deadline knows that its own will not start.
-    #[inline]
-    pub(crate) fn between_turns(&self) {
-        self.turn.store(BETWEEN, Ordering::SeqCst);
-    }
-
-    /// Nobody has called it for `idle_ms`, as far as can be seen without its lock.
-    pub(crate) fn is_idle_since(&self, now_ms: u32, idle_ms: u32) -> bool {
-        now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
-    }
-
     /// As a run sees it while it holds the grain: has it been unused for so long, with no work under way?
     pub(crate) fn may_be_collected(&self, now_ms: u32, idle_ms: u32) -> bool {
         let inner = self.inner.lock();
@@ -250,10 +207,6 @@ impl<G: Grain> Activation<G> {
             && !inner.has_laid_down()
             && inner.cold.as_ref().is_none_or(|c| c.work.is_empty() && c.system.is_empty())
             && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
-    }
-
-    pub(crate) fn touch(&self, now: BootTime) {
-        self.last_used.store(self.host.deps.ms(now), Ordering::Relaxed);
     }
 
     pub(crate) fn go(&self, event: Event) {

@@ -8,13 +8,14 @@ use tokio::sync::oneshot;
 
 use super::{
     Activation,
-    cold::{Fire, OFF_TURN, System, Timer},
+    cold::{OFF_TURN, System, Timer},
     panics::let_go,
     phase::Phase,
 };
 use crate::{
     Grain,
     calling::parcel::FirstPoll,
+    grain::ctx::Fire,
     time::{
         slab::SlabKey,
         timers::{Timed, What},

@@ -5,8 +5,8 @@ use millet_core::{ErrorKind, PlatformError};
 
 use super::Activation;
 use crate::{
-    Ctx, Grain,
-    calling::origin::Standing,
+    Grain,
+    checks::Standing,
     unwind::{Panic, caught_now, said},
 };
 
@@ -34,11 +34,4 @@ pub(crate) fn answer_panic<G: Grain>(act: &Activation<G>, panic: Panic, what: &'
     for orphan in panic.orphans {
         orphan(PlatformError::new(kind.clone()).at(&act.id()));
     }
-}
-
-/// Whether a turn panicked, which is answered here.
-pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
-    let Err(panic) = ended else { return false };
-    answer_panic(ctx.activation(), panic, name);
-    true
 }

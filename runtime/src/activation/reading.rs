@@ -13,12 +13,16 @@ use millet_core::{BootTime, MethodId};
 use tokio::sync::oneshot;
 
 use super::{
-    Activation, BETWEEN,
+    Activation,
     cold::{Shown, System},
     phase::Phase,
     report::{GrainFilter, GrainPhase, GrainRow, Running},
 };
-use crate::{Grain, calling::parcel::Blocker};
+use crate::{
+    Grain,
+    calling::parcel::{Blocker, Head},
+    metrics::measure::Waited,
+};
 
 impl<G: Grain> Activation<G> {
     /// Notes since when it does what its phase says, where that may take long. No turn: nothing is counted.
@@ -136,5 +140,48 @@ impl<G: Grain> Activation<G> {
     pub(crate) fn look(self: &Arc<Self>) -> Option<oneshot::Receiver<Shown>> {
         let (look, shown) = oneshot::channel();
         self.push_system(System::Look(look)).then_some(shown)
+    }
+}
+
+/// No turn is under way.
+pub(crate) const BETWEEN: u64 = 0;
+
+impl<G: Grain> Activation<G> {
+    /// Notes that the turn of a message starts; some are timed.
+    #[inline]
+    pub(crate) fn mark_turn(&self, method: MethodId, head: &mut Head, now: BootTime) {
+        let ms = self.host.deps.ms(now);
+        self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);
+        self.last_used.store(ms, Ordering::Relaxed);
+        if self.host.meter.turn(method) {
+            head.waited = Waited::of(now.since(head.sent));
+        }
+    }
+
+    /// The turn under way was called for.
+    pub(super) fn is_called(&self) -> bool {
+        self.turn.load(Ordering::Acquire) >> 32 != 0
+    }
+
+    /// Notes that a turn starts that nobody called for.
+    pub(crate) fn mark_background(&self, now: BootTime) {
+        self.turn.store(u64::from(self.host.deps.ms(now)), Ordering::Release);
+        self.host.meter.background();
+    }
+
+    /// Notes that a turn has ended, before the clock is read for the next: a caller that still sees the
+    /// old turn after its deadline knows that its own will not start.
+    #[inline]
+    pub(crate) fn between_turns(&self) {
+        self.turn.store(BETWEEN, Ordering::SeqCst);
+    }
+
+    /// Nobody has called it for `idle_ms`, as far as can be seen without its lock.
+    pub(crate) fn is_idle_since(&self, now_ms: u32, idle_ms: u32) -> bool {
+        now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
+    }
+
+    pub(crate) fn touch(&self, now: BootTime) {
+        self.last_used.store(self.host.deps.ms(now), Ordering::Relaxed);
     }
 }

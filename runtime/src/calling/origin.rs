@@ -11,17 +11,7 @@ use millet_core::{
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::parcel::Context;
-
-/// Whether the outputs of an activation may leave now. Always computed, never stored (R12).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
-    /// Its session is valid.
-    Valid,
-    /// Its session is past its local deadline and not known to be dead: wait (R4).
-    Frozen,
-    /// Its right has ended: outputs are dropped.
-    Ended,
-}
+use crate::checks::Standing;
 
 /// What a call hears that comes to a frozen session.
 #[cold]

@@ -11,13 +11,13 @@ use millet_core::{
 use tokio::sync::{oneshot, oneshot::error::TryRecvError};
 
 use super::{
-    origin::{Origin, Standing, frozen},
+    origin::{Origin, frozen},
     parcel::{Context, FirstPoll, Head, Parcel, check_chain},
     reply::Answer,
     road::{Activate, NotDelivered, Road},
     wait::{Heard, hear, too_late, unanswered},
 };
-use crate::{Hosted, HostedMethod, Reply, metrics::measure::Waited};
+use crate::{Hosted, HostedMethod, Reply, checks::Standing, metrics::measure::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {

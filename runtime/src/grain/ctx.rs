@@ -21,15 +21,12 @@ use millet_core::{
 use super::create::find_resource;
 use crate::{
     Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
-    activation::{
-        Activation, Born,
-        cold::{System, Work},
-        off_turn::HasTimers,
-    },
+    activation::{Activation, Born, cold::System, off_turn::HasTimers},
     calling::{
-        origin::{Fence, Origin, Standing},
+        origin::{Fence, Origin},
         parcel::Head,
     },
+    checks::Standing,
     state::{
         persistent::Field as _,
         saving,
@@ -39,6 +36,12 @@ use crate::{
     together::woke,
     unwind::{caught, caught_now},
 };
+
+/// A piece of work that runs as an exclusive turn.
+pub(crate) type Work<G> = Box<dyn for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send>;
+
+/// What a timer runs.
+pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync>;
 
 /// The context of one turn.
 pub struct Ctx<G: Grain> {

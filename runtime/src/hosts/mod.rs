@@ -1,5 +1,6 @@
 //! Hosts.
 
+pub(crate) mod deliver;
 pub(crate) mod dispatch;
 pub(crate) mod inspected;
 pub(crate) mod ordered;
@@ -23,7 +24,7 @@ use crate::{
         host::Host,
         panics::answer_panic,
     },
-    life,
+    lifecycle::end,
     together::Together,
     unwind::caught_now,
 };
@@ -43,11 +44,11 @@ impl<G: Grain> Host<G> {
             act.push_system(System::End(reason, None));
             return 0;
         };
-        let dirty = life::count_dirty(act, &mut *g, reason);
+        let dirty = end::count_dirty(act, &mut *g, reason);
         if let Err(panic) = caught_now(|| drop(g)) {
             answer_panic(act, panic, "drop");
         }
-        life::bury(act, reason);
+        end::bury(act, reason);
         dirty
     }
 

@@ -10,7 +10,7 @@ use crate::{
         host::Host,
         orders::{Accepted, NotWritten, StateWrite},
     },
-    life,
+    lifecycle::start,
     state::{
         edit::{fits, named},
         saving,
@@ -44,7 +44,7 @@ pub(crate) trait Ordered {
 impl<G: Grain> Host<G> {
     /// A grain that is never activated: it knows what its states are.
     fn sample(&self, key: &Key) -> Result<Box<G>, String> {
-        match life::create(key, self) {
+        match start::create(key, self) {
             Ok((g, _)) => Ok(g),
             Err(Stillborn::Failed(why) | Stillborn::Panicked(why) | Stillborn::Unavailable(why)) => Err(why),
             Err(Stillborn::Refused(kind)) => Err(kind.to_string()),

@@ -15,7 +15,7 @@ use super::saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, careful, visit};
 use crate::{
     Grain,
     activation::{Activation, Born, slots::Slot},
-    calling::origin::Standing,
+    checks::Standing,
 };
 
 /// Why states could not be loaded.

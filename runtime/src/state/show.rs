@@ -7,7 +7,7 @@ use crate::{
         Activation,
         cold::{Look, Shown},
     },
-    calling::origin::Standing,
+    checks::Standing,
     unwind::caught_now,
 };
 

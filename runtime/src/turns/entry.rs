@@ -6,9 +6,10 @@ use crate::{
     EndReason, Grain,
     activation::{Activation, fence::lost},
     calling::{
-        origin::{Standing, frozen},
+        origin::frozen,
         parcel::{Blocker, Parcel},
     },
+    checks::Standing,
 };
 
 /// The last turn of this run: what kept a call waiting past its deadline.

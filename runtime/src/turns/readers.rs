@@ -17,9 +17,9 @@ use super::{
 };
 use crate::{
     Ctx, Dispatch, Grain, Hosted,
-    activation::{Activation, Batch, panics::has_panicked},
+    activation::{Activation, Batch, panics::answer_panic},
     calling::parcel::{Parcel, is_reentrant},
-    unwind::Caught,
+    unwind::{Caught, Panic},
 };
 
 /// Shared turns of one activation under way at once; more wait in the mailbox.
@@ -185,4 +185,11 @@ fn take_readers<G: Grain>(
         }
         joining
     })
+}
+
+/// Whether a turn panicked, which is answered here.
+pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
+    let Err(panic) = ended else { return false };
+    answer_panic(ctx.activation(), panic, name);
+    true
 }

@@ -20,15 +20,16 @@ use tracing::{Instrument as _, Span};
 
 use super::{
     entry::{LastTurn, NotAdmitted, admitted, may_run},
-    readers::{read_turn, readers, shared_turn},
+    readers::{has_panicked, read_turn, readers, shared_turn},
     system_lane::system_lane,
     traced,
 };
 use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{Activation, Batch, fence::attended, lanes::Next, panics::has_panicked},
+    activation::{Activation, Batch, fence::attended, lanes::Next},
     calling::parcel::{FirstPoll, Head, Parcel},
-    life,
+    lifecycle,
+    lifecycle::end,
     together::{once_more, woke},
     unwind::Caught,
 };
@@ -153,7 +154,7 @@ fn alone<G: Grain>(
         };
         let act = ctx.activation();
         if let Some(end) = ended(act, panicked) {
-            return Box::pin(life::finish(act, g, end)).await;
+            return Box::pin(end::finish(act, g, end)).await;
         }
         if let Some(g) = act.rest(g) {
             let last = LastTurn(Some((info.name, now)));
@@ -173,12 +174,12 @@ async fn run<G: Grain>(
         return turns(ctx, g, Batch::<G>::from_iter(first), LastTurn::default()).await;
     }
     let mut lay_down = || act.lay_down(&mut first.take().into_iter().collect());
-    let born = attended(&act, pin!(life::birth(&act)), &mut lay_down).await;
+    let born = attended(&act, pin!(lifecycle::start::birth(&act)), &mut lay_down).await;
     if born.is_err() {
         lay_down();
     }
     match (born, first) {
-        (Err(end), _) => Box::pin(life::stillborn(&act, end)).await,
+        (Err(end), _) => Box::pin(end::stillborn(&act, end)).await,
         (Ok((g, now)), Some(parcel)) if may_run(&act, &parcel, now) => {
             act.note_taken(0);
             alone(act, g, parcel, now).await;
@@ -260,7 +261,7 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, mu
         spend(&mut budget).await;
     };
     ctx.activation().lay_down(&mut batch);
-    Box::pin(life::finish(ctx.activation(), g, end)).await;
+    Box::pin(end::finish(ctx.activation(), g, end)).await;
 }
 
 /// A lane that the last turn woke waits where no other thread can take it over, and the next turn may be a long one.

@@ -12,7 +12,8 @@ use crate::{
         fence::lost,
         panics::{answer_panic, let_go},
     },
-    calling::{origin::Standing, parcel::Head},
+    calling::parcel::Head,
+    checks::Standing,
     state::{saving, show},
     unwind::caught,
 };

@@ -1,0 +1,80 @@
+//! Puts a message into its grain's mailbox. Makes the activation if there is none.
+
+use std::{sync::Arc, time::Duration};
+
+use millet_core::{ErrorKind, GrainId, Key};
+
+use crate::{
+    Grain,
+    activation::{Activation, host::Host, lanes::NotTaken},
+    calling::{
+        origin::frozen,
+        parcel::{Blocker, FirstPoll, Parcel},
+        road::{Activate, Deliver, NotDelivered, Undelivered},
+    },
+};
+
+impl<G: Grain> Host<G> {
+    #[inline]
+    fn deliver_here(
+        &self,
+        key: &Key,
+        mut parcel: Parcel<G::Service>,
+        poll: FirstPoll<'_>,
+        activate: Activate,
+    ) -> Result<(), Undelivered<G::Service>> {
+        loop {
+            let act = match self.catalog.find(key) {
+                Some(act) => act,
+                None => match self.make(key, activate) {
+                    Ok(act) => act,
+                    Err(not) => return Err(Box::new((not, parcel))),
+                },
+            };
+            match act.push(self, parcel, poll) {
+                Ok(()) => return Ok(()),
+                Err(NotTaken::Gone(act, back)) => {
+                    self.catalog.remove(&act);
+                    parcel = back;
+                }
+                Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
+                Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
+                Err(NotTaken::Full(act, back)) => {
+                    self.meter.overloaded.add(1);
+                    let what = format!("the mailbox of {} holds {} messages", act.id(), self.options.mailbox);
+                    let kind = ErrorKind::Overloaded { retry_after: Duration::from_millis(100), what };
+                    return Err(Box::new((NotDelivered::Refused(kind), back)));
+                }
+            }
+        }
+    }
+
+    fn make(&self, key: &Key, activate: Activate) -> Result<Arc<Activation<G>>, NotDelivered> {
+        if activate == Activate::IfPreferred
+            && !self.deps.owners.prefers_here(&GrainId::new(self.ty.clone(), key.clone()))
+        {
+            return Err(NotDelivered::Elsewhere);
+        }
+        self.may_activate(key).map_err(NotDelivered::Refused)?;
+        let made =
+            self.me.upgrade().and_then(|me| self.catalog.find_or(key, || Activation::new(key.clone(), me)));
+        made.ok_or_else(|| {
+            NotDelivered::Refused(ErrorKind::Unavailable { what: "this runtime has stopped".into() })
+        })
+    }
+}
+
+impl<G: Grain> Deliver<G::Service> for Host<G> {
+    fn deliver(
+        &self,
+        key: &Key,
+        parcel: Parcel<G::Service>,
+        poll: FirstPoll<'_>,
+        activate: Activate,
+    ) -> Result<(), Undelivered<G::Service>> {
+        self.deliver_here(key, parcel, poll, activate)
+    }
+    fn blocker(&self, key: &Key) -> Option<Blocker> {
+        self.catalog.find(key)?.blocker()
+    }
+}
