@@ -18,8 +18,8 @@ use tokio::sync::Semaphore;
 use crate::{
     Grain, GrainOptions, Runtime,
     activation::host::Host,
-    calling::road::{Deliver, Road, Roads},
-    deps::Deps,
+    calling::road::{Deliver, Road},
+    deps::{Deps, Roads},
     hosts::AnyHost,
     metrics::stats::Counters,
     runtime::Hosts,

@@ -15,10 +15,10 @@ use millet_core::{
     world::{Entropy, Spawner},
 };
 use millet_directory::Owners;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::{
-    calling::road::Roads,
     metrics::stats::Counters,
     stripe::{Apart, STRIPES, stripe},
     time::timers::Timers,
@@ -59,5 +59,34 @@ impl Deps {
         let n = self.requests[stripe].0.fetch_add(1, Ordering::Relaxed);
         let n = n.wrapping_mul(STRIPES as u64) | stripe as u64;
         RequestId((u128::from(self.request_prefix) << 64) | u128::from(n))
+    }
+}
+
+/// The bindings (`calling::binding`) of one stripe, by their type: one for each service.
+#[derive(Default)]
+pub(crate) struct Roads {
+    hosted: ByType,
+    /// Of services that were called and are not hosted here: at most those of the program.
+    foreign: Mutex<ByType>,
+}
+
+type ByType = millet_core::map::HashMap<TypeId, Arc<dyn Any + Send + Sync>>;
+
+impl Roads {
+    pub(crate) fn add<B: Any + Send + Sync>(&mut self, binding: B) {
+        self.hosted.insert(TypeId::of::<B>(), Arc::new(binding));
+    }
+
+    pub(crate) fn get_or<B: Any + Send + Sync>(&self, foreign: impl FnOnce() -> B) -> Arc<B> {
+        let id = TypeId::of::<B>();
+        let found = match self.hosted.get(&id) {
+            Some(hosted) => hosted.clone(),
+            None => self.foreign.lock().entry(id).or_insert_with(|| Arc::new(foreign())).clone(),
+        };
+        found.downcast().expect("it is kept under its type")
+    }
+
+    pub(crate) fn hosts<B: Any>(&self) -> bool {
+        self.hosted.contains_key(&TypeId::of::<B>())
     }
 }

@@ -12,8 +12,8 @@ use tokio::sync::oneshot;
 use crate::{
     Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
     activation::cold::EndGuard,
-    calling::road::Roads,
-    deps::Deps,
+    calling::road::Road,
+    deps::{Deps, Roads},
     hosts::{AnyHost, dispatch::failed},
     stripe::stripe,
     together::Together,
@@ -37,7 +37,8 @@ pub struct Runtime {
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        GrainRef::new(self.roads[stripe()].of::<S>(&self.deps), key.into(), None).into()
+        let road = self.roads[stripe()].get_or(|| Road::foreign(&self.deps));
+        GrainRef::<S>::new(road, key.into(), None).into()
     }
 
     /// As [`Ctx::detached`](crate::Ctx::detached), from outside of any grain.
@@ -73,7 +74,7 @@ impl Runtime {
 
     /// Whether grains of this service are hosted here.
     pub fn hosts<S: Hosted>(&self) -> bool {
-        self.roads[0].has::<S>()
+        self.roads[0].hosts::<Road<S>>()
     }
 }
 

@@ -10,8 +10,7 @@ use millet_core::Key;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::Activation;
-use crate::Grain;
+use super::{Activation, Runnable};
 
 /// Parts with a lock each; a sweep looks at a few at a time.
 pub(crate) const PARTS: usize = 256;
@@ -24,13 +23,13 @@ fn folded(n: u64) -> u64 {
 
 type Part<G> = Mutex<HashTable<Arc<Activation<G>>>>;
 
-pub(crate) struct Catalog<G: Grain> {
+pub(crate) struct Catalog<G: Runnable> {
     seed: u64,
     closed: AtomicBool,
     parts: Box<[Part<G>]>,
 }
 
-impl<G: Grain> Catalog<G> {
+impl<G: Runnable> Catalog<G> {
     /// `seed` is random: whoever chooses keys cannot make them collide.
     pub(crate) fn new(seed: u64) -> Self {
         Self { seed, closed: AtomicBool::new(false), parts: (0..PARTS).map(|_| Mutex::default()).collect() }

@@ -13,10 +13,9 @@ use millet_core::{BootTime, BoxFuture, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use super::{Activation, Batch, panics::let_go};
+use super::{Activation, Batch, Runnable, panics::let_go};
 use crate::{
-    EndReason, Grain,
-    grain::ctx::{Fire, Work},
+    EndReason,
     time::slab::{Slab, SlabKey},
     unwind::Panic,
 };
@@ -40,9 +39,9 @@ pub(crate) const OFF_TURN: usize = 1024;
 pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;
 
 /// The system lane: goes ahead of the user lane.
-pub(crate) enum System<G: Grain> {
+pub(crate) enum System<G: Runnable> {
     /// A continuation of spawned work.
-    Continue(Work<G>),
+    Continue(G::Work),
     /// Spawned work panicked.
     WorkPanicked(Panic),
     /// A timer is due.
@@ -63,7 +62,7 @@ pub(crate) enum System<G: Grain> {
 const LOOKERS: usize = 8;
 
 /// What most idle activations do not have.
-pub(crate) struct Cold<G: Grain> {
+pub(crate) struct Cold<G: Runnable> {
     pub(crate) system: VecDeque<System<G>>,
     /// Messages that the run had taken out of the mailbox when its turn began to wait. They go ahead of those there.
     pub(crate) laid_down: Batch<G>,
@@ -79,15 +78,15 @@ pub(crate) struct Cold<G: Grain> {
     pub(crate) destination: Option<Destination>,
 }
 
-pub(crate) struct Timer<G: Grain> {
+pub(crate) struct Timer<G: Runnable> {
     /// `None` while its turn runs.
-    pub(crate) fire: Option<Fire<G>>,
+    pub(crate) fire: Option<G::Fire>,
     pub(crate) every: Option<Duration>,
     /// Its entry in the wheel.
     pub(crate) armed: Option<SlabKey>,
 }
 
-impl<G: Grain> Cold<G> {
+impl<G: Runnable> Cold<G> {
     pub(crate) fn after(timers_set: u32) -> Self {
         Self {
             system: VecDeque::new(),
@@ -124,9 +123,9 @@ impl<G: Grain> Cold<G> {
 
 /// What an ended activation leaves behind: the guards of those who wait for its end, continuations that
 /// never ran.
-pub(crate) struct Remains<G: Grain>(pub(crate) Option<Box<Cold<G>>>);
+pub(crate) struct Remains<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
 
-impl<G: Grain> Remains<G> {
+impl<G: Runnable> Remains<G> {
     /// Continuations first; then those who wait hear of the end.
     pub(crate) fn let_go(self, act: &Activation<G>) {
         let Some(mut cold) = self.0 else { return };
@@ -143,7 +142,7 @@ pub(crate) struct Destination {
     pub(crate) told: oneshot::Sender<BoxFuture<'static, HandedTo>>,
 }
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     pub(crate) fn set_destination(&self, to: Destination) {
         self.inner.lock().cold().destination = Some(to);
     }

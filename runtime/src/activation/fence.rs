@@ -13,9 +13,9 @@ use millet_core::{
     control::{Point, Rule, off, reached},
 };
 
-use super::Activation;
+use super::{Activation, Runnable};
 use crate::{
-    EndReason, Grain,
+    EndReason,
     calling::{
         origin::{Fence, frozen},
         parcel::{FirstPoll, Parcel, calls_of},
@@ -32,7 +32,7 @@ const BROKEN: u8 = 4;
 /// It asked to end when idle.
 const QUIT: u8 = 8;
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// The entry and exit check, with a fresh clock read against its own session (R12).
     pub(crate) fn standing(&self) -> Standing {
         self.standing_at(self.host.deps.clock.boottime())
@@ -149,7 +149,7 @@ impl<G: Grain> Activation<G> {
 
 /// Does what may last while others wait. As soon as it waits itself, `lay_down` puts down where others can reach it
 /// what the run has taken out of the mailbox, and in a frozen session calls are refused.
-pub(crate) async fn attended<G: Grain, T>(
+pub(crate) async fn attended<G: Runnable, T>(
     act: &Activation<G>,
     mut work: Pin<&mut (impl Future<Output = T> + Send)>,
     mut lay_down: impl FnMut() + Send,
@@ -169,7 +169,7 @@ pub(crate) async fn attended<G: Grain, T>(
     .await
 }
 
-impl<G: Grain> Fence for Activation<G> {
+impl<G: Runnable> Fence for Activation<G> {
     fn now(&self) -> Standing {
         self.standing()
     }
@@ -179,7 +179,7 @@ impl<G: Grain> Fence for Activation<G> {
 }
 
 /// Why a right has gone.
-pub(crate) fn lost<G: Grain>(act: &Activation<G>) -> EndReason {
+pub(crate) fn lost<G: Runnable>(act: &Activation<G>) -> EndReason {
     if act.born.get().is_some_and(|b| b.session.is_dead()) {
         EndReason::SessionEnded
     } else {

@@ -13,13 +13,12 @@ use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, Method
 use parking_lot::Mutex;
 
 use super::{
-    Activation, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot, trouble::Troubles,
+    Activation, Runnable, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot,
+    trouble::Troubles,
 };
-use crate::{
-    Grain, GrainOptions, calling::parcel::FirstPoll, deps::Deps, metrics::measure::Meter, turns::run,
-};
+use crate::{GrainOptions, calling::parcel::FirstPoll, deps::Deps, metrics::measure::Meter};
 
-pub(crate) struct Host<G: Grain> {
+pub(crate) struct Host<G: Runnable> {
     pub(crate) me: Weak<Self>,
     pub(crate) ty: GrainType,
     pub(crate) options: GrainOptions,
@@ -38,7 +37,7 @@ pub(crate) struct Host<G: Grain> {
     pub(crate) swept: AtomicUsize,
 }
 
-impl<G: Grain> Host<G> {
+impl<G: Runnable> Host<G> {
     pub(crate) fn new(ty: GrainType, options: GrainOptions, deps: Arc<Deps>) -> Arc<Self> {
         let idle_ms = options.idle_after.map(|d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX).max(1));
         let catalog = Catalog::new(deps.entropy.next_u64());
@@ -81,7 +80,7 @@ impl<G: Grain> Host<G> {
             Activation::called(key.clone(), me)
         };
         if let Some(act) = self.catalog.find_or(key, make).filter(|_| is_new) {
-            run::start(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
+            G::start_run(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
         }
     }
 
@@ -136,7 +135,7 @@ impl<G: Grain> Host<G> {
 /// Keys remembered whose last write has an unknown outcome; beyond it every activation of the type opens.
 const UNSETTLED: usize = 16_384;
 
-impl<G: Grain> Host<G> {
+impl<G: Runnable> Host<G> {
     pub(crate) fn mark_unsettled(&self, key: &Key) {
         let mut unsettled = self.unsettled.lock();
         if unsettled.len() < UNSETTLED {

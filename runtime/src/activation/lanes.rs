@@ -11,19 +11,15 @@ use std::{
 use millet_core::ErrorKind;
 
 use super::{
-    Activation, Batch, Inner, LOOKS, SYSTEM,
+    Activation, Batch, Inner, LOOKS, Runnable, SYSTEM,
     cold::{Cold, System},
     host::Host,
     phase::{Event, Phase},
 };
-use crate::{
-    Grain,
-    calling::parcel::{FirstPoll, Parcel, calls_of},
-    turns::run,
-};
+use crate::calling::parcel::{FirstPoll, Parcel, calls_of};
 
 /// Why a mailbox did not take a message, which comes back.
-pub(crate) enum NotTaken<G: Grain> {
+pub(crate) enum NotTaken<G: Runnable> {
     /// The activation has ended: look again.
     Gone(Arc<Activation<G>>, Parcel<G::Service>),
     /// Its right has gone while its last turn still runs: the grain is elsewhere.
@@ -35,7 +31,7 @@ pub(crate) enum NotTaken<G: Grain> {
 }
 
 /// What is left when both lanes were looked at.
-pub(crate) enum Next<G: Grain> {
+pub(crate) enum Next<G: Runnable> {
     /// The grain was put back; the run is over.
     Idle,
     /// There is more to do.
@@ -44,7 +40,7 @@ pub(crate) enum Next<G: Grain> {
     Nothing(Box<G>),
 }
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// Takes a message: an idle activation starts to run with it, a busy one queues it. `host` is its own.
     #[inline]
     pub(crate) fn push(
@@ -90,7 +86,7 @@ impl<G: Grain> Activation<G> {
                 }
             }
         };
-        run::start(self, &*host.deps.spawner, grain, Some(parcel), poll);
+        G::start_run(self, &*host.deps.spawner, grain, Some(parcel), poll);
         Ok(())
     }
 
@@ -133,7 +129,7 @@ impl<G: Grain> Activation<G> {
             inner.go(Event::Woken);
             inner.grain.take()
         };
-        run::start(self.clone(), &*self.host.deps.spawner, grain, None, poll);
+        G::start_run(self.clone(), &*self.host.deps.spawner, grain, None, poll);
         true
     }
 
@@ -253,7 +249,7 @@ impl<G: Grain> Activation<G> {
     }
 }
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// The calls that wait for their turn, where others than the run can reach them.
     pub(crate) fn take_calls(&self) -> Vec<Parcel<G::Service>> {
         let mut inner = self.inner.lock();

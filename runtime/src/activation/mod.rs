@@ -31,30 +31,38 @@ use std::{
     task::Waker,
 };
 
-use millet_core::{Epoch, ErrorKind, GrainId, Grant, Key, SessionLease, ShardId, store::Token};
+use millet_core::{Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner};
 use millet_directory::Claim;
 use parking_lot::Mutex;
 
-use crate::{Grain, calling::parcel::Parcel};
+use crate::calling::{
+    Hosted,
+    parcel::{FirstPoll, Parcel},
+};
 use cold::{Cold, EndGuard, Remains};
 use host::Host;
 use mailbox::Mailbox;
 use phase::{Event, Illegal, Phase};
 
-/// Why an activation did not come to life.
-pub(crate) enum Stillborn {
-    /// No claim: the grain is elsewhere, or nothing is known.
-    Refused(ErrorKind),
-    /// The claim was lost while loading.
-    Fenced,
-    /// The store did not answer.
-    Unavailable(String),
-    /// The grain's own code or state failed.
-    Failed(String),
-    Panicked(String),
+/// What an activation needs to know of a grain type. `turns` implements it for every [`crate::Grain`].
+pub(crate) trait Runnable: Sized + Send + Sync + 'static {
+    type Service: Hosted;
+    /// The continuation of spawned work.
+    type Work: Send;
+    /// What a timer runs.
+    type Fire: Send + Sync;
+
+    /// Starts a run, which owns `grain` until both lanes are empty. Without a grain, the run activates one.
+    fn start_run(
+        act: Arc<Activation<Self>>,
+        spawner: &dyn Spawner,
+        grain: Option<Box<Self>>,
+        first: Option<Parcel<Self::Service>>,
+        poll: FirstPoll<'_>,
+    );
 }
 
-pub(crate) type Batch<G> = VecDeque<Parcel<<G as Grain>::Service>>;
+pub(crate) type Batch<G> = VecDeque<Parcel<<G as Runnable>::Service>>;
 
 /// The right under which an activation lives, for ever (R12).
 pub(crate) struct Born {
@@ -79,7 +87,7 @@ impl Born {
 /// In this order: what senders write lies more than a cache line before what a run writes, so that a sender
 /// and a run on two cores do not take the line from each other with every message.
 #[repr(C)]
-pub(crate) struct Activation<G: Grain> {
+pub(crate) struct Activation<G: Runnable> {
     pub(crate) inner: Mutex<Inner<G>>,
     pub(crate) key: Key,
     pub(crate) host: Arc<Host<G>>,
@@ -98,7 +106,7 @@ pub(crate) struct Activation<G: Grain> {
 pub(crate) const SYSTEM: u8 = 1;
 /// Someone waits there who only looks: readers are not held up for that.
 const LOOKS: u8 = 16;
-pub(crate) struct Inner<G: Grain> {
+pub(crate) struct Inner<G: Runnable> {
     grain: Option<Box<G>>,
     pub(crate) queue: Mailbox<Parcel<G::Service>>,
     pub(crate) phase: Phase,
@@ -107,7 +115,7 @@ pub(crate) struct Inner<G: Grain> {
     pub(crate) cold: Option<Box<Cold<G>>>,
 }
 
-impl<G: Grain> Inner<G> {
+impl<G: Runnable> Inner<G> {
     pub(crate) fn cold(&mut self) -> &mut Cold<G> {
         self.cold.get_or_insert_with(|| Box::new(Cold::after(self.timers_set)))
     }
@@ -145,7 +153,7 @@ fn out_of_order(illegal: Illegal) {
     tracing::error!(%illegal, "activation phase");
 }
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     pub(crate) fn new(key: Key, host: Arc<Host<G>>) -> Self {
         Self {
             key,

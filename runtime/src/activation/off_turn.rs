@@ -7,15 +7,13 @@ use futures::future::AbortHandle;
 use tokio::sync::oneshot;
 
 use super::{
-    Activation,
+    Activation, Runnable,
     cold::{OFF_TURN, System, Timer},
     panics::let_go,
     phase::Phase,
 };
 use crate::{
-    Grain,
     calling::parcel::FirstPoll,
-    grain::ctx::Fire,
     time::{
         slab::SlabKey,
         timers::{Timed, What},
@@ -23,7 +21,7 @@ use crate::{
     together::Together,
 };
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// Stops timers and aborts spawned work. What timers would have run is dropped without a lock: it may
     /// have a `Drop` of its own, which may call grains.
     pub(crate) fn stop_off_turn(&self) {
@@ -80,7 +78,7 @@ impl<G: Grain> Activation<G> {
         self: &Arc<Self>,
         after: Duration,
         every: Option<Duration>,
-        fire: Fire<G>,
+        fire: G::Fire,
     ) -> Option<SlabKey> {
         let id = {
             let mut inner = self.inner.lock();
@@ -130,7 +128,7 @@ impl<G: Grain> Activation<G> {
 
     /// Arms a periodic timer again, after its turn: firings never pile up. What it ran comes back if that was the
     /// last time.
-    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<Fire<G>> {
+    pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<G::Fire> {
         let Some(every) = due.every else { return Some(due.fire) };
         let cancelled = {
             let mut inner = self.inner.lock();
@@ -170,12 +168,12 @@ impl<G: Grain> Activation<G> {
 }
 
 /// A timer whose turn is to run.
-pub(crate) struct DueTimer<G: Grain> {
-    pub(crate) fire: Fire<G>,
+pub(crate) struct DueTimer<G: Runnable> {
+    pub(crate) fire: G::Fire,
     every: Option<Duration>,
 }
 
-impl<G: Grain> Timed for Activation<G> {
+impl<G: Runnable> Timed for Activation<G> {
     fn due(self: Arc<Self>, what: What, others: &Together<'_>) {
         let item = match what {
             What::Tick(id) => System::Tick(id),
@@ -191,7 +189,7 @@ pub(crate) trait HasTimers: Send + Sync {
     fn cancel_timer(&self, id: SlabKey);
 }
 
-impl<G: Grain> HasTimers for Activation<G> {
+impl<G: Runnable> HasTimers for Activation<G> {
     fn cancel_timer(&self, id: SlabKey) {
         let timer = self.inner.lock().cold.as_mut().and_then(|c| c.timers.remove(id));
         if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {

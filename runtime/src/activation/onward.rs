@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use millet_core::{Envelope, ErrorKind, PlatformError, Sender};
 
-use super::{Activation, panics::answer_panic};
+use super::{Activation, Runnable, panics::answer_panic};
 use crate::{
-    Grain, Hosted,
+    Hosted,
     calling::parcel::Parcel,
     unwind::{caught_now, said},
 };
@@ -16,7 +16,7 @@ use crate::{
 /// have it, until they have heard the same, or a store that refuses every owner, would send it to and fro all the time.
 const AGAIN: Duration = Duration::from_millis(100);
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// Answers a message that has not run and will not run here. A tell whose grain is elsewhere follows it there, as
     /// a call does by its caller's hand (R13).
     pub(crate) fn refuse(&self, parcel: Parcel<G::Service>, error: impl Into<PlatformError>) {

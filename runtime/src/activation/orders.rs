@@ -11,8 +11,6 @@ use millet_core::{ErrorKind, Key, store::Version};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::Stillborn;
-
 /// Orders that wait for activations of one type; more are refused.
 const ORDERS: usize = 256;
 
@@ -125,17 +123,9 @@ impl Orders {
     }
 
     /// An activation that could have carried it out did not come to life.
-    pub(crate) fn refuse(&self, key: &Key, why: &Stillborn) {
+    pub(crate) fn refuse(&self, key: &Key, why: &ErrorKind) {
         let Some(order) = self.take(key) else { return };
-        let kind = match why {
-            Stillborn::Refused(kind) => kind.clone(),
-            Stillborn::Fenced => ErrorKind::Fenced,
-            Stillborn::Unavailable(what) => ErrorKind::Unavailable { what: what.clone() },
-            Stillborn::Failed(why) | Stillborn::Panicked(why) => {
-                ErrorKind::ActivateFailed { why: why.clone() }
-            }
-        };
-        let _gone = order.told.send(Err(NotWritten::Refused(kind)));
+        let _gone = order.told.send(Err(NotWritten::Refused(why.clone())));
     }
 }
 

@@ -3,21 +3,20 @@
 
 use millet_core::{ErrorKind, PlatformError};
 
-use super::Activation;
+use super::{Activation, Runnable};
 use crate::{
-    Grain,
     checks::Standing,
     unwind::{Panic, caught_now, said},
 };
 
 /// Lets go of one thing that a grain's code left, whose `Drop` may panic. True if it did.
-pub(crate) fn let_go<G: Grain, T>(act: &Activation<G>, left: T) -> bool {
+pub(crate) fn let_go<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
     let panicked = caught_now(|| drop(left)).map_err(|panic| answer_panic(act, panic, "drop"));
     panicked.is_err()
 }
 
 /// Logs a panic and answers the callers it left behind: after the exit check, like any other output.
-pub(crate) fn answer_panic<G: Grain>(act: &Activation<G>, panic: Panic, what: &'static str) {
+pub(crate) fn answer_panic<G: Runnable>(act: &Activation<G>, panic: Panic, what: &'static str) {
     let deps = &act.host.deps;
     let id = deps.entropy.next_u64();
     let said = said(&*panic.payload);

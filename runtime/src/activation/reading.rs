@@ -13,18 +13,17 @@ use millet_core::{BootTime, MethodId};
 use tokio::sync::oneshot;
 
 use super::{
-    Activation,
+    Activation, Runnable,
     cold::{Shown, System},
     phase::Phase,
     report::{GrainFilter, GrainPhase, GrainRow, Running},
 };
 use crate::{
-    Grain,
     calling::parcel::{Blocker, Head},
     metrics::measure::Waited,
 };
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// Notes since when it does what its phase says, where that may take long. No turn: nothing is counted.
     pub(crate) fn note_since(&self, now: BootTime) {
         // Not the value that says "nothing": the first millisecond counts as the second.
@@ -146,7 +145,7 @@ impl<G: Grain> Activation<G> {
 /// No turn is under way.
 pub(crate) const BETWEEN: u64 = 0;
 
-impl<G: Grain> Activation<G> {
+impl<G: Runnable> Activation<G> {
     /// Notes that the turn of a message starts; some are timed.
     #[inline]
     pub(crate) fn mark_turn(&self, method: MethodId, head: &mut Head, now: BootTime) {

@@ -1,13 +1,9 @@
 //! What every reference to the grains of one service needs: where they are hosted, and under which name.
 //! There is a copy for each stripe, because every reference counts itself in one.
 
-use std::{
-    any::{Any, TypeId},
-    sync::Arc,
-};
+use std::sync::Arc;
 
-use millet_core::{ErrorKind, GrainType, Key, map::HashMap};
-use parking_lot::Mutex;
+use millet_core::{ErrorKind, GrainType, Key};
 
 use super::parcel::{Blocker, FirstPoll, Parcel};
 use crate::{Hosted, deps::Deps, stripe::stripe};
@@ -52,44 +48,6 @@ pub(crate) struct Road<S: Hosted> {
     pub(crate) ty: Result<GrainType, ErrorKind>,
 }
 
-/// By service: an `Arc<Road<S>>`.
-type ByService = HashMap<TypeId, Box<dyn Any + Send + Sync>>;
-
-/// The roads of one stripe.
-#[derive(Default)]
-pub(crate) struct Roads {
-    /// To the types that this node hosts.
-    hosted: ByService,
-    /// To services that were called and are not hosted here: at most those of the program.
-    foreign: Mutex<ByService>,
-}
-
-impl Roads {
-    pub(crate) fn add<S: Hosted>(&mut self, road: Road<S>) {
-        self.hosted.insert(TypeId::of::<S>(), Box::new(Arc::new(road)));
-    }
-
-    pub(crate) fn of<S: Hosted>(&self, deps: &Arc<Deps>) -> Arc<Road<S>> {
-        if let Some(road) = find(&self.hosted) {
-            return road;
-        }
-        let mut foreign = self.foreign.lock();
-        find(&foreign).unwrap_or_else(|| {
-            let road = Arc::new(Road::foreign(deps));
-            foreign.insert(TypeId::of::<S>(), Box::new(road.clone()));
-            road
-        })
-    }
-
-    pub(crate) fn has<S: Hosted>(&self) -> bool {
-        self.hosted.contains_key(&TypeId::of::<S>())
-    }
-}
-
-fn find<S: Hosted>(roads: &ByService) -> Option<Arc<Road<S>>> {
-    roads.get(&TypeId::of::<S>())?.downcast_ref::<Arc<Road<S>>>().cloned()
-}
-
 impl<S: Hosted> Road<S> {
     /// To a service that is not hosted here.
     pub(crate) fn foreign(deps: &Arc<Deps>) -> Self {
@@ -101,7 +59,7 @@ impl Deps {
     /// The road to the grains of a service, hosted here or not.
     pub(crate) fn road<S: Hosted>(self: &Arc<Self>) -> Arc<Road<S>> {
         match self.roads.get().and_then(|roads| roads[stripe()].upgrade()) {
-            Some(roads) => roads.of(self),
+            Some(roads) => roads.get_or(|| Road::foreign(self)),
             // The runtime has ended, or has not begun.
             None => Arc::new(Road::foreign(self)),
         }

@@ -416,7 +416,8 @@ impl<G: Grain> Drop for Ticket<G> {
             act.remove_work(self.id);
             if act.wants_to_quit() {
                 // It may be idle by now, and has not ended because of this work.
-                act.push_system(System::Continue(Box::new(|_, _| Box::pin(std::future::ready(())))));
+                let nothing: Work<G> = Box::new(|_, _| Box::pin(std::future::ready(())));
+                act.push_system(System::Continue(nothing));
             }
         }
     }

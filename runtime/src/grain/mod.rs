@@ -12,7 +12,7 @@ use crate::{
     Create, Ctx,
     activation::options::{EndReason, GrainOptions},
     calling::Hosted,
-    state::persistent::Persist,
+    state::{Stateful, persistent::Persist},
 };
 
 /// Runs messages on a grain. Generated as `impl<G: PlayerGrain> Dispatch<G> for Player`, which the
@@ -59,5 +59,11 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// Runs before an orderly end, not after a panic or a lost lease. Its changes to states are saved.
     fn deactivate(&mut self, _ctx: &Ctx<Self>, _why: EndReason) -> impl Future<Output = ()> + Send {
         async {}
+    }
+}
+
+impl<G: Grain> Stateful for G {
+    fn visit_states(&mut self, states: &mut Persist<'_>) {
+        self.persist(states);
     }
 }

@@ -6,7 +6,6 @@ use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
 use crate::{
     Grain,
     activation::{
-        Stillborn,
         host::Host,
         orders::{Accepted, NotWritten, StateWrite},
     },
@@ -44,12 +43,7 @@ pub(crate) trait Ordered {
 impl<G: Grain> Host<G> {
     /// A grain that is never activated: it knows what its states are.
     fn sample(&self, key: &Key) -> Result<Box<G>, String> {
-        match start::create(key, self) {
-            Ok((g, _)) => Ok(g),
-            Err(Stillborn::Failed(why) | Stillborn::Panicked(why) | Stillborn::Unavailable(why)) => Err(why),
-            Err(Stillborn::Refused(kind)) => Err(kind.to_string()),
-            Err(Stillborn::Fenced) => Err(ErrorKind::Fenced.to_string()),
-        }
+        start::create(key, self).map(|(g, _)| g)
     }
 }
 

@@ -8,7 +8,7 @@ use millet_core::{ErrorKind, model::Ownership};
 use crate::{
     Ctx, EndReason, Grain,
     activation::{
-        Activation, Batch, Stillborn,
+        Activation, Batch, Runnable as _,
         cold::{Destination, Remains},
         fence::{attended, lost},
         panics::answer_panic,
@@ -17,28 +17,22 @@ use crate::{
     calling::parcel::{FirstPoll, Head},
     checks::Standing,
     state::saving,
-    turns::run,
     unwind::caught,
 };
 
 /// Ends an activation that did not come to life: every waiter gets the reason.
-pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, why: Stillborn) {
+pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
     let host = &act.host;
     let now = host.deps.clock.boottime();
-    let (event, kind) = match why {
-        Stillborn::Refused(kind) => {
-            let event = if act.born.get().is_none() { Event::Refused } else { Event::Failed };
-            (event, kind)
-        }
-        Stillborn::Fenced => (Event::Failed, ErrorKind::Fenced),
-        Stillborn::Unavailable(what) => (Event::Failed, ErrorKind::Unavailable { what }),
-        Stillborn::Failed(why) | Stillborn::Panicked(why) if act.standing() != Standing::Ended => {
+    let event = if act.born.get().is_none() { Event::Refused } else { Event::Failed };
+    if let ErrorKind::ActivateFailed { why } = &kind {
+        if act.standing() == Standing::Ended {
+            kind = ErrorKind::Fenced;
+        } else {
             tracing::warn!(grain = %act.id(), why, "activation failed");
-            host.activation_failed(&act.key, &why, now);
-            (Event::Failed, ErrorKind::ActivateFailed { why })
+            host.activation_failed(&act.key, why, now);
         }
-        Stillborn::Failed(_) | Stillborn::Panicked(_) => (Event::Failed, ErrorKind::Fenced),
-    };
+    }
     if let ErrorKind::Unavailable { what } | ErrorKind::ActivateFailed { why: what } = &kind
         && act.born.get().is_some()
     {
@@ -93,7 +87,7 @@ pub(crate) fn bury<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
         act.refuse(parcel, kind.clone());
     }
     if let Some(next) = next {
-        run::start(next, &*act.host.deps.spawner, None, None, FirstPoll::Spawned);
+        G::start_run(next, &*act.host.deps.spawner, None, None, FirstPoll::Spawned);
     }
     remains.let_go(act);
 }

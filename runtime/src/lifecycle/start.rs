@@ -7,31 +7,27 @@ use millet_directory::Claim;
 
 use crate::{
     Create, Ctx, Grain,
-    activation::{Activation, Born, Stillborn, host::Host, phase::Event, slots::Slot},
+    activation::{Activation, Born, host::Host, phase::Event, slots::Slot},
     calling::parcel::Head,
     checks::Standing,
     grain::create::CannotCreate,
-    state::{edit, loading, loading::LoadError, saving},
+    state::{edit, loading, saving},
     unwind::{Caught, caught_now, said},
 };
 
 /// Claims, creates, loads and activates. With the grain comes the time at which its right was last looked at.
-pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), Stillborn> {
+pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
     let host = &act.host;
     let made = made(act).await;
     let (mut g, visited) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
     edit::carry_out(act, &mut *g).await?;
     if !visited.is_empty() {
-        Box::pin(loading::load(act, &mut *g, &visited)).await.map_err(|e| match e {
-            LoadError::Fenced => Stillborn::Fenced,
-            LoadError::Unavailable(why) => Stillborn::Unavailable(why),
-            LoadError::Unusable(why) => Stillborn::Failed(why),
-        })?;
+        Box::pin(loading::load(act, &mut *g, &visited)).await?;
     }
     activate(act, &mut g).await?;
     let now = host.deps.clock.boottime();
     if act.standing_at(now) == Standing::Ended {
-        return Err(Stillborn::Fenced);
+        return Err(ErrorKind::Fenced);
     }
     act.touch(now);
     act.note_done();
@@ -42,41 +38,39 @@ pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>,
 }
 
 /// Claims and creates: with the right to the grain, before any of its states is loaded.
-async fn made<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), Stillborn> {
+async fn made<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
     let claim = match host.deps.owners.claim_now(&id) {
         Some(claim) => claim,
         None => {
             act.note_since(host.deps.clock.boottime());
-            host.deps.owners.claim(&id).await.map_err(Stillborn::Refused)?
+            host.deps.owners.claim(&id).await?
         }
     };
-    let number = host.next_number().ok_or_else(|| {
-        Stillborn::Refused(ErrorKind::Unavailable {
-            what: "activation numbers are used up; restart this node".into(),
-        })
+    let number = host.next_number().ok_or_else(|| ErrorKind::Unavailable {
+        what: "activation numbers are used up; restart this node".into(),
     })?;
     let Claim { session, grant, shard, previous: _ } = claim;
     act.born.get_or_init(|| Born { session, grant, shard, number });
     act.go(Event::Claimed);
 
-    let (mut g, declared) = create(&act.key, &**host)?;
+    let (mut g, declared) = create(&act.key, &**host).map_err(failed)?;
     let visited = saving::slots(&mut *g);
-    check_slots(&declared, &visited).map_err(Stillborn::Failed)?;
+    check_slots(&declared, &visited).map_err(failed)?;
     Ok((g, visited))
 }
 
 /// Makes a grain; it knows its states, and has loaded none.
-pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), Stillborn> {
+pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), String> {
     let made = caught_now(|| {
         let mut c = Create::new(key, host);
         let g = Box::new(G::create(&mut c));
         (g, c.declared)
     });
     made.map_err(|panic| match panic.payload.downcast::<CannotCreate>() {
-        Ok(why) => Stillborn::Failed(why.0),
-        Err(payload) => Stillborn::Panicked(format!("`create` panicked: {}", said(&*payload))),
+        Ok(why) => why.0,
+        Err(payload) => format!("`create` panicked: {}", said(&*payload)),
     })
 }
 
@@ -91,12 +85,12 @@ fn check_slots(declared: &[Arc<Slot>], visited: &[Arc<Slot>]) -> Result<(), Stri
     }
 }
 
-async fn activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<(), Stillborn> {
+async fn activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<(), ErrorKind> {
     let deps = &act.host.deps;
     let mut now = deps.clock.boottime();
     if act.standing_at(now) != Standing::Valid {
         if !Box::pin(act.may_leave(BootTime::NEVER)).await {
-            return Err(Stillborn::Fenced);
+            return Err(ErrorKind::Fenced);
         }
         now = deps.clock.boottime();
     }
@@ -104,16 +98,20 @@ async fn activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<
     let ctx = Ctx::new(act.clone(), Head::background(now, deps.fresh_request()), false);
     match Caught(pin!(g.activate(&ctx))).await {
         Ok(Ok(())) => {}
-        Ok(Err(why)) => return Err(Stillborn::Failed(why)),
+        Ok(Err(why)) => return Err(failed(why)),
         Err(panic) => {
-            return Err(Stillborn::Panicked(format!("`activate` panicked: {}", said(&*panic.payload))));
+            return Err(failed(format!("`activate` panicked: {}", said(&*panic.payload))));
         }
     }
     if act.is_broken() {
-        return Err(Stillborn::Failed("a save made by `activate` failed".into()));
+        return Err(failed("a save made by `activate` failed".into()));
     }
     if !saving::is_dirty(&mut **g) {
         return Ok(());
     }
-    Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| Stillborn::Failed(e.to_string()))
+    Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))
+}
+
+fn failed(why: String) -> ErrorKind {
+    ErrorKind::ActivateFailed { why }
 }

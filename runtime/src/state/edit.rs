@@ -6,25 +6,20 @@ use bytes::Bytes;
 use millet_core::{ErrorKind, store::Version};
 
 use super::{
-    loading,
-    loading::LoadError,
-    saving,
+    Stateful, loading, saving,
     saving::{careful, visit},
 };
-use crate::{
-    Grain,
-    activation::{
-        Activation, Stillborn,
-        orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
-        slots::Slot,
-    },
+use crate::activation::{
+    Activation,
+    orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
+    slots::Slot,
 };
 
 /// What an order may take that is being carried out when its time is up.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 
 /// Does what an operator has ordered, before the grain loads its states.
-pub(crate) async fn carry_out<G: Grain>(act: &Activation<G>, g: &mut G) -> Result<(), Stillborn> {
+pub(crate) async fn carry_out<G: Stateful>(act: &Activation<G>, g: &mut G) -> Result<(), ErrorKind> {
     let Some(Order { write, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
     let outcome = Box::pin(written(act, g, &write)).await;
     let lost = match &outcome {
@@ -33,18 +28,16 @@ pub(crate) async fn carry_out<G: Grain>(act: &Activation<G>, g: &mut G) -> Resul
         Ok(_) | Err(_) => None,
     };
     let _gone = told.send(outcome);
-    lost.map_or(Ok(()), |why| Err(Stillborn::Unavailable(why)))
+    lost.map_or(Ok(()), |why| Err(ErrorKind::Unavailable { what: why }))
 }
 
-async fn written<G: Grain>(act: &Activation<G>, g: &mut G, write: &StateWrite) -> Outcome {
+async fn written<G: Stateful>(act: &Activation<G>, g: &mut G, write: &StateWrite) -> Outcome {
     let slots = saving::slots(g);
     let slot = named(&slots, &write.state)?;
     let until = act.host.deps.clock.boottime().after(GRACE);
     let stored = loading::open(act, slot, until).await.map_err(|e| match e {
-        LoadError::Fenced => NotWritten::Refused(ErrorKind::Fenced),
-        LoadError::Unavailable(what) | LoadError::Unusable(what) => {
-            NotWritten::Refused(ErrorKind::Unavailable { what })
-        }
+        ErrorKind::ActivateFailed { why } => NotWritten::Refused(ErrorKind::Unavailable { what: why }),
+        kind => NotWritten::Refused(kind),
     })?;
     if let Some(wanted) = write.if_version.filter(|wanted| *wanted != stored.version) {
         return Err(NotWritten::Version { stored: stored.version, wanted });
@@ -72,7 +65,7 @@ pub(crate) fn named<'a>(slots: &'a [std::sync::Arc<Slot>], state: &str) -> Resul
 }
 
 /// Whether a grain that was made for this can load a state.
-pub(crate) fn fits<G: Grain>(g: &mut G, state: &str, value: Option<&Bytes>) -> Result<(), String> {
+pub(crate) fn fits<G: Stateful>(g: &mut G, state: &str, value: Option<&Bytes>) -> Result<(), String> {
     let mut loaded = Ok(());
     visit(g, |field| {
         if field.slot().name == state {

@@ -4,36 +4,29 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use millet_core::{
-    BootTime, GrainId,
+    BootTime, ErrorKind, GrainId,
     control::{Point, reached},
     limits,
     model::Ownership,
     store::{StoreError, Stored},
 };
 
-use super::saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, careful, visit};
+use super::{
+    Stateful,
+    saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, careful, visit},
+};
 use crate::{
-    Grain,
     activation::{Activation, Born, slots::Slot},
     checks::Standing,
 };
 
-/// Why states could not be loaded.
-pub(crate) enum LoadError {
-    /// A newer activation has opened the grain, or the session is known to have ended.
-    Fenced,
-    /// The store did not answer in time.
-    Unavailable(String),
-    /// What is stored cannot be used.
-    Unusable(String),
-}
-
-/// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`.
-pub(crate) async fn load<G: Grain>(
+/// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`. Fails with `Fenced` if
+/// the lease has ended, `Unavailable` if the store does not answer in time, `ActivateFailed` if a value is unusable.
+pub(crate) async fn load<G: Stateful>(
     act: &Activation<G>,
     g: &mut G,
     slots: &[Arc<Slot>],
-) -> Result<(), LoadError> {
+) -> Result<(), ErrorKind> {
     if slots.is_empty() {
         return Ok(());
     }
@@ -59,7 +52,7 @@ pub(crate) async fn load<G: Grain>(
         }
     });
     if let Some(why) = error {
-        return Err(LoadError::Unusable(why));
+        return Err(ErrorKind::ActivateFailed { why });
     }
     if reopen {
         act.host.mark_settled(&act.key);
@@ -68,23 +61,23 @@ pub(crate) async fn load<G: Grain>(
 }
 
 /// Opens one state, whatever guards it: before a write that no load has gone ahead of.
-pub(crate) async fn open<G: Grain>(
+pub(crate) async fn open<G: Stateful>(
     act: &Activation<G>,
     slot: &Slot,
     until: BootTime,
-) -> Result<Stored, LoadError> {
+) -> Result<Stored, ErrorKind> {
     let born = act.born.get().expect("claimed before");
     load_one(act, &act.id(), slot, born, true, until).await
 }
 
-async fn load_one<G: Grain>(
+async fn load_one<G: Stateful>(
     act: &Activation<G>,
     grain: &GrainId,
     slot: &Slot,
     born: &Born,
     reopen: bool,
     until: BootTime,
-) -> Result<Stored, LoadError> {
+) -> Result<Stored, ErrorKind> {
     let mut pause = FIRST_PAUSE;
     loop {
         reached(Point::BeforeOpen);
@@ -103,15 +96,15 @@ async fn load_one<G: Grain>(
         let again = matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_));
         if !again {
             return Err(match error {
-                StoreError::Fenced { .. } | StoreError::SessionEnded(_) => LoadError::Fenced,
-                e => LoadError::Unusable(format!("state {:?}: {e}", slot.name)),
+                StoreError::Fenced { .. } | StoreError::SessionEnded(_) => ErrorKind::Fenced,
+                e => ErrorKind::ActivateFailed { why: format!("state {:?}: {e}", slot.name) },
             });
         }
         if act.standing() == Standing::Ended {
-            return Err(LoadError::Fenced);
+            return Err(ErrorKind::Fenced);
         }
         if act.host.deps.clock.boottime().after(pause) >= until {
-            return Err(LoadError::Unavailable(format!("state {:?}: {error}", slot.name)));
+            return Err(ErrorKind::Unavailable { what: format!("state {:?}: {error}", slot.name) });
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);

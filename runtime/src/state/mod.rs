@@ -6,3 +6,11 @@ pub(crate) mod persistent;
 pub(crate) mod saving;
 pub(crate) mod show;
 pub(crate) mod stored;
+
+use crate::activation::Runnable;
+use persistent::Persist;
+
+/// A grain with states. Every [`crate::Grain`] is one.
+pub(crate) trait Stateful: Runnable {
+    fn visit_states(&mut self, states: &mut Persist<'_>);
+}

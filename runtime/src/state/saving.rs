@@ -13,9 +13,11 @@ use millet_core::{
     store::{StoreError, Version, Write},
 };
 
-use super::persistent::{Field, Mode, Persist};
+use super::{
+    Stateful,
+    persistent::{Field, Mode, Persist},
+};
 use crate::{
-    Grain,
     activation::{Activation, slots::Slot},
     unwind::{Panic, caught, caught_now, said},
 };
@@ -44,33 +46,33 @@ impl Changed {
     }
 }
 
-pub(crate) fn visit<G: Grain>(g: &mut G, mut see: impl FnMut(&mut dyn Field)) {
-    g.persist(&mut Persist(&mut see));
+pub(crate) fn visit<G: Stateful>(g: &mut G, mut see: impl FnMut(&mut dyn Field)) {
+    g.visit_states(&mut Persist(&mut see));
 }
 
 /// Every visited slot, in order.
-pub(crate) fn slots<G: Grain>(g: &mut G) -> Vec<Arc<Slot>> {
+pub(crate) fn slots<G: Stateful>(g: &mut G) -> Vec<Arc<Slot>> {
     let mut found = Vec::new();
     visit(g, |f| found.push(f.slot().clone()));
     found
 }
 
 /// How many states differ from the store.
-pub(crate) fn dirty_count<G: Grain>(g: &mut G) -> u64 {
+pub(crate) fn dirty_count<G: Stateful>(g: &mut G) -> u64 {
     let mut n = 0;
     visit(g, |f| n += u64::from(f.dirty()));
     n
 }
 
 /// Whether a turn that ends now has something to save or to arm.
-pub(crate) fn is_dirty<G: Grain>(g: &mut G) -> bool {
+pub(crate) fn is_dirty<G: Stateful>(g: &mut G) -> bool {
     let mut dirty = false;
     visit(g, |f| dirty |= f.dirty() && f.mode() != Mode::Manual);
     dirty
 }
 
 /// The end of a turn: saves changed write-through states, arms the flush of write-behind ones.
-pub(crate) async fn settle<G: Grain>(
+pub(crate) async fn settle<G: Stateful>(
     act: &Arc<Activation<G>>,
     g: &mut G,
     until: BootTime,
@@ -88,12 +90,12 @@ pub(crate) async fn settle<G: Grain>(
 }
 
 /// Saves changed write-behind and write-through states.
-pub(crate) async fn flush<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), ErrorKind> {
+pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), ErrorKind> {
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     save_where(act, g, |m| m != Mode::Manual, until).await
 }
 
-async fn save_where<G: Grain>(
+async fn save_where<G: Stateful>(
     act: &Arc<Activation<G>>,
     g: &mut G,
     which: impl Fn(Mode) -> bool,
@@ -138,12 +140,12 @@ pub(crate) async fn answered<T>(call: impl Future<Output = Result<T, StoreError>
 
 /// Marks the activation as broken unless the write has a definite, good outcome: also if the future that
 /// waits for it is dropped (R3).
-struct UntilKnown<'a, G: Grain> {
+struct UntilKnown<'a, G: Stateful> {
     act: &'a Activation<G>,
     definite: bool,
 }
 
-impl<G: Grain> Drop for UntilKnown<'_, G> {
+impl<G: Stateful> Drop for UntilKnown<'_, G> {
     fn drop(&mut self) {
         if !self.definite {
             self.act.break_down();
@@ -152,7 +154,7 @@ impl<G: Grain> Drop for UntilKnown<'_, G> {
     }
 }
 
-pub(crate) async fn save<G: Grain>(
+pub(crate) async fn save<G: Stateful>(
     act: &Activation<G>,
     changed: &Changed,
     until: BootTime,
@@ -177,7 +179,7 @@ pub(crate) async fn save<G: Grain>(
 }
 
 /// One write, repeated while the store says that nothing was done. `None`: clear.
-pub(crate) async fn write<G: Grain>(
+pub(crate) async fn write<G: Stateful>(
     act: &Activation<G>,
     slot: &Slot,
     version: Version,

@@ -1,8 +1,7 @@
 //! Shows the states of an active grain to an operator, between two turns.
 
-use super::saving;
+use super::{Stateful, saving};
 use crate::{
-    Grain,
     activation::{
         Activation,
         cold::{Look, Shown},
@@ -19,7 +18,7 @@ const STATES_SHOWN: usize = 1024 * 1024;
 
 /// Shows the states to someone who looks, unless they have gone away meanwhile. What is shown is an output
 /// of the activation: under a right that has gone or is frozen it does not leave (R12).
-pub(crate) fn show<G: Grain>(act: &Activation<G>, g: &mut G, look: Look) {
+pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
     if look.is_closed() {
         return;
     }

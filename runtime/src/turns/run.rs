@@ -26,8 +26,9 @@ use super::{
 };
 use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{Activation, Batch, fence::attended, lanes::Next},
+    activation::{Activation, Batch, Runnable, fence::attended, lanes::Next},
     calling::parcel::{FirstPoll, Head, Parcel},
+    grain::ctx::{Fire, Work},
     lifecycle,
     lifecycle::end,
     together::{once_more, woke},
@@ -39,19 +40,25 @@ thread_local! {
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Starts a run. Its first poll may happen here; whatever is not ready then goes to the spawner.
-#[inline]
-pub(crate) fn start<G: Grain>(
-    act: Arc<Activation<G>>,
-    spawner: &dyn Spawner,
-    grain: Option<Box<G>>,
-    first: Option<Parcel<G::Service>>,
-    poll: FirstPoll<'_>,
-) {
-    if spawner.is_elsewhere() {
-        start_away(act, spawner, grain, first, poll);
-    } else {
-        start_here(act, spawner, grain, first, poll);
+impl<G: Grain> Runnable for G {
+    type Service = G::Service;
+    type Work = Work<G>;
+    type Fire = Fire<G>;
+
+    /// The first poll may happen here. What is not ready then goes to the spawner.
+    #[inline]
+    fn start_run(
+        act: Arc<Activation<G>>,
+        spawner: &dyn Spawner,
+        grain: Option<Box<G>>,
+        first: Option<Parcel<G::Service>>,
+        poll: FirstPoll<'_>,
+    ) {
+        if spawner.is_elsewhere() {
+            start_away(act, spawner, grain, first, poll);
+        } else {
+            start_here(act, spawner, grain, first, poll);
+        }
     }
 }
 
