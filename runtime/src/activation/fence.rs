@@ -4,16 +4,16 @@
 use std::{
     future::poll_fn,
     pin::{Pin, pin},
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     task::Poll,
 };
 
 use millet_core::{
     BootTime, BoxFuture, SessionId,
-    control::{Point, Rule, off, reached},
+    control::{Point, reached},
 };
 
-use super::{Activation, Runnable};
+use super::{Activation, Runnable, flags::Flag};
 use crate::{
     EndReason,
     calling::{
@@ -22,15 +22,6 @@ use crate::{
     },
     checks::Standing,
 };
-
-/// Its right has gone: nothing starts, nothing leaves, whatever its session says.
-const REVOKED: u8 = 2;
-/// It went while the activation was alive: the grain is elsewhere, and so is whoever looks for it here.
-const LOST: u8 = 32;
-/// A save failed (R3): it ends after this turn.
-const BROKEN: u8 = 4;
-/// It asked to end when idle.
-const QUIT: u8 = 8;
 
 impl<G: Runnable> Activation<G> {
     /// The entry and exit check, with a fresh clock read against its own session (R12).
@@ -42,16 +33,9 @@ impl<G: Runnable> Activation<G> {
     #[inline]
     pub(crate) fn standing_at(&self, now: BootTime) -> Standing {
         let Some(born) = self.born.get() else { return Standing::Ended };
-        if off(Rule::R12) && self.host.deps.owners.own_session().is_some_and(|s| s.valid_at(now)) {
-            return Standing::Valid;
-        }
-        if self.flags.load(Ordering::Acquire) & REVOKED != 0 || born.session.is_dead() {
-            Standing::Ended
-        } else if born.session.valid_at(now) {
-            Standing::Valid
-        } else {
-            Standing::Frozen
-        }
+        Standing::of(&born.session, self.flags.has(Flag::Revoked), now, || {
+            self.host.deps.owners.own_session()
+        })
     }
 
     /// Whether its session is frozen for a caller of this node, who has just read the clock.
@@ -62,8 +46,7 @@ impl<G: Runnable> Activation<G> {
     /// Waits until an output may leave: false if its right has ended, or at `until` (R4).
     pub(crate) async fn may_leave(&self, until: BootTime) -> bool {
         loop {
-            match self.standing() {
-                _ if off(Rule::Exit) => return true,
+            match self.standing().for_output() {
                 Standing::Valid => {
                     reached(Point::ExitChecked);
                     return true;
@@ -112,36 +95,17 @@ impl<G: Runnable> Activation<G> {
 
     /// Its right has gone (dead session, higher grant seen): nothing of it starts or leaves from now on.
     pub(crate) fn revoke(&self) {
-        self.flags.fetch_or(REVOKED, Ordering::AcqRel);
+        self.flags.set(Flag::Revoked);
         self.stop_off_turn();
-    }
-
-    pub(crate) fn is_revoked(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & REVOKED != 0
     }
 
     /// Revokes it while it is alive. False if that was done before.
     pub(crate) fn lose(&self) -> bool {
-        let before = self.flags.fetch_or(LOST, Ordering::AcqRel);
+        let is_first = self.flags.set(Flag::Lost);
         self.revoke();
-        before & LOST == 0
+        is_first
     }
 
-    pub(crate) fn is_lost(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & LOST != 0
-    }
-    pub(crate) fn break_down(&self) {
-        self.flags.fetch_or(BROKEN, Ordering::AcqRel);
-    }
-    pub(crate) fn is_broken(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & BROKEN != 0
-    }
-    pub(crate) fn quit(&self) {
-        self.flags.fetch_or(QUIT, Ordering::AcqRel);
-    }
-    pub(crate) fn wants_to_quit(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & QUIT != 0
-    }
     pub(crate) fn session(&self) -> Option<SessionId> {
         self.born.get().map(|b| b.session.id())
     }

@@ -2,17 +2,14 @@
 //!
 //! Senders push, and are refused here when the mailbox is full. The run that owns the grain takes.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, atomic::Ordering},
-    task::Waker,
-};
+use std::{collections::VecDeque, sync::Arc, task::Waker};
 
 use millet_core::ErrorKind;
 
 use super::{
-    Activation, Batch, Inner, LOOKS, Runnable, SYSTEM,
+    Activation, Batch, Inner, Runnable,
     cold::{Cold, System},
+    flags::Flag,
     host::Host,
     phase::{Event, Phase},
 };
@@ -66,7 +63,7 @@ impl<G: Runnable> Activation<G> {
                     inner.grain.take()
                 }
                 // It would wait for something that may last, and then go elsewhere.
-                Phase::Loading | Phase::Running | Phase::Draining if self.is_lost() => {
+                Phase::Loading | Phase::Running | Phase::Draining if self.flags.has(Flag::Lost) => {
                     return Err(NotTaken::Lost(parcel));
                 }
                 Phase::Loading | Phase::Running | Phase::Draining if self.is_frozen_for(poll) => {
@@ -97,7 +94,7 @@ impl<G: Runnable> Activation<G> {
 
     /// The same, where others begin, too.
     pub(crate) fn push_system_with(self: &Arc<Self>, item: System<G>, poll: FirstPoll<'_>) -> bool {
-        let flag = if matches!(item, System::Look(_)) { LOOKS } else { SYSTEM };
+        let flag = if matches!(item, System::Look(_)) { Flag::Look } else { Flag::System };
         let grain = {
             let mut inner = self.inner.lock();
             match inner.phase {
@@ -113,11 +110,11 @@ impl<G: Runnable> Activation<G> {
                 Phase::Running if matches!(item, System::Collect) && self.is_called() => return false,
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Idle => {}
             }
-            if flag == LOOKS && !inner.cold().may_look() {
+            if flag == Flag::Look && !inner.cold().may_look() {
                 return false;
             }
             inner.cold().system.push_back(item);
-            self.flags.fetch_or(flag, Ordering::Release);
+            self.flags.set(flag);
             if inner.phase != Phase::Idle {
                 let wake = inner.reader_wake();
                 drop(inner);
@@ -140,7 +137,7 @@ impl<G: Runnable> Activation<G> {
         if let Some(waiting) = waiting.filter(|w| w.len() > limit) {
             return waiting.drain(..limit).collect();
         }
-        self.flags.fetch_and(!(SYSTEM | LOOKS), Ordering::AcqRel);
+        self.flags.clear_system_work();
         inner.cold.as_mut().map(|c| std::mem::take(&mut c.system)).unwrap_or_default()
     }
 
@@ -148,7 +145,7 @@ impl<G: Runnable> Activation<G> {
     #[inline]
     pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {
         let mut inner = self.inner.lock();
-        if !inner.queue.is_empty() || !self.has_nothing_else() || inner.cold.is_some() {
+        if !inner.queue.is_empty() || !self.flags.is_empty() || inner.cold.is_some() {
             return Some(grain);
         }
         drop(inner.queue.take());
@@ -169,7 +166,7 @@ impl<G: Runnable> Activation<G> {
             return Next::More(grain);
         }
         if inner.queue.is_empty() {
-            if self.has_system() {
+            if self.flags.has_system_work() {
                 return Next::More(grain);
             }
             if linger {
@@ -208,7 +205,7 @@ impl<G: Runnable> Activation<G> {
             self.note_taken(laid_down.len());
         }
         // Whoever took the right away has looked here already, or will.
-        if self.is_lost() {
+        if self.flags.has(Flag::Lost) {
             self.refuse_waiting();
         }
     }

@@ -7,6 +7,7 @@ pub(crate) mod catalog;
 pub(crate) mod cold;
 pub(crate) mod failures;
 pub(crate) mod fence;
+pub(crate) mod flags;
 pub(crate) mod host;
 pub(crate) mod lanes;
 #[doc(hidden)]
@@ -26,7 +27,7 @@ use std::{
     collections::VecDeque,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicU8, AtomicU16, AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicU16, AtomicU32, AtomicU64, Ordering},
     },
     task::Waker,
 };
@@ -40,6 +41,7 @@ use crate::calling::{
     parcel::{FirstPoll, Parcel},
 };
 use cold::{Cold, EndGuard, Remains};
+use flags::Flags;
 use host::Host;
 use mailbox::Mailbox;
 use phase::{Event, Illegal, Phase};
@@ -97,15 +99,11 @@ pub(crate) struct Activation<G: Runnable> {
     pub(crate) turn: AtomicU64,
     /// When it was last called, in milliseconds since the runtime's start.
     pub(crate) last_used: AtomicU32,
-    pub(crate) flags: AtomicU8,
+    pub(crate) flags: Flags,
     /// Messages that the run has taken out of the queue and not started.
     pub(crate) taken: AtomicU16,
 }
 
-/// Something waits in the system lane.
-pub(crate) const SYSTEM: u8 = 1;
-/// Someone waits there who only looks: readers are not held up for that.
-const LOOKS: u8 = 16;
 pub(crate) struct Inner<G: Runnable> {
     grain: Option<Box<G>>,
     pub(crate) queue: Mailbox<Parcel<G::Service>>,
@@ -161,7 +159,7 @@ impl<G: Runnable> Activation<G> {
             born: OnceLock::new(),
             turn: AtomicU64::new(0),
             last_used: AtomicU32::new(0),
-            flags: AtomicU8::new(0),
+            flags: Flags::default(),
             taken: AtomicU16::new(0),
             inner: Mutex::new(Inner {
                 grain: None,
@@ -189,23 +187,6 @@ impl<G: Runnable> Activation<G> {
 
     pub(crate) fn id(&self) -> GrainId {
         GrainId::new(self.host.ty.clone(), self.key.clone())
-    }
-
-    // ------------------------------------------------------------ for the run that owns the grain
-
-    /// Nothing but calls is to be done, and nothing keeps it from them.
-    #[inline]
-    pub(crate) fn has_nothing_else(&self) -> bool {
-        self.flags.load(Ordering::Acquire) == 0
-    }
-
-    pub(crate) fn has_system(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & (SYSTEM | LOOKS) != 0
-    }
-
-    /// No reader joins those under way: what waits in the system lane goes first.
-    pub(crate) fn holds_readers_up(&self) -> bool {
-        self.flags.load(Ordering::Acquire) & SYSTEM != 0
     }
 
     /// As a run sees it while it holds the grain: has it been unused for so long, with no work under way?

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::{
     Activation, Runnable,
     cold::{OFF_TURN, System, Timer},
+    flags::Flag,
     panics::let_go,
     phase::Phase,
 };
@@ -52,7 +53,7 @@ impl<G: Runnable> Activation<G> {
 
     pub(crate) fn add_work(&self, handle: AbortHandle) -> Option<u32> {
         let mut inner = self.inner.lock();
-        if matches!(inner.phase, Phase::Draining | Phase::Gone) || self.is_revoked() {
+        if matches!(inner.phase, Phase::Draining | Phase::Gone) || self.flags.has(Flag::Revoked) {
             return None;
         }
         let cold = inner.cold();

@@ -21,7 +21,7 @@ use millet_core::{
 use super::create::find_resource;
 use crate::{
     Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
-    activation::{Activation, Born, cold::System, off_turn::HasTimers},
+    activation::{Activation, Born, cold::System, flags::Flag, off_turn::HasTimers},
     calling::{
         origin::{Fence, Origin},
         parcel::Head,
@@ -229,14 +229,14 @@ impl<G: Grain> Ctx<G> {
         reply: Reply<M>,
         result: Result<M::Res, M::Error>,
     ) -> Ending<'a> {
-        if self.act.is_broken() || saving::is_dirty(g) {
+        if self.act.flags.has(Flag::SaveFailed) || saving::is_dirty(g) {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, result))));
         }
         self.complete_shared(reply, result)
     }
 
     async fn save_and_reply<M: Method>(&self, g: &mut G, reply: Reply<M>, result: Result<M::Res, M::Error>) {
-        if self.act.is_broken() {
+        if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
             return reply.send(Err(self.error(ErrorKind::Unknown { why })));
         }
@@ -387,7 +387,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Ends the activation in good order once nothing waits for it and no spawned work is under way.
     pub fn deactivate_when_idle(&self) {
-        self.act.quit();
+        self.act.flags.set(Flag::EndWhenIdle);
     }
 }
 
@@ -414,7 +414,7 @@ impl<G: Grain> Drop for Ticket<G> {
     fn drop(&mut self) {
         if let Some(act) = self.act.upgrade() {
             act.remove_work(self.id);
-            if act.wants_to_quit() {
+            if act.flags.has(Flag::EndWhenIdle) {
                 // It may be idle by now, and has not ended because of this work.
                 let nothing: Work<G> = Box::new(|_, _| Box::pin(std::future::ready(())));
                 act.push_system(System::Continue(nothing));
@@ -440,7 +440,7 @@ impl<T: Storable> Persistent<T> {
         let act = ctx.activation();
         let version =
             write(act, self.slot(), self.version(), None, ctx.deadline()).await.map_err(|kind| {
-                act.break_down();
+                act.flags.set(Flag::SaveFailed);
                 act.host.deps.counters.saves_failed.add(1);
                 act.host.failed(&act.key, act.does(), &kind.to_string());
                 PlatformError::new(kind).at(&ctx.grain())

@@ -11,6 +11,7 @@ use crate::{
         Activation, Batch, Runnable as _,
         cold::{Destination, Remains},
         fence::{attended, lost},
+        flags::Flag,
         panics::answer_panic,
         phase::Event,
     },
@@ -105,7 +106,7 @@ async fn orderly<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>, reason: End
         answer_panic(act, panic, "deactivate");
         return EndReason::Panicked;
     }
-    if act.is_broken() || saving::flush(act, g).await.is_err() {
+    if act.flags.has(Flag::SaveFailed) || saving::flush(act, g).await.is_err() {
         return EndReason::SaveFailed;
     }
     reason

@@ -7,7 +7,7 @@ use millet_directory::Claim;
 
 use crate::{
     Create, Ctx, Grain,
-    activation::{Activation, Born, host::Host, phase::Event, slots::Slot},
+    activation::{Activation, Born, flags::Flag, host::Host, phase::Event, slots::Slot},
     calling::parcel::Head,
     checks::Standing,
     grain::create::CannotCreate,
@@ -103,7 +103,7 @@ async fn activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<
             return Err(failed(format!("`activate` panicked: {}", said(&*panic.payload))));
         }
     }
-    if act.is_broken() {
+    if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
     if !saving::is_dirty(&mut **g) {

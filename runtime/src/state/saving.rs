@@ -18,7 +18,7 @@ use super::{
     persistent::{Field, Mode, Persist},
 };
 use crate::{
-    activation::{Activation, slots::Slot},
+    activation::{Activation, flags::Flag, slots::Slot},
     unwind::{Panic, caught, caught_now, said},
 };
 
@@ -148,7 +148,7 @@ struct UntilKnown<'a, G: Stateful> {
 impl<G: Stateful> Drop for UntilKnown<'_, G> {
     fn drop(&mut self) {
         if !self.definite {
-            self.act.break_down();
+            self.act.flags.set(Flag::SaveFailed);
             self.act.host.mark_unsettled(&self.act.key);
         }
     }
@@ -169,7 +169,7 @@ pub(crate) async fn save<G: Stateful>(
             Ok(version)
         }
         Err(kind) => {
-            act.break_down();
+            act.flags.set(Flag::SaveFailed);
             act.host.deps.counters.saves_failed.add(1);
             act.host.failed(&act.key, act.does(), &kind.to_string());
             tracing::warn!(grain = %act.id(), state = changed.slot.name, error = %kind, "save failed; the activation ends");

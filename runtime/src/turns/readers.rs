@@ -2,24 +2,19 @@
 
 use std::{
     future::poll_fn,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::Arc,
     task::{Poll, Waker},
 };
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use millet_core::limits;
-use tracing::{Instrument as _, Span};
 
-use super::{
-    entry::{LastTurn, NotAdmitted, admitted},
-    traced,
-};
+use super::turn::{Read, read_turn, refuse};
 use crate::{
-    Ctx, Dispatch, Grain, Hosted,
-    activation::{Activation, Batch, panics::answer_panic},
+    Grain, Hosted,
+    activation::{Activation, Batch, flags::Flag},
     calling::parcel::{Parcel, is_reentrant},
-    unwind::{Caught, Panic},
 };
 
 /// Shared turns of one activation under way at once; more wait in the mailbox.
@@ -88,39 +83,6 @@ pub(crate) async fn readers<G: Grain>(
     panicked
 }
 
-/// A shared turn that has ended.
-pub(crate) struct Read {
-    panicked: bool,
-    woke_a_lane: bool,
-}
-
-pub(crate) async fn read_turn<G: Grain>(
-    act: &Arc<Activation<G>>,
-    g: &G,
-    mut parcel: Parcel<G::Service>,
-) -> Read {
-    let name = G::Service::info(&parcel.msg).name;
-    let span = traced::begin(act, &mut parcel.head, name);
-    let ctx = Ctx::new(act.clone(), parcel.head, true);
-    shared_turn(&ctx, g, parcel.msg, span, name).await
-}
-
-/// Runs a shared turn.
-pub(crate) async fn shared_turn<G: Grain>(
-    ctx: &Ctx<G>,
-    g: &G,
-    msg: <G::Service as Hosted>::Msg,
-    span: Option<Box<Span>>,
-    name: &'static str,
-) -> Read {
-    let turn = Caught(pin!(G::Service::read(g, ctx, msg)));
-    let ended = match span {
-        None => turn.await,
-        Some(span) => Box::pin(turn.instrument(*span)).await,
-    };
-    Read { panicked: has_panicked(ctx, ended, name), woke_a_lane: ctx.wakes_a_lane() }
-}
-
 /// Shared turns that may join those under way: from the front of the mailbox up to the first exclusive
 /// one, and calls of chains that this grain waits in (they would wait for themselves behind a writer). `all`
 /// is false after a panic: only those of chains join then, or the turns under way would never end. None: nothing may join at the moment, and a waker is left for what comes.
@@ -137,14 +99,14 @@ fn join<G: Grain>(
         let mut joining = Vec::with_capacity(taken.len());
         while let Some(mut parcel) = taken.next() {
             let now = act.host.deps.clock.boottime();
-            match admitted(act, &parcel, &LastTurn::default(), now) {
+            match act.standing_at(now).admits(now, parcel.head.deadline) {
                 Ok(()) => {
                     act.mark_turn(G::Service::info(&parcel.msg).id, &mut parcel.head, now);
                     joining.push(parcel);
                 }
-                Err(NotAdmitted::Refused(kind)) => act.refuse(parcel, kind),
-                // Nobody joins any more. What was taken goes back in its order.
-                Err(NotAdmitted::Over(_)) => {
+                Err(why) => {
+                    let Some(parcel) = refuse(act, parcel, why, (None, now)) else { continue };
+                    // The activation has ended. What was taken goes back in its order.
                     act.lay_down(&mut std::iter::once(parcel).chain(taken).collect());
                     return joining;
                 }
@@ -166,7 +128,7 @@ fn take_readers<G: Grain>(
     let shared = |p: &Parcel<G::Service>| G::Service::info(&p.msg).shared;
     let reentrant =
         |p: &Parcel<G::Service>| shared(p) && is_reentrant(&p.head.chain, act.host.ty.as_str(), &act.key);
-    let all = all && !act.holds_readers_up();
+    let all = all && !act.flags.has(Flag::System);
     act.more_readers(waker, |laid_down, queue| {
         let mut joining = Vec::new();
         while all && joining.len() < room && laid_down.front().is_some_and(shared) {
@@ -185,11 +147,4 @@ fn take_readers<G: Grain>(
         }
         joining
     })
-}
-
-/// Whether a turn panicked, which is answered here.
-pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
-    let Err(panic) = ended else { return false };
-    answer_panic(ctx.activation(), panic, name);
-    true
 }

@@ -10,29 +10,28 @@ use std::{
     task::{Context, Waker},
 };
 
-use millet_core::{
-    BootTime, BoxFuture, RequestId,
-    control::{Rule, off},
-    limits,
-    world::Spawner,
-};
-use tracing::{Instrument as _, Span};
+use millet_core::{BootTime, BoxFuture, RequestId, limits, world::Spawner};
 
 use super::{
-    entry::{LastTurn, NotAdmitted, admitted, may_run},
-    readers::{has_panicked, read_turn, readers, shared_turn},
+    readers::readers,
+    schedule::{LastTurn, Schedule, Step},
     system_lane::system_lane,
     traced,
+    turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
 };
 use crate::{
-    Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{Activation, Batch, Runnable, fence::attended, lanes::Next},
+    Ctx, EndReason, Grain, Hosted,
+    activation::{
+        Activation, Batch, Runnable,
+        fence::{attended, lost},
+        flags::Flag,
+        lanes::Next,
+    },
     calling::parcel::{FirstPoll, Head, Parcel},
     grain::ctx::{Fire, Work},
     lifecycle,
     lifecycle::end,
     together::{once_more, woke},
-    unwind::Caught,
 };
 
 thread_local! {
@@ -164,8 +163,7 @@ fn alone<G: Grain>(
             return Box::pin(end::finish(act, g, end)).await;
         }
         if let Some(g) = act.rest(g) {
-            let last = LastTurn(Some((info.name, now)));
-            Box::pin(turns(ctx, g, Batch::<G>::new(), last)).await;
+            Box::pin(turns(ctx, g, Batch::<G>::new(), Some((info.name, now)))).await;
         }
     }
 }
@@ -178,7 +176,7 @@ async fn run<G: Grain>(
 ) {
     if let Some(g) = grain {
         let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
-        return turns(ctx, g, Batch::<G>::from_iter(first), LastTurn::default()).await;
+        return turns(ctx, g, Batch::<G>::from_iter(first), None).await;
     }
     let mut lay_down = || act.lay_down(&mut first.take().into_iter().collect());
     let born = attended(&act, pin!(lifecycle::start::birth(&act)), &mut lay_down).await;
@@ -193,135 +191,64 @@ async fn run<G: Grain>(
         }
         (Ok((g, _)), first) => {
             let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
-            Box::pin(turns(ctx, g, Batch::<G>::from_iter(first), LastTurn::default())).await;
+            Box::pin(turns(ctx, g, Batch::<G>::from_iter(first), None)).await;
         }
     }
 }
 
-/// Turn after turn until both lanes are empty, or the activation is over.
-async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, mut last: LastTurn) {
-    let mut budget = limits::TURN_BUDGET;
-    // Whoever heard the turn before this run may wait on this thread, too.
-    let (mut told, mut woke_a_lane) = (false, last.0.is_some());
+/// Carries out the steps of [`Schedule`] until both lanes are empty or the activation ends.
+async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, last: LastTurn) {
+    let mut schedule = Schedule::after(last);
     let end = loop {
         let act = ctx.activation();
-        if act.has_system() {
-            lane_first(&mut woke_a_lane).await;
-            act.lay_down(&mut batch);
-            if let Err(end) = attended(act, Box::pin(system_lane(act, &mut g)).as_mut(), || ()).await {
-                break end;
+        match schedule.next(act.flags.has_system_work(), !batch.is_empty()) {
+            Step::Yield => tokio::task::yield_now().await,
+            Step::SendReply => once_more().await,
+            Step::System => {
+                act.lay_down(&mut batch);
+                if let Err(end) = attended(act, Box::pin(system_lane(act, &mut g)).as_mut(), || ()).await {
+                    break end;
+                }
             }
-            spend(&mut budget).await;
-        }
-        if batch.is_empty() {
-            if act.wants_to_quit() && act.may_be_collected(0, 0) {
+            Step::Refill { .. } if act.flags.has(Flag::EndWhenIdle) && act.may_be_collected(0, 0) => {
                 break EndReason::Requested;
             }
-            match act.refill(g, &mut batch, told) {
+            Step::Refill { linger } => match act.refill(g, &mut batch, linger) {
                 Next::Idle => return,
                 Next::More(back) => g = back,
                 Next::Nothing(back) => {
-                    // Whoever tells one thing after the other is telling the next: going to sleep and being
-                    // woken for it costs more than its turn.
-                    (g, told) = (back, false);
+                    g = back;
                     once_more().await;
+                }
+            },
+            Step::Message => {
+                let Some(mut parcel) = batch.pop_front() else { continue };
+                act.note_taken(batch.len());
+                let now = act.host.deps.clock.boottime();
+                if let Err(why) = act.standing_at(now).admits(now, parcel.head.deadline) {
+                    let Some(parcel) = refuse(act, parcel, why, (schedule.last_turn, now)) else { continue };
+                    batch.push_front(parcel);
+                    break lost(act);
+                }
+                let info = G::Service::info(&parcel.msg);
+                act.mark_turn(info.id, &mut parcel.head, now);
+                schedule.started(info.name, now, parcel.head.one_way, parcel.head.wakes_a_lane());
+                let panicked = if info.shared {
+                    let lead = pin!(read_turn(act, &g, parcel));
+                    attended(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
+                } else {
+                    let span = traced::begin(act, &mut parcel.head, info.name);
+                    ctx.next(parcel.head);
+                    let turn = pin!(exclusive_turn(&ctx, &mut g, parcel.msg, span, info.name));
+                    let act = ctx.activation();
+                    attended(act, turn, || act.lay_down(&mut batch)).await
+                };
+                if let Some(end) = ended(ctx.activation(), panicked) {
+                    break end;
                 }
             }
         }
-        if !batch.is_empty() {
-            lane_first(&mut woke_a_lane).await;
-        }
-        let Some(mut parcel) = batch.pop_front() else { continue };
-        act.note_taken(batch.len());
-        let now = act.host.deps.clock.boottime();
-        match admitted(act, &parcel, &last, now) {
-            Ok(()) => {}
-            Err(NotAdmitted::Refused(kind)) => {
-                act.refuse(parcel, kind);
-                spend(&mut budget).await;
-                continue;
-            }
-            Err(NotAdmitted::Over(end)) => {
-                batch.push_front(parcel);
-                break end;
-            }
-        }
-        let info = G::Service::info(&parcel.msg);
-        act.mark_turn(info.id, &mut parcel.head, now);
-        // Not of the message that began the run: one alone is no stream.
-        told = parcel.head.one_way && last.0.is_some();
-        woke_a_lane = parcel.head.wakes_a_lane();
-        last = LastTurn(Some((info.name, now)));
-        let panicked = if info.shared {
-            let lead = pin!(read_turn(act, &g, parcel));
-            attended(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
-        } else {
-            let span = traced::begin(act, &mut parcel.head, info.name);
-            ctx.next(parcel.head);
-            let turn = pin!(exclusive_turn(&ctx, &mut g, parcel.msg, span, info.name));
-            let act = ctx.activation();
-            attended(act, turn, || act.lay_down(&mut batch)).await
-        };
-        if let Some(end) = ended(ctx.activation(), panicked) {
-            break end;
-        }
-        spend(&mut budget).await;
     };
     ctx.activation().lay_down(&mut batch);
     Box::pin(end::finish(ctx.activation(), g, end)).await;
-}
-
-/// A lane that the last turn woke waits where no other thread can take it over, and the next turn may be a long one.
-#[inline]
-async fn lane_first(woken: &mut bool) {
-    if std::mem::take(woken) {
-        once_more().await;
-    }
-}
-
-/// Others on this thread go first after so many turns and refusals.
-#[inline]
-async fn spend(budget: &mut u32) {
-    *budget -= 1;
-    if *budget == 0 {
-        *budget = limits::TURN_BUDGET;
-        tokio::task::yield_now().await;
-    }
-}
-
-/// After a turn: why the activation is over, if it is.
-pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
-    act.between_turns();
-    if panicked {
-        Some(EndReason::Panicked)
-    } else if act.is_broken() {
-        Some(EndReason::SaveFailed)
-    } else {
-        None
-    }
-}
-
-/// Runs an exclusive turn; true if it panicked.
-async fn exclusive_turn<G: Grain>(
-    ctx: &Ctx<G>,
-    g: &mut G,
-    msg: <G::Service as Hosted>::Msg,
-    span: Option<Box<Span>>,
-    name: &'static str,
-) -> bool {
-    let turn = Caught(pin!(G::Service::write(g, ctx, msg)));
-    let ended = match span {
-        _ if off(Rule::OwnTurn) => callers_own(ctx.deadline_left(), turn).await,
-        None => turn.await,
-        Some(span) => Box::pin(turn.instrument(*span)).await,
-    };
-    has_panicked(ctx, ended, name)
-}
-
-/// A turn that ends with its caller, half-way: what the control `OwnTurn` does without the rule.
-async fn callers_own<E>(
-    left: std::time::Duration,
-    turn: impl Future<Output = Result<(), E>>,
-) -> Result<(), E> {
-    tokio::time::timeout(left, turn).await.unwrap_or(Ok(()))
 }

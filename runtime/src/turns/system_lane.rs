@@ -10,6 +10,7 @@ use crate::{
         Activation,
         cold::System,
         fence::lost,
+        flags::Flag,
         panics::{answer_panic, let_go},
     },
     calling::parcel::Head,
@@ -112,7 +113,7 @@ async fn background_turn<G: Grain>(
         answer_panic(act, panic, "(timer or continuation)");
         return Err(EndReason::Panicked);
     }
-    if act.is_broken() {
+    if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
     saving::settle(act, g, ctx.deadline()).await.map_err(|_| EndReason::SaveFailed)

@@ -1,0 +1,54 @@
+//! The flags of an activation: one atomic byte, so that a run reads all of them with one load.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub(crate) enum Flag {
+    /// Something waits in the system lane. No new reader joins those that run.
+    System = 1,
+    /// An operator waits in the system lane to see the states. Readers may still join.
+    Look = 2,
+    /// The lease has ended: no turn starts and no output leaves, whatever the session says.
+    Revoked = 4,
+    /// The lease was lost while the activation was alive. New messages are sent elsewhere.
+    Lost = 8,
+    /// A save failed (R3). The activation ends after this turn.
+    SaveFailed = 16,
+    /// The grain asked to end when it is idle.
+    EndWhenIdle = 32,
+}
+
+const SYSTEM_LANE: u8 = Flag::System as u8 | Flag::Look as u8;
+
+#[derive(Default)]
+pub(crate) struct Flags(AtomicU8);
+
+impl Flags {
+    /// Sets a flag. False if it was set already.
+    #[inline]
+    pub(crate) fn set(&self, flag: Flag) -> bool {
+        self.0.fetch_or(flag as u8, Ordering::AcqRel) & flag as u8 == 0
+    }
+
+    #[inline]
+    pub(crate) fn has(&self, flag: Flag) -> bool {
+        self.0.load(Ordering::Acquire) & flag as u8 != 0
+    }
+
+    /// No flag is set: a message may run at once.
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.load(Ordering::Acquire) == 0
+    }
+
+    #[inline]
+    pub(crate) fn has_system_work(&self) -> bool {
+        self.0.load(Ordering::Acquire) & SYSTEM_LANE != 0
+    }
+
+    /// The system lane was emptied. Its flags are the only ones that are ever cleared.
+    pub(crate) fn clear_system_work(&self) {
+        self.0.fetch_and(!SYSTEM_LANE, Ordering::AcqRel);
+    }
+}

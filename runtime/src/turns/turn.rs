@@ -1,0 +1,118 @@
+//! One turn: its entry check, the grain's method, and what a panic or a failed save makes of it.
+
+use std::{pin::pin, sync::Arc};
+
+use millet_core::{BootTime, ErrorKind};
+use tracing::{Instrument as _, Span};
+
+use super::{schedule::LastTurn, traced};
+use crate::{
+    Ctx, Dispatch, EndReason, Grain, Hosted,
+    activation::{Activation, flags::Flag, panics::answer_panic},
+    calling::{
+        origin::frozen,
+        parcel::{Blocker, Parcel},
+    },
+    checks::{NotAdmitted, turn_outlives_caller},
+    unwind::{Caught, Panic},
+};
+
+/// A shared turn that has ended.
+pub(crate) struct Read {
+    pub(super) panicked: bool,
+    pub(super) woke_a_lane: bool,
+}
+
+pub(crate) async fn read_turn<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &G,
+    mut parcel: Parcel<G::Service>,
+) -> Read {
+    let name = G::Service::info(&parcel.msg).name;
+    let span = traced::begin(act, &mut parcel.head, name);
+    let ctx = Ctx::new(act.clone(), parcel.head, true);
+    shared_turn(&ctx, g, parcel.msg, span, name).await
+}
+
+/// Runs a shared turn.
+pub(crate) async fn shared_turn<G: Grain>(
+    ctx: &Ctx<G>,
+    g: &G,
+    msg: <G::Service as Hosted>::Msg,
+    span: Option<Box<Span>>,
+    name: &'static str,
+) -> Read {
+    let turn = Caught(pin!(G::Service::read(g, ctx, msg)));
+    let ended = match span {
+        None => turn.await,
+        Some(span) => Box::pin(turn.instrument(*span)).await,
+    };
+    Read { panicked: has_panicked(ctx, ended, name), woke_a_lane: ctx.wakes_a_lane() }
+}
+
+/// Whether a turn panicked, which is answered here.
+pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
+    let Err(panic) = ended else { return false };
+    answer_panic(ctx.activation(), panic, name);
+    true
+}
+
+/// After a turn: why the activation is over, if it is.
+pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<EndReason> {
+    act.between_turns();
+    if panicked {
+        Some(EndReason::Panicked)
+    } else if act.flags.has(Flag::SaveFailed) {
+        Some(EndReason::SaveFailed)
+    } else {
+        None
+    }
+}
+
+/// Runs an exclusive turn; true if it panicked.
+pub(super) async fn exclusive_turn<G: Grain>(
+    ctx: &Ctx<G>,
+    g: &mut G,
+    msg: <G::Service as Hosted>::Msg,
+    span: Option<Box<Span>>,
+    name: &'static str,
+) -> bool {
+    let turn = Caught(pin!(G::Service::write(g, ctx, msg)));
+    let ended = match span {
+        _ if !turn_outlives_caller() => {
+            tokio::time::timeout(ctx.deadline_left(), turn).await.unwrap_or(Ok(()))
+        }
+        None => turn.await,
+        Some(span) => Box::pin(turn.instrument(*span)).await,
+    };
+    has_panicked(ctx, ended, name)
+}
+
+/// Whether a message that finds its grain idle may start at once. `now` was read just before.
+#[inline]
+pub(super) fn may_run<G: Grain>(act: &Activation<G>, parcel: &Parcel<G::Service>, now: BootTime) -> bool {
+    act.flags.is_empty() && act.standing_at(now).admits(now, parcel.head.deadline).is_ok()
+}
+
+/// Answers a message that failed the entry check. It comes back if the activation has ended.
+#[cold]
+pub(super) fn refuse<G: Grain>(
+    act: &Activation<G>,
+    parcel: Parcel<G::Service>,
+    why: NotAdmitted,
+    (last, now): (LastTurn, BootTime),
+) -> Option<Parcel<G::Service>> {
+    let kind = match why {
+        NotAdmitted::Ended => return Some(parcel),
+        NotAdmitted::Frozen => frozen(),
+        NotAdmitted::Expired => {
+            act.host.meter.expired.add(1);
+            let blocker = last.map(|(what, since)| {
+                Blocker { grain: act.id(), what, busy_for: now.since(since), alone_since: None }.to_string()
+            });
+            ErrorKind::DeadlineExceeded { blocker }
+        }
+    };
+    act.refuse(parcel, kind);
+    None
+}
