@@ -18,8 +18,8 @@ use tokio::sync::Semaphore;
 use crate::{
     Grain, GrainOptions, Runtime,
     activation::host::Host,
-    calling::road::{Deliver, Road},
-    deps::{Deps, Roads},
+    calling::binding::{Binding, Deliver},
+    deps::{Bindings, Deps},
     hosts::AnyHost,
     metrics::stats::Counters,
     runtime::Hosts,
@@ -49,7 +49,7 @@ pub struct RuntimeBuilder {
 struct Registered {
     service: ServiceInfo,
     options: GrainOptions,
-    install: fn(GrainType, GrainOptions, &Arc<Deps>, &mut Hosts, &mut [Roads]),
+    install: fn(GrainType, GrainOptions, &Arc<Deps>, &mut Hosts, &mut [Bindings]),
 }
 
 /// Why a runtime cannot start.
@@ -146,24 +146,24 @@ impl RuntimeBuilder {
             timers: timers.clone(),
             counters: Counters::default(),
             tells: Arc::new(Semaphore::new(limits::TELLS)),
-            roads: OnceLock::new(),
+            bindings: OnceLock::new(),
             spawner,
         });
         let mut hosts = Hosts::default();
-        let mut roads: Vec<Roads> = (0..STRIPES).map(|_| Roads::default()).collect();
+        let mut bindings: Vec<Bindings> = (0..STRIPES).map(|_| Bindings::default()).collect();
         let mut services = Vec::new();
         for r in self.types {
             let ty = checked(&r, &hosts)?;
             services.push(r.service);
-            (r.install)(ty, r.options, &deps, &mut hosts, &mut roads);
+            (r.install)(ty, r.options, &deps, &mut hosts, &mut bindings);
         }
-        let roads: Vec<_> = roads.into_iter().map(Arc::new).collect();
-        deps.roads.get_or_init(|| roads.iter().map(Arc::downgrade).collect());
+        let bindings: Vec<_> = bindings.into_iter().map(Arc::new).collect();
+        deps.bindings.get_or_init(|| bindings.iter().map(Arc::downgrade).collect());
         timers.start();
         for host in hosts.by_name.values() {
             host.start();
         }
-        Ok(Arc::new(Runtime { deps, hosts, roads, services }))
+        Ok(Arc::new(Runtime { deps, hosts, bindings, services }))
     }
 }
 
@@ -192,12 +192,12 @@ fn install<G: Grain>(
     options: GrainOptions,
     deps: &Arc<Deps>,
     hosts: &mut Hosts,
-    roads: &mut [Roads],
+    bindings: &mut [Bindings],
 ) {
     let host: Arc<Host<G>> = Host::new(ty.clone(), options, deps.clone());
     let deliver: Arc<dyn Deliver<G::Service>> = host.clone();
-    for stripe in roads {
-        stripe.add(Road { deps: deps.clone(), host: Some(deliver.clone()), ty: Ok(ty.clone()) });
+    for stripe in bindings {
+        stripe.add(Binding { deps: deps.clone(), host: Some(deliver.clone()), ty: Ok(ty.clone()) });
     }
     let host: Arc<dyn AnyHost> = host;
     hosts.by_name.insert(ty, host);

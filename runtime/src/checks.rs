@@ -9,7 +9,7 @@ use millet_core::{
 
 /// Whether the outputs of an activation may leave now. Always computed, never stored (R12).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Standing {
+pub(crate) enum LeaseStatus {
     /// Its session is valid.
     Valid,
     /// Its session is past its local deadline and not known to be dead: wait (R4).
@@ -18,7 +18,7 @@ pub(crate) enum Standing {
     Ended,
 }
 
-impl Standing {
+impl LeaseStatus {
     /// The status at `now` of a lease that was granted to `session`. The node's `current` session has no say (R12).
     #[inline]
     pub(crate) fn of(
@@ -88,7 +88,7 @@ mod tests {
         };
         let own = renewed(1, 0);
         let entry = |is_revoked, now, deadline| {
-            let status = Standing::of(&own, is_revoked, BootTime(now), || Some(renewed(2, now)));
+            let status = LeaseStatus::of(&own, is_revoked, BootTime(now), || Some(renewed(2, now)));
             status.admits(BootTime(now), BootTime(deadline))
         };
         assert_eq!(entry(false, 79, 80), Ok(()));

@@ -40,7 +40,7 @@ pub(crate) struct Deps {
     /// A permit per tell that may still go on its way to another node.
     pub(crate) tells: Arc<Semaphore>,
     /// By stripe; they end with the runtime.
-    pub(crate) roads: OnceLock<Vec<Weak<Roads>>>,
+    pub(crate) bindings: OnceLock<Vec<Weak<Bindings>>>,
 }
 
 impl Deps {
@@ -64,7 +64,7 @@ impl Deps {
 
 /// The bindings (`calling::binding`) of one stripe, by their type: one for each service.
 #[derive(Default)]
-pub(crate) struct Roads {
+pub(crate) struct Bindings {
     hosted: ByType,
     /// Of services that were called and are not hosted here: at most those of the program.
     foreign: Mutex<ByType>,
@@ -72,7 +72,7 @@ pub(crate) struct Roads {
 
 type ByType = millet_core::map::HashMap<TypeId, Arc<dyn Any + Send + Sync>>;
 
-impl Roads {
+impl Bindings {
     pub(crate) fn add<B: Any + Send + Sync>(&mut self, binding: B) {
         self.hosted.insert(TypeId::of::<B>(), Arc::new(binding));
     }

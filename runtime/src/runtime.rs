@@ -12,11 +12,11 @@ use tokio::sync::oneshot;
 use crate::{
     Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
     activation::cold::EndGuard,
-    calling::road::Road,
-    deps::{Deps, Roads},
+    calling::binding::Binding,
+    deps::{Bindings, Deps},
     hosts::{AnyHost, dispatch::failed},
     stripe::stripe,
-    together::Together,
+    tasks::RunGroup,
 };
 
 /// The hosted types of a runtime.
@@ -30,15 +30,15 @@ pub struct Runtime {
     pub(crate) deps: Arc<Deps>,
     pub(crate) hosts: Hosts,
     /// One set of roads for each stripe.
-    pub(crate) roads: Vec<Arc<Roads>>,
+    pub(crate) bindings: Vec<Arc<Bindings>>,
     pub(crate) services: Vec<ServiceInfo>,
 }
 
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        let road = self.roads[stripe()].get_or(|| Road::foreign(&self.deps));
-        GrainRef::<S>::new(road, key.into(), None).into()
+        let binding = self.bindings[stripe()].get_or(|| Binding::foreign(&self.deps));
+        GrainRef::<S>::new(binding, key.into(), None).into()
     }
 
     /// As [`Ctx::detached`](crate::Ctx::detached), from outside of any grain.
@@ -74,7 +74,7 @@ impl Runtime {
 
     /// Whether grains of this service are hosted here.
     pub fn hosts<S: Hosted>(&self) -> bool {
-        self.roads[0].hosts::<Road<S>>()
+        self.bindings[0].hosts::<Binding<S>>()
     }
 }
 
@@ -156,7 +156,7 @@ impl Residents for Runtime {
     }
 
     fn deliver(&self, calls: Vec<(u64, Envelope)>, to: &Arc<dyn Answers>) {
-        let runs = Together::new(&self.deps.spawner);
+        let runs = RunGroup::new(&self.deps.spawner);
         let now = self.deps.clock.boottime();
         for (id, envelope) in calls {
             match self.hosts.by_name.get(&envelope.target.ty) {

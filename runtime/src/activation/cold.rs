@@ -13,7 +13,7 @@ use millet_core::{BootTime, BoxFuture, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use super::{Activation, Batch, Runnable, panics::let_go};
+use super::{Activation, Batch, Runnable, panics::drop_caught};
 use crate::{
     EndReason,
     time::slab::{Slab, SlabKey},
@@ -65,7 +65,7 @@ const LOOKERS: usize = 8;
 pub(crate) struct Cold<G: Runnable> {
     pub(crate) system: VecDeque<System<G>>,
     /// Messages that the run had taken out of the mailbox when its turn began to wait. They go ahead of those there.
-    pub(crate) laid_down: Batch<G>,
+    pub(crate) returned: Batch<G>,
     pub(crate) reader_wake: Option<Waker>,
     pub(crate) work: HashMap<u32, AbortHandle>,
     pub(crate) timers: Slab<Timer<G>>,
@@ -90,7 +90,7 @@ impl<G: Runnable> Cold<G> {
     pub(crate) fn after(timers_set: u32) -> Self {
         Self {
             system: VecDeque::new(),
-            laid_down: Batch::<G>::new(),
+            returned: Batch::<G>::new(),
             reader_wake: None,
             work: HashMap::new(),
             timers: Slab::after(timers_set),
@@ -112,7 +112,7 @@ impl<G: Runnable> Cold<G> {
     }
     pub(crate) fn is_empty(&self) -> bool {
         self.system.is_empty()
-            && self.laid_down.is_empty()
+            && self.returned.is_empty()
             && self.work.is_empty()
             && self.timers.is_empty()
             && self.guards.is_empty()
@@ -123,14 +123,14 @@ impl<G: Runnable> Cold<G> {
 
 /// What an ended activation leaves behind: the guards of those who wait for its end, continuations that
 /// never ran.
-pub(crate) struct Remains<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
+pub(crate) struct Leftovers<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
 
-impl<G: Runnable> Remains<G> {
+impl<G: Runnable> Leftovers<G> {
     /// Continuations first; then those who wait hear of the end.
-    pub(crate) fn let_go(self, act: &Activation<G>) {
+    pub(crate) fn drop_caught(self, act: &Activation<G>) {
         let Some(mut cold) = self.0 else { return };
         for item in cold.system.drain(..) {
-            let_go(act, item);
+            drop_caught(act, item);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Whether the outputs of an activation may leave: computed on every exit from the activation's own
-//! session and a fresh clock read, never stored (R12). And what ends its right for good.
+//! Applies the entry and exit checks (`checks`) to an activation, each with a fresh clock read (R12), and revokes
+//! its lease.
 
 use std::{
     future::poll_fn,
@@ -17,51 +17,51 @@ use super::{Activation, Runnable, flags::Flag};
 use crate::{
     EndReason,
     calling::{
+        message::{FirstPoll, Message, calls_of},
         origin::{Fence, frozen},
-        parcel::{FirstPoll, Parcel, calls_of},
     },
-    checks::Standing,
+    checks::LeaseStatus,
 };
 
 impl<G: Runnable> Activation<G> {
     /// The entry and exit check, with a fresh clock read against its own session (R12).
-    pub(crate) fn standing(&self) -> Standing {
-        self.standing_at(self.host.deps.clock.boottime())
+    pub(crate) fn lease_status(&self) -> LeaseStatus {
+        self.lease_status_at(self.host.deps.clock.boottime())
     }
 
-    /// As `standing`; `now` was read just before.
+    /// As `lease_status`; `now` was read just before.
     #[inline]
-    pub(crate) fn standing_at(&self, now: BootTime) -> Standing {
-        let Some(born) = self.born.get() else { return Standing::Ended };
-        Standing::of(&born.session, self.flags.has(Flag::Revoked), now, || {
+    pub(crate) fn lease_status_at(&self, now: BootTime) -> LeaseStatus {
+        let Some(lease) = self.lease.get() else { return LeaseStatus::Ended };
+        LeaseStatus::of(&lease.session, self.flags.has(Flag::Revoked), now, || {
             self.host.deps.owners.own_session()
         })
     }
 
     /// Whether its session is frozen for a caller of this node, who has just read the clock.
     pub(crate) fn is_frozen_for(&self, poll: FirstPoll<'_>) -> bool {
-        matches!(poll, FirstPoll::Inline(now) if self.standing_at(now) == Standing::Frozen)
+        matches!(poll, FirstPoll::Inline(now) if self.lease_status_at(now) == LeaseStatus::Frozen)
     }
 
     /// Waits until an output may leave: false if its right has ended, or at `until` (R4).
     pub(crate) async fn may_leave(&self, until: BootTime) -> bool {
         loop {
-            match self.standing().for_output() {
-                Standing::Valid => {
+            match self.lease_status().for_output() {
+                LeaseStatus::Valid => {
                     reached(Point::ExitChecked);
                     return true;
                 }
-                Standing::Ended => return self.fenced(),
-                Standing::Frozen => {}
+                LeaseStatus::Ended => return self.fenced(),
+                LeaseStatus::Frozen => {}
             }
             if self.host.deps.clock.boottime() >= until {
                 return self.fenced();
             }
-            let Some(born) = self.born.get() else { return false };
+            let Some(lease) = self.lease.get() else { return false };
             // Whoever takes the right away wakes the run, too.
-            let mut decided = self.host.deps.owners.until_valid(&born.session, until);
+            let mut decided = self.host.deps.owners.until_valid(&lease.session, until);
             poll_fn(|cx| match decided.as_mut().poll(cx) {
-                Poll::Pending if self.standing() == Standing::Frozen => Poll::Pending,
+                Poll::Pending if self.lease_status() == LeaseStatus::Frozen => Poll::Pending,
                 _ => Poll::Ready(()),
             })
             .await;
@@ -70,14 +70,14 @@ impl<G: Runnable> Activation<G> {
 
     /// Waits for what becomes of a frozen session; false if it has ended. Calls do not wait behind that: those
     /// that wait and those that come are refused, as they would be if nothing else were to be done (R4).
-    pub(crate) async fn thawed(&self) -> bool {
-        attended(self, pin!(self.may_leave(BootTime::NEVER)), || ()).await
+    pub(crate) async fn until_unfrozen(&self) -> bool {
+        watching_mailbox(self, pin!(self.may_leave(BootTime::NEVER)), || ()).await
     }
 
     /// In a frozen session nothing starts, and nobody waits for what may (R4): refuses the calls that `take` finds
     /// waiting. What nobody waits for stays: the session may be renewed. True if there were any.
-    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Parcel<G::Service>>) -> bool {
-        if self.standing() != Standing::Frozen {
+    pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Message<G::Service>>) -> bool {
+        if self.lease_status() != LeaseStatus::Frozen {
             return false;
         }
         let calls = take(self);
@@ -107,21 +107,21 @@ impl<G: Runnable> Activation<G> {
     }
 
     pub(crate) fn session(&self) -> Option<SessionId> {
-        self.born.get().map(|b| b.session.id())
+        self.lease.get().map(|b| b.session.id())
     }
 }
 
-/// Does what may last while others wait. As soon as it waits itself, `lay_down` puts down where others can reach it
+/// Does what may last while others wait. As soon as it waits itself, `return_to_mailbox` puts down where others can reach it
 /// what the run has taken out of the mailbox, and in a frozen session calls are refused.
-pub(crate) async fn attended<G: Runnable, T>(
+pub(crate) async fn watching_mailbox<G: Runnable, T>(
     act: &Activation<G>,
     mut work: Pin<&mut (impl Future<Output = T> + Send)>,
-    mut lay_down: impl FnMut() + Send,
+    mut return_to_mailbox: impl FnMut() + Send,
 ) -> T {
     poll_fn(|cx| {
         let done = work.as_mut().poll(cx);
         if done.is_pending() {
-            lay_down();
+            return_to_mailbox();
             // Whatever comes wakes the run.
             if act.refuse_if_frozen(|act| act.more_readers(cx.waker(), calls_of)) {
                 // More may have come meanwhile. Others on this thread go first.
@@ -134,8 +134,8 @@ pub(crate) async fn attended<G: Runnable, T>(
 }
 
 impl<G: Runnable> Fence for Activation<G> {
-    fn now(&self) -> Standing {
-        self.standing()
+    fn now(&self) -> LeaseStatus {
+        self.lease_status()
     }
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
         Box::pin(async move { self.may_leave(until).await })
@@ -143,8 +143,8 @@ impl<G: Runnable> Fence for Activation<G> {
 }
 
 /// Why a right has gone.
-pub(crate) fn lost<G: Runnable>(act: &Activation<G>) -> EndReason {
-    if act.born.get().is_some_and(|b| b.session.is_dead()) {
+pub(crate) fn why_lease_ended<G: Runnable>(act: &Activation<G>) -> EndReason {
+    if act.lease.get().is_some_and(|b| b.session.is_dead()) {
         EndReason::SessionEnded
     } else {
         EndReason::Outranked

@@ -1,5 +1,4 @@
-//! One grain type on this node: delivers messages to activations, sweeps idle ones, ends those whose
-//! right has gone.
+//! What all activations of one grain type share: options, catalog, counters, and the records of their failures.
 
 use std::{
     collections::HashSet,
@@ -16,7 +15,7 @@ use super::{
     Activation, Runnable, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot,
     trouble::Troubles,
 };
-use crate::{GrainOptions, calling::parcel::FirstPoll, deps::Deps, metrics::measure::Meter};
+use crate::{GrainOptions, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter};
 
 pub(crate) struct Host<G: Runnable> {
     pub(crate) me: Weak<Self>,

@@ -13,18 +13,18 @@ use super::{
     host::Host,
     phase::{Event, Phase},
 };
-use crate::calling::parcel::{FirstPoll, Parcel, calls_of};
+use crate::calling::message::{FirstPoll, Message, calls_of};
 
 /// Why a mailbox did not take a message, which comes back.
 pub(crate) enum NotTaken<G: Runnable> {
     /// The activation has ended: look again.
-    Gone(Arc<Activation<G>>, Parcel<G::Service>),
+    Gone(Arc<Activation<G>>, Message<G::Service>),
     /// Its right has gone while its last turn still runs: the grain is elsewhere.
-    Lost(Parcel<G::Service>),
+    Lost(Message<G::Service>),
     /// Its session is frozen (R4).
-    Frozen(Parcel<G::Service>),
+    Frozen(Message<G::Service>),
     /// The mailbox is full.
-    Full(Arc<Activation<G>>, Parcel<G::Service>),
+    Full(Arc<Activation<G>>, Message<G::Service>),
 }
 
 /// What is left when both lanes were looked at.
@@ -43,7 +43,7 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn push(
         self: Arc<Self>,
         host: &Host<G>,
-        parcel: Parcel<G::Service>,
+        message: Message<G::Service>,
         poll: FirstPoll<'_>,
     ) -> Result<(), NotTaken<G>> {
         let grain = {
@@ -51,7 +51,7 @@ impl<G: Runnable> Activation<G> {
             match inner.phase {
                 Phase::Gone => {
                     drop(inner);
-                    return Err(NotTaken::Gone(self, parcel));
+                    return Err(NotTaken::Gone(self, message));
                 }
                 Phase::New => {
                     inner.go(Event::Called);
@@ -64,15 +64,15 @@ impl<G: Runnable> Activation<G> {
                 }
                 // It would wait for something that may last, and then go elsewhere.
                 Phase::Loading | Phase::Running | Phase::Draining if self.flags.has(Flag::Lost) => {
-                    return Err(NotTaken::Lost(parcel));
+                    return Err(NotTaken::Lost(message));
                 }
                 Phase::Loading | Phase::Running | Phase::Draining if self.is_frozen_for(poll) => {
-                    return Err(NotTaken::Frozen(parcel));
+                    return Err(NotTaken::Frozen(message));
                 }
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                    if let Err(parcel) = inner.queue.push(parcel, host.options.mailbox) {
+                    if let Err(message) = inner.queue.push(message, host.options.mailbox) {
                         drop(inner);
-                        return Err(NotTaken::Full(self, parcel));
+                        return Err(NotTaken::Full(self, message));
                     }
                     let wake = inner.reader_wake();
                     drop(inner);
@@ -83,7 +83,7 @@ impl<G: Runnable> Activation<G> {
                 }
             }
         };
-        G::start_run(self, &*host.deps.spawner, grain, Some(parcel), poll);
+        G::start_run(self, &*host.deps.spawner, grain, Some(message), poll);
         Ok(())
     }
 
@@ -160,9 +160,9 @@ impl<G: Runnable> Activation<G> {
         let mut old_waker = None;
         let mut inner = self.inner.lock();
         if let Some(cold) = inner.cold.as_mut()
-            && !cold.laid_down.is_empty()
+            && !cold.returned.is_empty()
         {
-            std::mem::swap(&mut cold.laid_down, batch);
+            std::mem::swap(&mut cold.returned, batch);
             return Next::More(grain);
         }
         if inner.queue.is_empty() {
@@ -178,7 +178,7 @@ impl<G: Runnable> Activation<G> {
             }
             if let Some(cold) = inner.cold.as_mut() {
                 // It has timers, and may have them for long.
-                cold.laid_down = Batch::<G>::new();
+                cold.returned = Batch::<G>::new();
                 old_waker = cold.reader_wake.take();
             }
             inner.grain = Some(grain);
@@ -193,16 +193,16 @@ impl<G: Runnable> Activation<G> {
 
     /// Where others can reach it, the run lays down what it has taken out of the mailbox while it waits for a turn:
     /// if the right to the grain goes meanwhile, that goes elsewhere at once. [`Self::refill`] gives it back.
-    pub(crate) fn lay_down(&self, batch: &mut Batch<G>) {
+    pub(crate) fn return_to_mailbox(&self, batch: &mut Batch<G>) {
         if batch.is_empty() {
             return;
         }
         {
             let mut inner = self.inner.lock();
-            let laid_down = &mut inner.cold().laid_down;
-            batch.append(laid_down);
-            std::mem::swap(laid_down, batch);
-            self.note_taken(laid_down.len());
+            let returned = &mut inner.cold().returned;
+            batch.append(returned);
+            std::mem::swap(returned, batch);
+            self.note_taken(returned.len());
         }
         // Whoever took the right away has looked here already, or will.
         if self.flags.has(Flag::Lost) {
@@ -217,8 +217,8 @@ impl<G: Runnable> Activation<G> {
             self.note_taken(0);
             inner.take_waiting()
         };
-        for parcel in waiting {
-            self.refuse(parcel, ErrorKind::Fenced);
+        for message in waiting {
+            self.refuse(message, ErrorKind::Fenced);
         }
     }
 
@@ -227,13 +227,13 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn more_readers(
         &self,
         waker: &Waker,
-        take: impl FnOnce(&mut Batch<G>, &mut Vec<Parcel<G::Service>>) -> Vec<Parcel<G::Service>>,
-    ) -> Vec<Parcel<G::Service>> {
+        take: impl FnOnce(&mut Batch<G>, &mut Vec<Message<G::Service>>) -> Vec<Message<G::Service>>,
+    ) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
         let Inner { queue, cold, timers_set, .. } = &mut *inner;
         let cold = cold.get_or_insert_with(|| Box::new(Cold::after(*timers_set)));
-        let taken = take(&mut cold.laid_down, queue.waiting());
-        self.note_taken(cold.laid_down.len());
+        let taken = take(&mut cold.returned, queue.waiting());
+        self.note_taken(cold.returned.len());
         if taken.is_empty() {
             cold.reader_wake = Some(waker.clone());
         }
@@ -248,14 +248,14 @@ impl<G: Runnable> Activation<G> {
 
 impl<G: Runnable> Activation<G> {
     /// The calls that wait for their turn, where others than the run can reach them.
-    pub(crate) fn take_calls(&self) -> Vec<Parcel<G::Service>> {
+    pub(crate) fn take_calls(&self) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
         let Inner { queue, cold, .. } = &mut *inner;
-        match cold.as_mut().filter(|cold| !cold.laid_down.is_empty()) {
+        match cold.as_mut().filter(|cold| !cold.returned.is_empty()) {
             None => calls_of(&mut VecDeque::new(), queue.waiting()),
             Some(cold) => {
-                let calls = calls_of(&mut cold.laid_down, queue.waiting());
-                self.note_taken(cold.laid_down.len());
+                let calls = calls_of(&mut cold.returned, queue.waiting());
+                self.note_taken(cold.returned.len());
                 calls
             }
         }

@@ -1,8 +1,9 @@
-//! One live grain: its mailbox with two lanes, its phase, and whether its outputs may leave.
+//! One live grain: its two lanes, its phase, its flags and its lease.
 //!
-//! Idle, it is this object and the boxed grain: no task, no channel, no buffer. What it does while it
-//! runs is `run`'s; how it begins and ends is `life`'s.
+//! An idle activation is this object and the boxed grain: no task, no channel, no buffer. `turns` runs it, and
+//! `lifecycle` starts and ends it.
 
+pub(crate) mod activity;
 pub(crate) mod catalog;
 pub(crate) mod cold;
 pub(crate) mod failures;
@@ -13,12 +14,11 @@ pub(crate) mod lanes;
 #[doc(hidden)]
 pub mod mailbox;
 pub(crate) mod off_turn;
-pub(crate) mod onward;
 pub(crate) mod options;
 pub(crate) mod orders;
 pub(crate) mod panics;
 pub mod phase;
-pub(crate) mod reading;
+pub(crate) mod refuse;
 pub(crate) mod report;
 pub(crate) mod slots;
 pub(crate) mod trouble;
@@ -38,9 +38,9 @@ use parking_lot::Mutex;
 
 use crate::calling::{
     Hosted,
-    parcel::{FirstPoll, Parcel},
+    message::{FirstPoll, Message},
 };
-use cold::{Cold, EndGuard, Remains};
+use cold::{Cold, EndGuard, Leftovers};
 use flags::Flags;
 use host::Host;
 use mailbox::Mailbox;
@@ -59,22 +59,22 @@ pub(crate) trait Runnable: Sized + Send + Sync + 'static {
         act: Arc<Activation<Self>>,
         spawner: &dyn Spawner,
         grain: Option<Box<Self>>,
-        first: Option<Parcel<Self::Service>>,
+        first: Option<Message<Self::Service>>,
         poll: FirstPoll<'_>,
     );
 }
 
-pub(crate) type Batch<G> = VecDeque<Parcel<<G as Runnable>::Service>>;
+pub(crate) type Batch<G> = VecDeque<Message<<G as Runnable>::Service>>;
 
 /// The right under which an activation lives, for ever (R12).
-pub(crate) struct Born {
+pub(crate) struct Lease {
     pub(crate) session: Arc<SessionLease>,
     pub(crate) grant: Grant,
     pub(crate) shard: Option<ShardId>,
     pub(crate) number: u32,
 }
 
-impl Born {
+impl Lease {
     pub(crate) fn epoch(&self) -> Epoch {
         Epoch::of(self.grant, self.number)
     }
@@ -93,7 +93,7 @@ pub(crate) struct Activation<G: Runnable> {
     pub(crate) inner: Mutex<Inner<G>>,
     pub(crate) key: Key,
     pub(crate) host: Arc<Host<G>>,
-    pub(crate) born: OnceLock<Born>,
+    pub(crate) lease: OnceLock<Lease>,
     /// The turn that started last: method id in the high half, when in the low (milliseconds since the
     /// runtime's start). Tells timed-out callers what was in their way.
     pub(crate) turn: AtomicU64,
@@ -106,7 +106,7 @@ pub(crate) struct Activation<G: Runnable> {
 
 pub(crate) struct Inner<G: Runnable> {
     grain: Option<Box<G>>,
-    pub(crate) queue: Mailbox<Parcel<G::Service>>,
+    pub(crate) queue: Mailbox<Message<G::Service>>,
     pub(crate) phase: Phase,
     /// Timers set so far, when `cold` was last let go of: a handle may be older than that, and is of none since.
     timers_set: u32,
@@ -132,16 +132,16 @@ impl<G: Runnable> Inner<G> {
     fn take_waiting(&mut self) -> Batch<G> {
         let queue = self.queue.take();
         match self.cold.as_mut() {
-            Some(cold) if !cold.laid_down.is_empty() => {
-                let mut waiting = std::mem::take(&mut cold.laid_down);
+            Some(cold) if !cold.returned.is_empty() => {
+                let mut waiting = std::mem::take(&mut cold.returned);
                 waiting.extend(queue);
                 waiting
             }
             _ => queue.into(),
         }
     }
-    fn has_laid_down(&self) -> bool {
-        self.cold.as_ref().is_some_and(|c| !c.laid_down.is_empty())
+    fn has_returned(&self) -> bool {
+        self.cold.as_ref().is_some_and(|c| !c.returned.is_empty())
     }
 }
 
@@ -156,7 +156,7 @@ impl<G: Runnable> Activation<G> {
         Self {
             key,
             host,
-            born: OnceLock::new(),
+            lease: OnceLock::new(),
             turn: AtomicU64::new(0),
             last_used: AtomicU32::new(0),
             flags: Flags::default(),
@@ -193,7 +193,7 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn may_be_collected(&self, now_ms: u32, idle_ms: u32) -> bool {
         let inner = self.inner.lock();
         inner.queue.is_empty()
-            && !inner.has_laid_down()
+            && !inner.has_returned()
             && inner.cold.as_ref().is_none_or(|c| c.work.is_empty() && c.system.is_empty())
             && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
     }
@@ -204,10 +204,10 @@ impl<G: Runnable> Activation<G> {
 
     /// The last step: nothing is taken any more. Returns what was waiting, and what is to be let go of
     /// without a lock: users' closures may have a `Drop` of their own.
-    pub(crate) fn close(&self, event: Event) -> (Batch<G>, Remains<G>) {
+    pub(crate) fn close(&self, event: Event) -> (Batch<G>, Leftovers<G>) {
         let mut inner = self.inner.lock();
         inner.go(event);
-        (inner.take_waiting(), Remains(inner.cold.take()))
+        (inner.take_waiting(), Leftovers(inner.cold.take()))
     }
 
     pub(crate) fn keep_guard(&self, guard: Option<EndGuard>) {

@@ -10,16 +10,16 @@ use super::{
     Activation, Runnable,
     cold::{OFF_TURN, System, Timer},
     flags::Flag,
-    panics::let_go,
+    panics::drop_caught,
     phase::Phase,
 };
 use crate::{
-    calling::parcel::FirstPoll,
+    calling::message::FirstPoll,
+    tasks::RunGroup,
     time::{
         slab::SlabKey,
         timers::{Timed, What},
     },
-    together::Together,
 };
 
 impl<G: Runnable> Activation<G> {
@@ -35,7 +35,7 @@ impl<G: Runnable> Activation<G> {
             if let Some(armed) = timer.armed {
                 self.host.deps.timers.cancel(armed);
             }
-            let_go(self, timer.fire);
+            drop_caught(self, timer.fire);
         }
         for w in work {
             w.abort();
@@ -175,7 +175,7 @@ pub(crate) struct DueTimer<G: Runnable> {
 }
 
 impl<G: Runnable> Timed for Activation<G> {
-    fn due(self: Arc<Self>, what: What, others: &Together<'_>) {
+    fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
             What::Tick(id) => System::Tick(id),
             What::Flush => System::Flush,

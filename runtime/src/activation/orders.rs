@@ -85,7 +85,7 @@ pub(crate) struct Accepted {
     pub(crate) heard: oneshot::Receiver<Outcome>,
 }
 
-/// The orders of one grain type: at most one a grain. Who asked takes theirs back when they go: see [`Standing`].
+/// The orders of one grain type: at most one a grain. Who asked takes theirs back when they go: see [`LeaseStatus`].
 #[derive(Default)]
 pub(crate) struct Orders {
     waiting: AtomicUsize,

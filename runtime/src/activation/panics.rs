@@ -5,12 +5,12 @@ use millet_core::{ErrorKind, PlatformError};
 
 use super::{Activation, Runnable};
 use crate::{
-    checks::Standing,
+    checks::LeaseStatus,
     unwind::{Panic, caught_now, said},
 };
 
 /// Lets go of one thing that a grain's code left, whose `Drop` may panic. True if it did.
-pub(crate) fn let_go<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
+pub(crate) fn drop_caught<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
     let panicked = caught_now(|| drop(left)).map_err(|panic| answer_panic(act, panic, "drop"));
     panicked.is_err()
 }
@@ -23,9 +23,9 @@ pub(crate) fn answer_panic<G: Runnable>(act: &Activation<G>, panic: Panic, what:
     tracing::error!(grain = %act.id(), turn = what, id = format!("{id:016x}"), said, "grain panicked");
     act.host.meter.panics.add(1);
     act.host.failed(&act.key, what, &format!("panicked: {said} (id {id:016x})"));
-    let kind = match act.standing() {
-        Standing::Valid => ErrorKind::Panicked { id },
-        Standing::Frozen | Standing::Ended => {
+    let kind = match act.lease_status() {
+        LeaseStatus::Valid => ErrorKind::Panicked { id },
+        LeaseStatus::Frozen | LeaseStatus::Ended => {
             act.host.meter.fenced_outputs.add(1);
             ErrorKind::Unknown { why: "the turn panicked after its lease had ended".into() }
         }

@@ -1,16 +1,15 @@
-//! The contract between generated code and the runtime: message enums, replies, dispatch.
+//! How a grain is called: references, messages and replies, and the traits that generated code implements.
 //!
-//! Generated code is minimal and calls ordinary functions here. `stub-gen` emits, per service:
-//! a marker type (`Service` + `Hosted`), one zero-size type per method (`Method`), a trait the user
-//! implements, a message enum, a typed reference (`From<GrainRef<S>>`), and
-//! `impl<G: PlayerGrain> Dispatch<G> for Player`.
+//! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
+//! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
+//! `impl<G: PlayerGrain> Dispatch<G> for Player`. Generated code is minimal and calls ordinary functions.
 
+pub(crate) mod binding;
 pub(crate) mod detached;
+pub(crate) mod message;
 pub(crate) mod origin;
-pub(crate) mod parcel;
 pub(crate) mod refs;
 pub(crate) mod reply;
-pub(crate) mod road;
 #[doc(hidden)]
 pub mod slot;
 pub(crate) mod tell;

@@ -10,8 +10,8 @@ use millet_core::{
 };
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::parcel::Context;
-use crate::checks::Standing;
+use super::message::Context;
+use crate::checks::LeaseStatus;
 
 /// What a call hears that comes to a frozen session.
 #[cold]
@@ -21,7 +21,7 @@ pub(crate) fn frozen() -> ErrorKind {
 
 /// An activation without its type: what its outputs are checked against after they have left the turn.
 pub(crate) trait Fence: Send + Sync {
-    fn now(&self) -> Standing;
+    fn now(&self) -> LeaseStatus;
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
 }
 
@@ -54,8 +54,8 @@ impl Origin {
     }
 
     /// Whether an output may leave now.
-    pub(crate) fn standing(&self) -> Standing {
-        self.fence.upgrade().map_or(Standing::Ended, |f| f.now())
+    pub(crate) fn lease_status(&self) -> LeaseStatus {
+        self.fence.upgrade().map_or(LeaseStatus::Ended, |f| f.now())
     }
 
     /// Waits until an output may leave; false if it never may.

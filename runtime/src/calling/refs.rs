@@ -1,6 +1,6 @@
-//! A reference to a grain: the short road where it is active here, the directory's road elsewhere.
+//! A reference to a grain. It delivers to the mailbox if the grain is here, and hands the call to the directory if not.
 //!
-//! Local calls move the value; remote calls encode it once. Which one is taken shows only in speed.
+//! Local calls move the value; remote calls encode it once. They differ only in speed.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,17 +11,17 @@ use millet_core::{
 use tokio::sync::{oneshot, oneshot::error::TryRecvError};
 
 use super::{
+    binding::{Activate, Binding, NotDelivered},
+    message::{Context, FirstPoll, Header, Message, check_chain},
     origin::{Origin, frozen},
-    parcel::{Context, FirstPoll, Head, Parcel, check_chain},
     reply::Answer,
-    road::{Activate, NotDelivered, Road},
     wait::{Heard, hear, too_late, unanswered},
 };
-use crate::{Hosted, HostedMethod, Reply, checks::Standing, metrics::measure::Waited};
+use crate::{Hosted, HostedMethod, Reply, checks::LeaseStatus, metrics::meter::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
-    road: Arc<Road<S>>,
+    binding: Arc<Binding<S>>,
     /// The grain's key, or why there can be no such grain.
     key: Result<Key, ErrorKind>,
     origin: Option<Arc<Origin>>,
@@ -32,7 +32,7 @@ pub struct GrainRef<S: Hosted> {
 impl<S: Hosted> Clone for GrainRef<S> {
     fn clone(&self) -> Self {
         Self {
-            road: self.road.clone(),
+            binding: self.binding.clone(),
             key: self.key.clone(),
             origin: self.origin.clone(),
             limit: self.limit,
@@ -42,15 +42,15 @@ impl<S: Hosted> Clone for GrainRef<S> {
 }
 
 impl<S: Hosted> GrainRef<S> {
-    pub(crate) fn new(road: Arc<Road<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
-        let key = match &road.ty {
+    pub(crate) fn new(binding: Arc<Binding<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
+        let key = match &binding.ty {
             Err(kind) => Err(kind.clone()),
             Ok(_) if key.kind() == <S as Service>::KEYS => Ok(key),
             Ok(_) => Err(ErrorKind::BadKey {
                 why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
             }),
         };
-        Self { road, key, origin, limit: limits::DEFAULT_DEADLINE, context: Vec::new() }
+        Self { binding, key, origin, limit: limits::DEFAULT_DEADLINE, context: Vec::new() }
     }
 
     /// Calls made through the result end after `d` (at most [`limits::MAX_DEADLINE`], and at most what is
@@ -76,7 +76,7 @@ impl<S: Hosted> GrainRef<S> {
             Arc::new(Origin {
                 grain: o.grain.clone(),
                 deadline: BootTime::NEVER,
-                request: self.road.deps.fresh_request(),
+                request: self.binding.deps.fresh_request(),
                 chain: millet_core::Chain(None),
                 context: o.context.clone(),
                 session: o.session,
@@ -95,7 +95,7 @@ impl<S: Hosted> GrainRef<S> {
 
     /// What is called, or why it cannot be.
     fn target(&self) -> Result<Target<'_>, PlatformError> {
-        match (&self.road.ty, &self.key) {
+        match (&self.binding.ty, &self.key) {
             (Ok(ty), Ok(key)) => Ok(Target { ty, key }),
             (Err(kind), _) | (_, Err(kind)) => Err(kind.clone().into()),
         }
@@ -113,10 +113,11 @@ impl<S: Hosted> GrainRef<S> {
         args: M::Args,
     ) -> Result<M::Res, CallError<M::Error>> {
         let to = self.target()?;
-        let now = self.road.deps.clock.boottime();
-        let head = self.head::<M>(to, now, false).map_err(|kind| to.refused(kind))?;
-        let now = if self.leaves_now() { now } else { Box::pin(self.until_it_leaves(head.deadline)).await? };
-        match self.call_here::<M>(to, args, head, now) {
+        let now = self.binding.deps.clock.boottime();
+        let header = self.header::<M>(to, now, false).map_err(|kind| to.refused(kind))?;
+        let now =
+            if self.leaves_now() { now } else { Box::pin(self.until_it_leaves(header.deadline)).await? };
+        match self.call_here::<M>(to, args, header, now) {
             Ok(answer) => {
                 // A call that is answered on its caller's stack never waits: a loop of such calls would keep its
                 // thread from everything else, timers and the session's probe among it (R26). Not before it is
@@ -124,13 +125,13 @@ impl<S: Hosted> GrainRef<S> {
                 tokio::task::coop::consume_budget().await;
                 answer.map_err(|e| e.at(&to.id()))
             }
-            Err(Unanswered::Elsewhere(args, head)) => {
-                let outcome = self.send_elsewhere::<M>(to, args, head)?.await;
+            Err(Unanswered::Elsewhere(args, header)) => {
+                let outcome = self.send_elsewhere::<M>(to, args, header)?.await;
                 M::decode_result(outcome).map_err(|e| e.at(&to.id()))
             }
             // Boxed: most calls need no room for it.
-            Err(Unanswered::Waits(answer, head, pushed)) => {
-                let answered = self.answered_later::<M>(to, answer, head, pushed);
+            Err(Unanswered::Waits(answer, header, pushed)) => {
+                let answered = self.answered_later::<M>(to, answer, header, pushed);
                 Box::pin(answered).await.map_err(|e| e.at(&to.id()))
             }
         }
@@ -142,24 +143,27 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         args: M::Args,
-        head: Head,
+        header: Header,
         now: BootTime,
     ) -> Result<Ended<M>, Unanswered<M>> {
-        let Some(host) = &self.road.host else { return Err(Unanswered::Elsewhere(args, head)) };
+        let Some(host) = &self.binding.host else { return Err(Unanswered::Elsewhere(args, header)) };
         let (tx, mut rx) = oneshot::channel();
-        let parcel =
-            Parcel { head: head.clone(), msg: M::into_msg(args, Reply::caller(tx)), bounce: bounce::<M> };
-        let kind = match host.deliver(to.key, parcel, FirstPoll::Inline(now), Activate::IfPreferred) {
+        let message = Message {
+            header: header.clone(),
+            msg: M::into_msg(args, Reply::caller(tx)),
+            bounce: bounce::<M>,
+        };
+        let kind = match host.deliver(to.key, message, FirstPoll::Inline(now), Activate::IfPreferred) {
             Ok(()) => match rx.try_recv() {
                 Ok(Answer::Done(result)) => return Ok(result),
-                Ok(Answer::Back(args)) => return Err(Unanswered::Elsewhere(args, head)),
-                Err(TryRecvError::Empty) => return Err(Unanswered::Waits(rx, head, now)),
+                Ok(Answer::Back(args)) => return Err(Unanswered::Elsewhere(args, header)),
+                Err(TryRecvError::Empty) => return Err(Unanswered::Waits(rx, header, now)),
                 Err(TryRecvError::Closed) => unanswered(),
             },
             Err(back) => match *back {
                 (NotDelivered::Refused(kind), _) => kind,
-                (NotDelivered::Elsewhere, parcel) => match M::from_msg(parcel.msg) {
-                    Ok((args, _reply)) => return Err(Unanswered::Elsewhere(args, head)),
+                (NotDelivered::Elsewhere, message) => match M::from_msg(message.msg) {
+                    Ok((args, _reply)) => return Err(Unanswered::Elsewhere(args, header)),
                     Err(_) => unanswered(),
                 },
             },
@@ -172,20 +176,20 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         mut answer: oneshot::Receiver<Answer<M>>,
-        head: Head,
+        header: Header,
         pushed: BootTime,
     ) -> Result<M::Res, CallError<M::Error>> {
-        let heard = match hear(&self.road.deps, &mut answer, head.deadline).await {
+        let heard = match hear(&self.binding.deps, &mut answer, header.deadline).await {
             Heard::Answer(answer) => Ok(answer),
             Heard::Nothing => Err(unanswered()),
             Heard::Late => {
-                let blocker = || self.road.host.as_ref().and_then(|host| host.blocker(to.key));
+                let blocker = || self.binding.host.as_ref().and_then(|host| host.blocker(to.key));
                 too_late(&mut answer, blocker, pushed)
             }
         };
         match heard {
             Ok(Answer::Done(result)) => result,
-            Ok(Answer::Back(args)) => M::decode_result(self.send_elsewhere::<M>(to, args, head)?.await),
+            Ok(Answer::Back(args)) => M::decode_result(self.send_elsewhere::<M>(to, args, header)?.await),
             Err(kind) => Err(PlatformError::new(kind).into()),
         }
     }
@@ -196,10 +200,10 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         args: M::Args,
-        head: Head,
+        header: Header,
     ) -> Result<BoxFuture<'static, Outcome>, PlatformError> {
-        let envelope = self.envelope::<M>(to, &args, head).map_err(|kind| to.refused(kind))?;
-        Ok(self.road.deps.owners.call(envelope))
+        let envelope = self.envelope::<M>(to, &args, header).map_err(|kind| to.refused(kind))?;
+        Ok(self.binding.deps.owners.call(envelope))
     }
 
     /// Sends without waiting for a reply: at most once. `Ok` means that it was accepted here or is on its
@@ -210,26 +214,26 @@ impl<S: Hosted> GrainRef<S> {
     /// What refused it before it left: it will not run.
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let to = self.target()?;
-        let now = self.road.deps.clock.boottime();
-        let head = self.head::<M>(to, now, true).map_err(|kind| to.refused(kind))?;
-        match self.origin.as_ref().map_or(Standing::Valid, |o| o.standing()) {
-            Standing::Valid => {}
-            Standing::Frozen => return Err(to.refused(frozen())),
-            Standing::Ended => return Err(self.fenced()),
+        let now = self.binding.deps.clock.boottime();
+        let header = self.header::<M>(to, now, true).map_err(|kind| to.refused(kind))?;
+        match self.origin.as_ref().map_or(LeaseStatus::Valid, |o| o.lease_status()) {
+            LeaseStatus::Valid => {}
+            LeaseStatus::Frozen => return Err(to.refused(frozen())),
+            LeaseStatus::Ended => return Err(self.fenced()),
         }
-        let args = match &self.road.host {
+        let args = match &self.binding.host {
             None => args,
             Some(host) => {
-                let parcel = Parcel {
-                    head: head.clone(),
+                let message = Message {
+                    header: header.clone(),
                     msg: M::into_msg(args, Reply::nobody()),
                     bounce: <S as Hosted>::reject,
                 };
-                match host.deliver(to.key, parcel, FirstPoll::Spawned, Activate::IfPreferred) {
+                match host.deliver(to.key, message, FirstPoll::Spawned, Activate::IfPreferred) {
                     Ok(()) => return Ok(()),
                     Err(back) => match *back {
                         (NotDelivered::Refused(kind), _) => return Err(to.refused(kind)),
-                        (NotDelivered::Elsewhere, parcel) => match M::from_msg(parcel.msg) {
+                        (NotDelivered::Elsewhere, message) => match M::from_msg(message.msg) {
                             Ok((args, _)) => args,
                             Err(_) => return Err(to.refused(unanswered())),
                         },
@@ -237,60 +241,60 @@ impl<S: Hosted> GrainRef<S> {
                 }
             }
         };
-        self.envelope::<M>(to, &args, head)
-            .and_then(|envelope| self.road.deps.send_away(envelope, Duration::ZERO))
+        self.envelope::<M>(to, &args, header)
+            .and_then(|envelope| self.binding.deps.send_away(envelope, Duration::ZERO))
             .map_err(|kind| to.refused(kind))
     }
 
     /// What rides along: deadline, request, chain, context. Refuses cycles and too much context.
     #[inline]
-    fn head<M: HostedMethod<Service = S>>(
+    fn header<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
         now: BootTime,
         one_way: bool,
-    ) -> Result<Head, ErrorKind> {
+    ) -> Result<Header, ErrorKind> {
         let own = now.after(self.limit);
-        let head = |deadline, request, chain, context| Head {
+        let header = |deadline, request, chain, context| Header {
             sent: now,
             deadline,
             request,
             chain,
             context,
             one_way,
-            by_road: false,
+            is_routed: false,
             waited: Waited::default(),
         };
         let Some(origin) = &self.origin else {
             let context = merged(None, &self.context)?;
-            let request = self.road.deps.fresh_request();
-            return Ok(head(own, request, millet_core::Chain(None), context));
+            let request = self.binding.deps.fresh_request();
+            return Ok(header(own, request, millet_core::Chain(None), context));
         };
         let context = merged(origin.context.as_ref(), &self.context)?;
         if one_way {
             // Nobody waits for a tell, so it cannot close a cycle and has a deadline of its own.
             let request = origin.next_request();
-            return Ok(head(own, request, millet_core::Chain(None), context));
+            return Ok(header(own, request, millet_core::Chain(None), context));
         }
         check_chain(&origin.chain, (to.ty, to.key), M::INFO.shared)?;
         let deadline = own.min(origin.deadline);
         if deadline <= now {
             return Err(ErrorKind::DeadlineExceeded { blocker: None });
         }
-        Ok(head(deadline, origin.next_request(), origin.chain.clone(), context))
+        Ok(header(deadline, origin.next_request(), origin.chain.clone(), context))
     }
 
     /// A call made by an activation is an output of it: it leaves only under a valid lease.
     #[inline]
     fn leaves_now(&self) -> bool {
-        self.origin.as_ref().is_none_or(|origin| origin.standing() == Standing::Valid)
+        self.origin.as_ref().is_none_or(|origin| origin.lease_status() == LeaseStatus::Valid)
     }
 
     /// Waits until it may leave; the time then.
     async fn until_it_leaves(&self, until: BootTime) -> Result<BootTime, PlatformError> {
         match &self.origin {
             Some(origin) if !origin.leave(until).await => Err(self.fenced()),
-            Some(_) | None => Ok(self.road.deps.clock.boottime()),
+            Some(_) | None => Ok(self.binding.deps.clock.boottime()),
         }
     }
 
@@ -306,19 +310,19 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         args: &M::Args,
-        head: Head,
+        header: Header,
     ) -> Result<Envelope, ErrorKind> {
         Ok(Envelope {
             target: to.id(),
             method: M::INFO.id,
             args: M::encode_args(args)?,
-            request: head.request,
-            deadline: head.deadline,
-            chain: head.chain,
+            request: header.request,
+            deadline: header.deadline,
+            chain: header.chain,
             sender: self.origin.as_ref().map(|o| o.sender()),
             grant: None,
-            one_way: head.one_way,
-            context: head.context.unwrap_or_else(no_context),
+            one_way: header.one_way,
+            context: header.context.unwrap_or_else(no_context),
         })
     }
 }
@@ -329,9 +333,9 @@ type Ended<M> = Result<<M as Method>::Res, CallError<<M as Method>::Error>>;
 /// A call that was not answered on its caller's stack.
 enum Unanswered<M: HostedMethod> {
     /// It is in the grain's mailbox since then.
-    Waits(oneshot::Receiver<Answer<M>>, Head, BootTime),
+    Waits(oneshot::Receiver<Answer<M>>, Header, BootTime),
     /// The grain is to be looked for elsewhere.
-    Elsewhere(M::Args, Head),
+    Elsewhere(M::Args, Header),
 }
 
 /// A grain, as far as a call needs it: its name is put together only to be said.

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::wait::unanswered;
 use crate::{
-    together::woke,
+    tasks::note_woken_task,
     unwind::{ORPHANS, TURNS},
 };
 
@@ -51,7 +51,7 @@ impl WireReply {
 
 fn answer((lane, id): &(Arc<dyn Answers>, u64), outcome: Outcome) {
     if lane.answer(*id, outcome) {
-        woke();
+        note_woken_task();
     }
 }
 
@@ -136,11 +136,11 @@ impl<M: Method> ReplyTo<M> {
         // A caller that has gone away is no error: the turn ran all the same.
         match self {
             Self::Local(to) => {
-                woke();
+                note_woken_task();
                 drop(to.send(result));
             }
             Self::Caller(to) => {
-                woke();
+                note_woken_task();
                 drop(to.send(Answer::Done(result)));
             }
             Self::Wire(to) => to.send(match result {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use millet_core::{Envelope, ErrorKind, limits};
 
-use crate::{deps::Deps, together::woke};
+use crate::{deps::Deps, tasks::note_woken_task};
 
 impl Deps {
     /// A task per tell that is on its way, so many and no more (G6): nobody waits for one, so nothing else
@@ -19,7 +19,7 @@ impl Deps {
         let mine = self.clone();
         // It leaves with the call: tells of one sender in their order, and one that has to wait not before that.
         let sent = if pause.is_zero() { Ok(self.owners.call(envelope)) } else { Err(envelope) };
-        woke();
+        note_woken_task();
         self.spawner.spawn(
             "tell",
             Box::pin(async move {

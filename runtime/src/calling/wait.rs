@@ -3,7 +3,7 @@
 use millet_core::{BootTime, ErrorKind};
 use tokio::sync::oneshot;
 
-use super::parcel::Blocker;
+use super::message::Blocker;
 use crate::deps::Deps;
 
 /// What a waiting caller hears.

@@ -21,19 +21,19 @@ use millet_core::{
 use super::create::find_resource;
 use crate::{
     Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
-    activation::{Activation, Born, cold::System, flags::Flag, off_turn::HasTimers},
+    activation::{Activation, Lease, cold::System, flags::Flag, off_turn::HasTimers},
     calling::{
+        message::Header,
         origin::{Fence, Origin},
-        parcel::Head,
     },
-    checks::Standing,
+    checks::LeaseStatus,
     state::{
         persistent::Field as _,
         saving,
         saving::{Changed, encoded, save, write},
     },
+    tasks::note_woken_task,
     time::slab::SlabKey,
-    together::woke,
     unwind::{caught, caught_now},
 };
 
@@ -46,7 +46,7 @@ pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture
 /// The context of one turn.
 pub struct Ctx<G: Grain> {
     act: Arc<Activation<G>>,
-    head: Head,
+    header: Header,
     shared: bool,
     origin: OnceLock<Arc<Origin>>,
 }
@@ -102,13 +102,13 @@ impl TimerHandle {
 }
 
 impl<G: Grain> Ctx<G> {
-    pub(crate) fn new(act: Arc<Activation<G>>, head: Head, shared: bool) -> Self {
-        Self { act, head, shared, origin: OnceLock::new() }
+    pub(crate) fn new(act: Arc<Activation<G>>, header: Header, shared: bool) -> Self {
+        Self { act, header, shared, origin: OnceLock::new() }
     }
 
     /// The same activation's next turn, an exclusive one.
-    pub(crate) fn next(&mut self, head: Head) {
-        self.head = head;
+    pub(crate) fn next(&mut self, header: Header) {
+        self.header = header;
         self.shared = false;
         self.origin.take();
     }
@@ -119,11 +119,11 @@ impl<G: Grain> Ctx<G> {
 
     /// Its reply wakes somebody whom others need, too.
     pub(crate) fn wakes_a_lane(&self) -> bool {
-        self.head.wakes_a_lane()
+        self.header.wakes_a_lane()
     }
 
-    fn born(&self) -> &Born {
-        self.act.born.get().expect("turns run only on activations that were born")
+    fn lease(&self) -> &Lease {
+        self.act.lease.get().expect("turns run only on activations that were born")
     }
 
     /// The grain's key.
@@ -138,37 +138,37 @@ impl<G: Grain> Ctx<G> {
 
     /// This activation's token: for receivers that can refuse lower ones.
     pub fn epoch(&self) -> Epoch {
-        self.born().epoch()
+        self.lease().epoch()
     }
 
     /// The session this activation lives under.
     pub fn session(&self) -> SessionId {
-        self.born().session.id()
+        self.lease().session.id()
     }
 
     /// When the caller stops waiting, on this process's boot clock.
     pub fn deadline(&self) -> BootTime {
-        self.head.deadline
+        self.header.deadline
     }
 
     /// How long the caller still waits.
     pub fn deadline_left(&self) -> Duration {
-        self.head.deadline.since(self.act.host.deps.clock.boottime())
+        self.header.deadline.since(self.act.host.deps.clock.boottime())
     }
 
     /// The request this turn serves, as its first caller numbered it.
     pub fn request_id(&self) -> RequestId {
-        self.head.request
+        self.header.request
     }
 
     /// Request context: small pairs that travel with the chain of calls.
     pub fn context(&self) -> &[(String, String)] {
-        self.head.context.as_ref().map_or(&[], |c| c.as_slice())
+        self.header.context.as_ref().map_or(&[], |c| c.as_slice())
     }
 
     /// Names the `n`-th outside effect of this turn (R14).
     pub fn effect_key(&self, n: u32) -> EffectKey {
-        EffectKey { grain: self.grain(), request: self.head.request, n }
+        EffectKey { grain: self.grain(), request: self.header.request, n }
     }
 
     /// A resource given to the builder; `Unavailable` names its type if there is none.
@@ -195,7 +195,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     fn reference<S: Hosted>(&self, key: Key) -> GrainRef<S> {
-        GrainRef::new(self.act.host.deps.road::<S>(), key, Some(self.origin().clone()))
+        GrainRef::new(self.act.host.deps.binding::<S>(), key, Some(self.origin().clone()))
     }
 
     fn origin(&self) -> &Arc<Origin> {
@@ -203,11 +203,11 @@ impl<G: Grain> Ctx<G> {
             let grain = self.grain();
             let fence: Arc<dyn Fence> = self.act.clone();
             Arc::new(Origin {
-                chain: self.head.chain.with(Frame { grain: grain.clone(), shared: self.shared }),
+                chain: self.header.chain.with(Frame { grain: grain.clone(), shared: self.shared }),
                 grain,
-                deadline: self.head.deadline,
-                request: self.head.request,
-                context: self.head.context.clone(),
+                deadline: self.header.deadline,
+                request: self.header.request,
+                context: self.header.context.clone(),
                 session: self.session(),
                 epoch: self.epoch(),
                 fence: Arc::downgrade(&fence),
@@ -240,7 +240,7 @@ impl<G: Grain> Ctx<G> {
             let why = "a save of this turn failed; its state is loaded again".into();
             return reply.send(Err(self.error(ErrorKind::Unknown { why })));
         }
-        if let Err(kind) = saving::settle(&self.act, g, self.head.deadline).await {
+        if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
             // The turn ran, other states of it may be stored: no kind that says it did not run (R13).
             let why = match kind {
                 ErrorKind::Unknown { why } => why,
@@ -270,20 +270,20 @@ impl<G: Grain> Ctx<G> {
     /// the clock is read for a turn that is timed only.
     #[inline]
     fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
-        let waited = self.head.waited.read();
+        let waited = self.header.waited.read();
         if waited.is_none() && reply.is_to_nobody() {
             return true;
         }
         let now = self.act.host.deps.clock.boottime();
         if let Some(waited) = waited {
-            self.act.host.meter.ended(M::INFO.id, waited, now.since(self.head.sent));
+            self.act.host.meter.ended(M::INFO.id, waited, now.since(self.header.sent));
         }
-        self.act.standing_at(now) == Standing::Valid
+        self.act.lease_status_at(now) == LeaseStatus::Valid
     }
 
     /// Waits until the output may leave, or is known never to.
     async fn wait_and_reply<M: Method>(&self, reply: Reply<M>, result: Result<M::Res, M::Error>) {
-        reply.send(if self.act.may_leave(self.head.deadline).await {
+        reply.send(if self.act.may_leave(self.header.deadline).await {
             result.map_err(CallError::App)
         } else {
             let why =
@@ -359,7 +359,7 @@ impl<G: Grain> Ctx<G> {
                 ticket.done(done.map(then));
             }
         };
-        woke();
+        note_woken_task();
         self.act.host.deps.spawner.spawn("grain-work", Box::pin(task));
         true
     }

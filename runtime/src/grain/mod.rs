@@ -1,6 +1,4 @@
-//! What a user implements, and the options a grain type declares.
-//!
-//! How turns run is `run`'s; how state gets in and out is `persistent`'s and `saving`'s.
+//! What users write against: the [`Grain`] trait, and the contexts that its methods get.
 
 pub(crate) mod create;
 pub(crate) mod ctx;

@@ -8,9 +8,9 @@ use crate::{
     Grain,
     activation::{Activation, host::Host, lanes::NotTaken},
     calling::{
+        binding::{Activate, Deliver, NotDelivered, Undelivered},
+        message::{Blocker, FirstPoll, Message},
         origin::frozen,
-        parcel::{Blocker, FirstPoll, Parcel},
-        road::{Activate, Deliver, NotDelivered, Undelivered},
     },
 };
 
@@ -19,7 +19,7 @@ impl<G: Grain> Host<G> {
     fn deliver_here(
         &self,
         key: &Key,
-        mut parcel: Parcel<G::Service>,
+        mut message: Message<G::Service>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<G::Service>> {
@@ -28,14 +28,14 @@ impl<G: Grain> Host<G> {
                 Some(act) => act,
                 None => match self.make(key, activate) {
                     Ok(act) => act,
-                    Err(not) => return Err(Box::new((not, parcel))),
+                    Err(not) => return Err(Box::new((not, message))),
                 },
             };
-            match act.push(self, parcel, poll) {
+            match act.push(self, message, poll) {
                 Ok(()) => return Ok(()),
                 Err(NotTaken::Gone(act, back)) => {
                     self.catalog.remove(&act);
-                    parcel = back;
+                    message = back;
                 }
                 Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
                 Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
@@ -68,11 +68,11 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
     fn deliver(
         &self,
         key: &Key,
-        parcel: Parcel<G::Service>,
+        message: Message<G::Service>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<G::Service>> {
-        self.deliver_here(key, parcel, poll, activate)
+        self.deliver_here(key, message, poll, activate)
     }
     fn blocker(&self, key: &Key) -> Option<Blocker> {
         self.catalog.find(key)?.blocker()

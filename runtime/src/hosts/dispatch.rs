@@ -1,4 +1,4 @@
-//! Messages in wire form: from an envelope to a mailbox, and the outcome back; and how a caller waits.
+//! Calls in wire form: from an envelope to a mailbox, and the outcome back.
 
 use std::sync::Arc;
 
@@ -14,13 +14,13 @@ use crate::{
     Grain, Hosted,
     activation::{Activation, host::Host},
     calling::{
-        parcel::{FirstPoll, Head, Parcel, check_chain},
+        binding::{Activate, Deliver, NotDelivered},
+        message::{FirstPoll, Header, Message, check_chain},
         reply::WireReply,
-        road::{Activate, Deliver, NotDelivered},
         wait::{Heard, hear, late, too_late, unanswered},
     },
-    metrics::measure::Waited,
-    together::Together,
+    metrics::meter::Waited,
+    tasks::RunGroup,
     unwind::{caught_now, said},
 };
 
@@ -53,7 +53,7 @@ pub(crate) fn deliver<G: Grain>(
     host: &Host<G>,
     envelope: Envelope,
     now: BootTime,
-    runs: &Together<'_>,
+    runs: &RunGroup<'_>,
     (lane, id): (&Arc<dyn Answers>, u64),
 ) {
     let back = WireReply::lane(lane, id);
@@ -94,16 +94,24 @@ fn accept<G: Grain>(
         }
     };
     let context = (!context.is_empty()).then_some(context);
-    let head =
-        Head { sent, deadline, request, chain, context, one_way, by_road: true, waited: Waited::default() };
-    let parcel = Parcel { head, msg, bounce: <G::Service as Hosted>::reject };
-    host.deliver(&target.key, parcel, poll, Activate::Yes).map_err(|back| {
-        let (why, parcel) = *back;
+    let header = Header {
+        sent,
+        deadline,
+        request,
+        chain,
+        context,
+        one_way,
+        is_routed: true,
+        waited: Waited::default(),
+    };
+    let message = Message { header, msg, bounce: <G::Service as Hosted>::reject };
+    host.deliver(&target.key, message, poll, Activate::Yes).map_err(|back| {
+        let (why, message) = *back;
         let kind = match why {
             NotDelivered::Elsewhere => ErrorKind::Fenced,
             NotDelivered::Refused(kind) => kind,
         };
-        parcel.reject(kind.clone().into());
+        message.reject(kind.clone().into());
         (kind, WireReply::nobody())
     })
 }
@@ -121,7 +129,7 @@ fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static 
         .method(*method)
         .ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", host.ty, method.0) })?;
     check_chain(chain, (&target.ty, &target.key), info.shared)?;
-    let held = |act: &Activation<G>| act.born.get().map(|b| (b.grant, b.shard, b.session.id()));
+    let held = |act: &Activation<G>| act.lease.get().map(|b| (b.grant, b.shard, b.session.id()));
     if let Some(shown) = *grant
         && let Some((grant, shard, session)) = host.catalog.look(&target.key, held)
     {

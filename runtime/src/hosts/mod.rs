@@ -1,4 +1,5 @@
-//! Hosts.
+//! One grain type on this node, as the runtime sees it without knowing the Rust type. Delivers messages, sweeps idle
+//! activations, and ends those whose lease has ended.
 
 pub(crate) mod deliver;
 pub(crate) mod dispatch;
@@ -25,7 +26,7 @@ use crate::{
         panics::answer_panic,
     },
     lifecycle::end,
-    together::Together,
+    tasks::RunGroup,
     unwind::caught_now,
 };
 use inspected::Inspected;
@@ -48,7 +49,7 @@ impl<G: Grain> Host<G> {
         if let Err(panic) = caught_now(|| drop(g)) {
             answer_panic(act, panic, "drop");
         }
-        end::bury(act, reason);
+        end::unregister(act, reason);
         dirty
     }
 
@@ -70,7 +71,7 @@ pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
         &self,
         envelope: millet_core::Envelope,
         now: BootTime,
-        runs: &Together<'_>,
+        runs: &RunGroup<'_>,
         to: (&Arc<dyn Answers>, u64),
     );
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
@@ -99,7 +100,7 @@ impl<G: Grain> AnyHost for Host<G> {
         &self,
         envelope: millet_core::Envelope,
         now: BootTime,
-        runs: &Together<'_>,
+        runs: &RunGroup<'_>,
         to: (&Arc<dyn Answers>, u64),
     ) {
         crate::hosts::dispatch::deliver(self, envelope, now, runs, to);
@@ -133,8 +134,8 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
         let Ownership::Sharded { shards } = self.options.ownership else { return };
-        let of_shard = |a: &Activation<G>| match a.born.get() {
-            Some(born) => born.shard == Some(shard) && born.grant <= grant,
+        let of_shard = |a: &Activation<G>| match a.lease.get() {
+            Some(lease) => lease.shard == Some(shard) && lease.grant <= grant,
             // Its claim may just have been granted: it ends before its first turn.
             None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
         };
@@ -149,7 +150,7 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn outranked(&self, key: &Key, grant: Grant) {
         if let Some(act) = self.catalog.find(key)
-            && act.born.get().is_some_and(|b| b.grant < grant)
+            && act.lease.get().is_some_and(|b| b.grant < grant)
         {
             tracing::warn!(grain = %act.id(), %grant, "outranked: another activation holds a higher grant");
             self.drop_revoked(&act, EndReason::Outranked);

@@ -8,9 +8,9 @@ use std::{
 use crate::{
     Grain,
     activation::{catalog::PARTS, cold::System, host::Host},
-    calling::parcel::FirstPoll,
+    calling::message::FirstPoll,
+    tasks::RunGroup,
     time::timers::{Timed, What},
-    together::Together,
 };
 
 /// Activations a sweep ends per part and tick; the rest waits for the next round.
@@ -20,7 +20,7 @@ const SWEPT_AT_ONCE: usize = 64;
 const PARTS_AT_ONCE: usize = 16;
 
 impl<G: Grain> Timed for Host<G> {
-    fn due(self: Arc<Self>, _: What, others: &Together<'_>) {
+    fn due(self: Arc<Self>, _: What, others: &RunGroup<'_>) {
         self.sweep(others);
         self.sweep_later();
     }
@@ -35,7 +35,7 @@ impl<G: Grain> Host<G> {
     }
 
     /// Looks at some parts of the catalog and ends activations that nobody has called for long.
-    fn sweep(&self, others: &Together<'_>) {
+    fn sweep(&self, others: &RunGroup<'_>) {
         let Some(idle_ms) = self.idle_ms else { return };
         let clock = self.deps.clock.boottime();
         let now = self.deps.ms(clock);

@@ -9,25 +9,25 @@ use crate::{
     Ctx, EndReason, Grain,
     activation::{
         Activation, Batch, Runnable as _,
-        cold::{Destination, Remains},
-        fence::{attended, lost},
+        cold::{Destination, Leftovers},
+        fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
         panics::answer_panic,
         phase::Event,
     },
-    calling::parcel::{FirstPoll, Head},
-    checks::Standing,
+    calling::message::{FirstPoll, Header},
+    checks::LeaseStatus,
     state::saving,
     unwind::caught,
 };
 
 /// Ends an activation that did not come to life: every waiter gets the reason.
-pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
+pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
     let host = &act.host;
     let now = host.deps.clock.boottime();
-    let event = if act.born.get().is_none() { Event::Refused } else { Event::Failed };
+    let event = if act.lease.get().is_none() { Event::Refused } else { Event::Failed };
     if let ErrorKind::ActivateFailed { why } = &kind {
-        if act.standing() == Standing::Ended {
+        if act.lease_status() == LeaseStatus::Ended {
             kind = ErrorKind::Fenced;
         } else {
             tracing::warn!(grain = %act.id(), why, "activation failed");
@@ -35,7 +35,7 @@ pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, mut kind: Erro
         }
     }
     if let ErrorKind::Unavailable { what } | ErrorKind::ActivateFailed { why: what } = &kind
-        && act.born.get().is_some()
+        && act.lease.get().is_some()
     {
         host.failed(&act.key, "(being activated)", what);
     }
@@ -43,39 +43,39 @@ pub(crate) async fn stillborn<G: Grain>(act: &Arc<Activation<G>>, mut kind: Erro
     give_up(act, false);
     // In this order: an operator's write that found a closed activation would neither wait for it nor begin a new one.
     host.catalog.remove(act);
-    let (waiting, remains) = act.close(event);
-    for parcel in waiting {
-        act.refuse(parcel, kind.clone());
+    let (waiting, leftovers) = act.close(event);
+    for message in waiting {
+        act.refuse(message, kind.clone());
     }
-    remains.let_go(act);
+    leftovers.drop_caught(act);
 }
 
 /// Ends an activation that has lived.
-pub(crate) async fn finish<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
+pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
     act.go(Event::Ending);
     let reason = match reason.is_orderly() {
-        true => attended(act, pin!(orderly(act, &mut g, reason)), || ()).await,
+        true => watching_mailbox(act, pin!(deactivate_and_save(act, &mut g, reason)), || ()).await,
         false => reason,
     };
-    let reason = if act.standing() == Standing::Ended { lost(act) } else { reason };
-    attended(act, pin!(wait_for_work(act)), || ()).await;
+    let reason = if act.lease_status() == LeaseStatus::Ended { why_lease_ended(act) } else { reason };
+    watching_mailbox(act, pin!(wait_for_work(act)), || ()).await;
     count_dirty(act, &mut *g, reason);
     drop_grain(act, g).await;
     if reason == EndReason::Panicked {
         act.host.panicked(&act.key, act.host.deps.clock.boottime());
     }
-    bury(act, reason);
+    unregister(act, reason);
 }
 
 /// The last steps. The claim is dead before the next activation can ask for one (R1); what waits goes to
 /// that one, in order and before anything newer, or is sent elsewhere: never both (R13).
-pub(crate) fn bury<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
+pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
     give_up(act, reason == EndReason::Migrated);
     let onward = if reason.loses_claim() { Err(ErrorKind::Fenced) } else { act.host.may_activate(&act.key) };
-    let (mut remains, mut stranded) = (Remains(None), Batch::<G>::new());
+    let (mut leftovers, mut stranded) = (Leftovers(None), Batch::<G>::new());
     let next = act.host.catalog.succeed(act, |found| {
         let (waiting, left) = act.close(Event::Ended);
-        remains = left;
+        leftovers = left;
         if found && onward.is_ok() && !waiting.is_empty() {
             return Some(Activation::successor(act, waiting));
         }
@@ -84,24 +84,28 @@ pub(crate) fn bury<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
     });
     tracing::debug!(grain = %act.id(), %reason, "activation ended");
     let kind = onward.err().unwrap_or(ErrorKind::Fenced);
-    for parcel in stranded {
-        act.refuse(parcel, kind.clone());
+    for message in stranded {
+        act.refuse(message, kind.clone());
     }
     if let Some(next) = next {
         G::start_run(next, &*act.host.deps.spawner, None, None, FirstPoll::Spawned);
     }
-    remains.let_go(act);
+    leftovers.drop_caught(act);
 }
 
 /// `deactivate`, and a last save. Returns why it ends in the end.
-async fn orderly<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>, reason: EndReason) -> EndReason {
+async fn deactivate_and_save<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &mut Box<G>,
+    reason: EndReason,
+) -> EndReason {
     act.note_since(act.host.deps.clock.boottime());
     wait_for_work(act).await;
-    if act.standing() != Standing::Valid && !act.thawed().await {
-        return lost(act);
+    if act.lease_status() != LeaseStatus::Valid && !act.until_unfrozen().await {
+        return why_lease_ended(act);
     }
     let deps = &act.host.deps;
-    let ctx = Ctx::new(act.clone(), Head::background(deps.clock.boottime(), deps.fresh_request()), false);
+    let ctx = Ctx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
     if let Err(panic) = caught(g.deactivate(&ctx, reason)).await {
         answer_panic(act, panic, "deactivate");
         return EndReason::Panicked;
@@ -142,18 +146,18 @@ async fn drop_grain<G: Grain>(act: &Activation<G>, g: Box<G>) {
 /// leased grain's claim up, to whom it moves or to nobody, which the directory keeps dead for ever (R1). A write whose
 /// outcome is unknown is refused once the next owner has opened the grain (R2, R3).
 fn give_up<G: Grain>(act: &Activation<G>, moves: bool) {
-    let Some(born) = act.born.get() else { return };
+    let Some(lease) = act.lease.get() else { return };
     act.revoke();
-    if act.host.options.ownership != Ownership::Leased || born.session.is_dead() {
+    if act.host.options.ownership != Ownership::Leased || lease.session.is_dead() {
         return;
     }
     match act.take_destination() {
         Some(Destination { to, told }) if moves => {
-            let handed = act.host.deps.owners.move_to(&act.id(), &born.claim(), to);
+            let handed = act.host.deps.owners.move_to(&act.id(), &lease.claim(), to);
             // Who asked for it need not wait.
             let _ = told.send(handed);
         }
         // Who asked for a move that does not happen hears so when the claim is given up.
-        _not_told => act.host.deps.owners.give_up(&act.id(), &born.claim()),
+        _not_told => act.host.deps.owners.give_up(&act.id(), &lease.claim()),
     }
 }

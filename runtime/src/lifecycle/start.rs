@@ -7,26 +7,26 @@ use millet_directory::Claim;
 
 use crate::{
     Create, Ctx, Grain,
-    activation::{Activation, Born, flags::Flag, host::Host, phase::Event, slots::Slot},
-    calling::parcel::Head,
-    checks::Standing,
+    activation::{Activation, Lease, flags::Flag, host::Host, phase::Event, slots::Slot},
+    calling::message::Header,
+    checks::LeaseStatus,
     grain::create::CannotCreate,
     state::{edit, loading, saving},
     unwind::{Caught, caught_now, said},
 };
 
 /// Claims, creates, loads and activates. With the grain comes the time at which its right was last looked at.
-pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
+pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
     let host = &act.host;
-    let made = made(act).await;
+    let made = claim_and_create(act).await;
     let (mut g, visited) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
     edit::carry_out(act, &mut *g).await?;
     if !visited.is_empty() {
         Box::pin(loading::load(act, &mut *g, &visited)).await?;
     }
-    activate(act, &mut g).await?;
+    run_activate(act, &mut g).await?;
     let now = host.deps.clock.boottime();
-    if act.standing_at(now) == Standing::Ended {
+    if act.lease_status_at(now) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
     }
     act.touch(now);
@@ -38,7 +38,7 @@ pub(crate) async fn birth<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>,
 }
 
 /// Claims and creates: with the right to the grain, before any of its states is loaded.
-async fn made<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), ErrorKind> {
+async fn claim_and_create<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
     let claim = match host.deps.owners.claim_now(&id) {
@@ -52,7 +52,7 @@ async fn made<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>),
         what: "activation numbers are used up; restart this node".into(),
     })?;
     let Claim { session, grant, shard, previous: _ } = claim;
-    act.born.get_or_init(|| Born { session, grant, shard, number });
+    act.lease.get_or_init(|| Lease { session, grant, shard, number });
     act.go(Event::Claimed);
 
     let (mut g, declared) = create(&act.key, &**host).map_err(failed)?;
@@ -85,17 +85,17 @@ fn check_slots(declared: &[Arc<Slot>], visited: &[Arc<Slot>]) -> Result<(), Stri
     }
 }
 
-async fn activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<(), ErrorKind> {
+async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<(), ErrorKind> {
     let deps = &act.host.deps;
     let mut now = deps.clock.boottime();
-    if act.standing_at(now) != Standing::Valid {
+    if act.lease_status_at(now) != LeaseStatus::Valid {
         if !Box::pin(act.may_leave(BootTime::NEVER)).await {
             return Err(ErrorKind::Fenced);
         }
         now = deps.clock.boottime();
     }
     act.note_since(now);
-    let ctx = Ctx::new(act.clone(), Head::background(now, deps.fresh_request()), false);
+    let ctx = Ctx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
     match Caught(pin!(g.activate(&ctx))).await {
         Ok(Ok(())) => {}
         Ok(Err(why)) => return Err(failed(why)),

@@ -7,7 +7,7 @@ use millet_core::{ErrorKind, store::Version};
 
 use super::{
     Stateful, loading, saving,
-    saving::{careful, visit},
+    saving::{panic_as_error, visit},
 };
 use crate::activation::{
     Activation,
@@ -69,7 +69,7 @@ pub(crate) fn fits<G: Stateful>(g: &mut G, state: &str, value: Option<&Bytes>) -
     let mut loaded = Ok(());
     visit(g, |field| {
         if field.slot().name == state {
-            loaded = careful(|| field.load(Version(0), value.map(|v| &v[..])));
+            loaded = panic_as_error(|| field.load(Version(0), value.map(|v| &v[..])));
         }
     });
     loaded

@@ -13,11 +13,11 @@ use millet_core::{
 
 use super::{
     Stateful,
-    saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, careful, visit},
+    saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, panic_as_error, visit},
 };
 use crate::{
-    activation::{Activation, Born, slots::Slot},
-    checks::Standing,
+    activation::{Activation, Lease, slots::Slot},
+    checks::LeaseStatus,
 };
 
 /// Opens (or, where a shard's floor guards it, loads) every state, in the order of `slots`. Fails with `Fenced` if
@@ -30,13 +30,13 @@ pub(crate) async fn load<G: Stateful>(
     if slots.is_empty() {
         return Ok(());
     }
-    let born = act.born.get().expect("claimed before");
+    let lease = act.lease.get().expect("claimed before");
     let grain = act.id();
     let reopen = matches!(act.host.options.ownership, Ownership::Leased) || act.host.is_unsettled(&act.key);
     let now = act.host.deps.clock.boottime();
     act.note_since(now);
     let until = now.after(limits::DEFAULT_DEADLINE);
-    let one = |slot: usize| load_one(act, &grain, &slots[slot], born, reopen, until);
+    let one = |slot: usize| load_one(act, &grain, &slots[slot], lease, reopen, until);
     let stored = match slots.len() {
         1 => vec![one(0).await?],
         // At once: the store takes them in one batch.
@@ -46,7 +46,7 @@ pub(crate) async fn load<G: Stateful>(
     let mut stored = stored.into_iter();
     visit(g, |f| {
         if let Some(s) = stored.next()
-            && let Err(why) = careful(|| f.load(s.version, s.value.as_deref()))
+            && let Err(why) = panic_as_error(|| f.load(s.version, s.value.as_deref()))
         {
             error.get_or_insert(why);
         }
@@ -66,15 +66,15 @@ pub(crate) async fn open<G: Stateful>(
     slot: &Slot,
     until: BootTime,
 ) -> Result<Stored, ErrorKind> {
-    let born = act.born.get().expect("claimed before");
-    load_one(act, &act.id(), slot, born, true, until).await
+    let lease = act.lease.get().expect("claimed before");
+    load_one(act, &act.id(), slot, lease, true, until).await
 }
 
 async fn load_one<G: Stateful>(
     act: &Activation<G>,
     grain: &GrainId,
     slot: &Slot,
-    born: &Born,
+    lease: &Lease,
     reopen: bool,
     until: BootTime,
 ) -> Result<Stored, ErrorKind> {
@@ -82,9 +82,9 @@ async fn load_one<G: Stateful>(
     loop {
         reached(Point::BeforeOpen);
         let answer = answered(async {
-            match born.shard {
-                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, born.token()).await,
-                _ => slot.store.open(grain, slot.name, born.token()).await,
+            match lease.shard {
+                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, lease.token()).await,
+                _ => slot.store.open(grain, slot.name, lease.token()).await,
             }
         });
         let answer = answer.await;
@@ -100,7 +100,7 @@ async fn load_one<G: Stateful>(
                 e => ErrorKind::ActivateFailed { why: format!("state {:?}: {e}", slot.name) },
             });
         }
-        if act.standing() == Standing::Ended {
+        if act.lease_status() == LeaseStatus::Ended {
             return Err(ErrorKind::Fenced);
         }
         if act.host.deps.clock.boottime().after(pause) >= until {

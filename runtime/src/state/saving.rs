@@ -1,7 +1,7 @@
-//! Loading and saving the states of an activation: which, when, and what a failure means.
+//! Saves the states of an activation: which, when, and what a failure means.
 //!
-//! Every store an activation writes to was opened at its birth (R25). A save whose outcome nobody knows
-//! ends the activation (R3); so does one that failed for good, because memory and store differ then.
+//! Every store that an activation writes to was opened when it started (R25). A save with an unknown outcome ends the
+//! activation (R3). So does one that has failed for good, because memory and store differ then.
 
 use std::{sync::Arc, time::Duration};
 
@@ -124,12 +124,12 @@ async fn save_where<G: Stateful>(
 }
 
 /// Runs a user's `Serialize` or `Deserialize`: a panic is an error like others.
-pub(crate) fn careful<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+pub(crate) fn panic_as_error<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     caught_now(convert).unwrap_or_else(|panic| Err(format!("a state panicked: {}", said(&*panic.payload))))
 }
 
 pub(crate) fn encoded(field: &mut dyn Field) -> Result<Bytes, String> {
-    careful(|| field.encode())
+    panic_as_error(|| field.encode())
 }
 
 /// What a store says. It may be a user's: a panic outside of a turn would leave a grain that never ends.
@@ -186,9 +186,10 @@ pub(crate) async fn write<G: Stateful>(
     value: Option<Bytes>,
     until: BootTime,
 ) -> Result<Version, ErrorKind> {
-    let born = act.born.get().expect("an activation that runs has been born");
+    let lease = act.lease.get().expect("an activation that runs has been born");
     let grain = act.id();
-    let mut write = Write { grain: &grain, slot: slot.name, shard: born.shard, token: born.token(), version };
+    let mut write =
+        Write { grain: &grain, slot: slot.name, shard: lease.shard, token: lease.token(), version };
     let mut pause = FIRST_PAUSE;
     loop {
         // A freeze may outlast the caller's patience: what a thaw brings back has lost nothing (R4).
@@ -224,7 +225,7 @@ pub(crate) async fn write<G: Stateful>(
         );
         // A sharded grain loads without raising its own floor, so the sweep may remove the cleared row that it has
         // loaded. Nobody has written since: the store would have a version then, or refuse this session.
-        if born.shard.is_some()
+        if lease.shard.is_some()
             && write.version > Version(0)
             && matches!(error, StoreError::Version { stored: Version(0), .. })
         {
@@ -273,6 +274,6 @@ mod tests {
         let mut state = Persistent::<Touchy>::new(slot);
         let said = encoded(&mut state).expect_err("it panics");
         assert!(said.contains("not today"), "{said}");
-        assert!(careful(|| state.load(Version(1), Some(b"1"))).is_err());
+        assert!(panic_as_error(|| state.load(Version(1), Some(b"1"))).is_err());
     }
 }

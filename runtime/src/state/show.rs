@@ -6,7 +6,7 @@ use crate::{
         Activation,
         cold::{Look, Shown},
     },
-    checks::Standing,
+    checks::LeaseStatus,
     unwind::caught_now,
 };
 
@@ -40,11 +40,13 @@ pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
         shown
     });
     let note = |text: String| Shown { states: Vec::new(), notes: vec![text] };
-    let shown = match (seen, act.standing()) {
-        (Ok(shown), Standing::Valid) => shown,
-        (Err(_), Standing::Valid) => note("a state cannot be written as JSON: its Serialize panics".into()),
-        (_, Standing::Frozen) => note("states are not shown: this node's session is frozen".into()),
-        (_, Standing::Ended) => note("states are not shown: the right to run the grain has ended".into()),
+    let shown = match (seen, act.lease_status()) {
+        (Ok(shown), LeaseStatus::Valid) => shown,
+        (Err(_), LeaseStatus::Valid) => {
+            note("a state cannot be written as JSON: its Serialize panics".into())
+        }
+        (_, LeaseStatus::Frozen) => note("states are not shown: this node's session is frozen".into()),
+        (_, LeaseStatus::Ended) => note("states are not shown: the right to run the grain has ended".into()),
     };
     // Whoever looked may be gone.
     let _ = look.send(shown);

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::{slab::SlabKey, wheel::Wheel};
-use crate::together::{Together, once_more};
+use crate::tasks::{RunGroup, yield_once};
 
 const TICK_NS: u64 = 10_000_000;
 /// The task looks at the clock at least this often: a machine may have slept.
@@ -21,7 +21,7 @@ const AT_ONCE: usize = 64;
 /// Who is told that something is due. It does little then: others wait to be told.
 pub(crate) trait Timed: Send + Sync {
     /// `what` was armed, and is due. Runs that begin do so with the `others` of this tick.
-    fn due(self: Arc<Self>, what: What, others: &Together<'_>);
+    fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>);
 }
 
 /// What a timer is for.
@@ -94,7 +94,7 @@ impl Timers {
     }
 
     fn tell(&self, due: impl Iterator<Item = Alarm>) {
-        let others = Together::new(&self.spawner);
+        let others = RunGroup::new(&self.spawner);
         for (whom, what) in due {
             if let Some(whom) = whom.upgrade() {
                 whom.due(what, &others);
@@ -123,7 +123,7 @@ async fn drive(timers: Weak<Timers>, wake: Arc<Notify>) {
             timers.tell(due.by_ref().take(AT_ONCE));
             drop(timers);
             // Their turns come first, while what they need is still in the processor's cache.
-            once_more().await;
+            yield_once().await;
         }
     }
 }

@@ -60,8 +60,8 @@ impl<T> Wheel<T> {
                 break;
             }
             self.now = at;
-            let head = level * SLOTS as usize + slot;
-            let mut at_index = std::mem::replace(&mut self.heads[head], NIL);
+            let header = level * SLOTS as usize + slot;
+            let mut at_index = std::mem::replace(&mut self.heads[header], NIL);
             self.occupied[level] &= !(1 << slot);
             while at_index != NIL {
                 let (at, next) = (self.entry(at_index).at, self.entry(at_index).next);
@@ -114,19 +114,19 @@ impl<T> Wheel<T> {
         let differs = (self.now ^ at) | (SLOTS - 1);
         let level = ((63 - differs.leading_zeros() as usize) / 6).min(LEVELS - 1);
         let slot = ((at >> (6 * level)) & (SLOTS - 1)) as usize;
-        let head = level * SLOTS as usize + slot;
-        let first = std::mem::replace(&mut self.heads[head], index);
+        let header = level * SLOTS as usize + slot;
+        let first = std::mem::replace(&mut self.heads[header], index);
         if first != NIL {
             self.entry(first).prev = index;
         }
         let e = self.entry(index);
         (e.prev, e.next) = (NIL, first);
-        e.slot = u16::try_from(head).expect("384 slots");
+        e.slot = u16::try_from(header).expect("384 slots");
         self.occupied[level] |= 1 << slot;
     }
 
     fn unlink(&mut self, index: u32) {
-        let (prev, next, head) = {
+        let (prev, next, header) = {
             let e = self.entry(index);
             (e.prev, e.next, usize::from(e.slot))
         };
@@ -134,9 +134,9 @@ impl<T> Wheel<T> {
             self.entry(next).prev = prev;
         }
         if prev == NIL {
-            self.heads[head] = next;
+            self.heads[header] = next;
             if next == NIL {
-                self.occupied[head / SLOTS as usize] &= !(1 << (head % SLOTS as usize));
+                self.occupied[header / SLOTS as usize] &= !(1 << (header % SLOTS as usize));
             }
         } else {
             self.entry(prev).next = next;

@@ -1,4 +1,5 @@
-//! Running turns.
+//! Runs the messages of an activation. `schedule` decides the next step, `run` carries it out, and `turn` calls the
+//! grain's method.
 
 pub(crate) mod readers;
 pub(crate) mod run;

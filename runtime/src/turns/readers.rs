@@ -14,7 +14,7 @@ use super::turn::{Read, read_turn, refuse};
 use crate::{
     Grain, Hosted,
     activation::{Activation, Batch, flags::Flag},
-    calling::parcel::{Parcel, is_reentrant},
+    calling::message::{Message, is_reentrant},
 };
 
 /// Shared turns of one activation under way at once; more wait in the mailbox.
@@ -35,7 +35,7 @@ pub(crate) async fn readers<G: Grain>(
         Poll::Ready(ended) => return ended.panicked,
         Poll::Pending => false,
     };
-    act.lay_down(batch);
+    act.return_to_mailbox(batch);
     let mut leads = true;
     let mut open = FuturesUnordered::new();
     poll_fn(|cx| {
@@ -43,7 +43,7 @@ pub(crate) async fn readers<G: Grain>(
         if leads && let Poll::Ready(ended) = lead.as_mut().poll(cx) {
             leads = false;
             panicked |= ended.panicked;
-            if ended.woke_a_lane && !open.is_empty() {
+            if ended.wakes_a_lane && !open.is_empty() {
                 // As between exclusive turns.
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
@@ -51,9 +51,9 @@ pub(crate) async fn readers<G: Grain>(
         }
         loop {
             match open.poll_next_unpin(cx) {
-                Poll::Ready(Some(Read { panicked: also, woke_a_lane })) => {
+                Poll::Ready(Some(Read { panicked: also, wakes_a_lane })) => {
                     panicked |= also;
-                    if woke_a_lane && (leads || !open.is_empty()) {
+                    if wakes_a_lane && (leads || !open.is_empty()) {
                         cx.waker().wake_by_ref();
                         return Poll::Pending;
                     }
@@ -66,8 +66,8 @@ pub(crate) async fn readers<G: Grain>(
                         return Poll::Pending;
                     }
                     joined += joining.len();
-                    for parcel in joining {
-                        open.push(read_turn(act, g, parcel));
+                    for message in joining {
+                        open.push(read_turn(act, g, message));
                     }
                     if joined >= BUDGET {
                         // Who came first is polled, and others on this thread.
@@ -90,24 +90,24 @@ fn join<G: Grain>(
     act: &Arc<Activation<G>>,
     (room, all): (usize, bool),
     waker: &Waker,
-) -> Vec<Parcel<G::Service>> {
+) -> Vec<Message<G::Service>> {
     loop {
         let mut taken = take_readers(act, (room, all), waker).into_iter();
         if taken.len() == 0 {
             return Vec::new();
         }
         let mut joining = Vec::with_capacity(taken.len());
-        while let Some(mut parcel) = taken.next() {
+        while let Some(mut message) = taken.next() {
             let now = act.host.deps.clock.boottime();
-            match act.standing_at(now).admits(now, parcel.head.deadline) {
+            match act.lease_status_at(now).admits(now, message.header.deadline) {
                 Ok(()) => {
-                    act.mark_turn(G::Service::info(&parcel.msg).id, &mut parcel.head, now);
-                    joining.push(parcel);
+                    act.mark_turn(G::Service::info(&message.msg).id, &mut message.header, now);
+                    joining.push(message);
                 }
                 Err(why) => {
-                    let Some(parcel) = refuse(act, parcel, why, (None, now)) else { continue };
+                    let Some(message) = refuse(act, message, why, (None, now)) else { continue };
                     // The activation has ended. What was taken goes back in its order.
-                    act.lay_down(&mut std::iter::once(parcel).chain(taken).collect());
+                    act.return_to_mailbox(&mut std::iter::once(message).chain(taken).collect());
                     return joining;
                 }
             }
@@ -124,23 +124,23 @@ fn take_readers<G: Grain>(
     act: &Arc<Activation<G>>,
     (room, all): (usize, bool),
     waker: &Waker,
-) -> Vec<Parcel<G::Service>> {
-    let shared = |p: &Parcel<G::Service>| G::Service::info(&p.msg).shared;
+) -> Vec<Message<G::Service>> {
+    let shared = |p: &Message<G::Service>| G::Service::info(&p.msg).shared;
     let reentrant =
-        |p: &Parcel<G::Service>| shared(p) && is_reentrant(&p.head.chain, act.host.ty.as_str(), &act.key);
+        |p: &Message<G::Service>| shared(p) && is_reentrant(&p.header.chain, act.host.ty.as_str(), &act.key);
     let all = all && !act.flags.has(Flag::System);
-    act.more_readers(waker, |laid_down, queue| {
+    act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();
-        while all && joining.len() < room && laid_down.front().is_some_and(shared) {
-            joining.extend(laid_down.pop_front());
+        while all && joining.len() < room && returned.front().is_some_and(shared) {
+            joining.extend(returned.pop_front());
         }
-        if all && laid_down.is_empty() {
+        if all && returned.is_empty() {
             let front = queue.iter().take(room - joining.len()).take_while(|p| shared(p)).count();
             joining.extend(queue.drain(..front));
         }
         let mut at = 0;
-        while at < laid_down.len() {
-            if reentrant(&laid_down[at]) { joining.extend(laid_down.remove(at)) } else { at += 1 }
+        while at < returned.len() {
+            if reentrant(&returned[at]) { joining.extend(returned.remove(at)) } else { at += 1 }
         }
         if queue.iter().any(reentrant) {
             joining.extend(queue.extract_if(.., |p| reentrant(p)));

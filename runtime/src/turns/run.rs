@@ -23,15 +23,15 @@ use crate::{
     Ctx, EndReason, Grain, Hosted,
     activation::{
         Activation, Batch, Runnable,
-        fence::{attended, lost},
+        fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
         lanes::Next,
     },
-    calling::parcel::{FirstPoll, Head, Parcel},
+    calling::message::{FirstPoll, Header, Message},
     grain::ctx::{Fire, Work},
     lifecycle,
     lifecycle::end,
-    together::{once_more, woke},
+    tasks::{note_woken_task, yield_once},
 };
 
 thread_local! {
@@ -50,7 +50,7 @@ impl<G: Grain> Runnable for G {
         act: Arc<Activation<G>>,
         spawner: &dyn Spawner,
         grain: Option<Box<G>>,
-        first: Option<Parcel<G::Service>>,
+        first: Option<Message<G::Service>>,
         poll: FirstPoll<'_>,
     ) {
         if spawner.is_elsewhere() {
@@ -67,7 +67,7 @@ fn start_away<G: Grain>(
     act: Arc<Activation<G>>,
     spawner: &dyn Spawner,
     grain: Option<Box<G>>,
-    first: Option<Parcel<G::Service>>,
+    first: Option<Message<G::Service>>,
     poll: FirstPoll<'_>,
 ) {
     let mut all = Some((act, grain, first));
@@ -83,28 +83,28 @@ fn start_here<G: Grain>(
     act: Arc<Activation<G>>,
     spawner: &dyn Spawner,
     grain: Option<Box<G>>,
-    first: Option<Parcel<G::Service>>,
+    first: Option<Message<G::Service>>,
     poll: FirstPoll<'_>,
 ) {
     let depth = DEPTH.get();
     let now = match poll {
         FirstPoll::Inline(now) if depth < limits::INLINE_DEPTH => now,
         FirstPoll::Inline(_) | FirstPoll::Spawned => {
-            woke();
+            note_woken_task();
             return spawner.spawn("grain-run", later(act, grain, first));
         }
         FirstPoll::With(others) => return others.add(later(act, grain, first)),
     };
     DEPTH.set(depth + 1);
     let rest = match (grain, first) {
-        (Some(g), Some(parcel)) if may_run(&act, &parcel, now) => {
-            polled(Box::pin(alone(act, g, parcel, now)))
+        (Some(g), Some(message)) if may_run(&act, &message, now) => {
+            polled(Box::pin(first_turn(act, g, message, now)))
         }
         (grain, first) => polled(Box::pin(run(act, grain, first))),
     };
     DEPTH.set(depth);
     if let Some(rest) = rest {
-        woke();
+        note_woken_task();
         spawner.spawn("grain-run", rest);
     }
 }
@@ -113,16 +113,16 @@ fn start_here<G: Grain>(
 fn later<G: Grain>(
     act: Arc<Activation<G>>,
     grain: Option<Box<G>>,
-    first: Option<Parcel<G::Service>>,
+    first: Option<Message<G::Service>>,
 ) -> BoxFuture<'static, ()> {
     match (grain, first) {
         // More tells follow one, as a rule, and nobody has to hear of it before those.
-        (Some(g), Some(parcel)) if !parcel.head.one_way => Box::pin(async move {
+        (Some(g), Some(message)) if !message.header.one_way => Box::pin(async move {
             let now = act.host.deps.clock.boottime();
-            if may_run(&act, &parcel, now) {
-                return alone(act, g, parcel, now).await;
+            if may_run(&act, &message, now) {
+                return first_turn(act, g, message, now).await;
             }
-            Box::pin(run(act, Some(g), Some(parcel))).await;
+            Box::pin(run(act, Some(g), Some(message))).await;
         }),
         (grain, first) => Box::pin(run(act, grain, first)),
     }
@@ -137,30 +137,30 @@ fn polled(mut run: Pin<Box<impl Future<Output = ()> + Send + 'static>>) -> Optio
 
 /// A turn that finds its grain idle. Most are over within the first poll, and so this has room for one turn
 /// and nothing else; whatever follows is `turns`'. The entry check was made at `now`.
-fn alone<G: Grain>(
+fn first_turn<G: Grain>(
     act: Arc<Activation<G>>,
     mut g: Box<G>,
-    mut parcel: Parcel<G::Service>,
+    mut message: Message<G::Service>,
     now: BootTime,
 ) -> impl Future<Output = ()> + Send {
-    let info = G::Service::info(&parcel.msg);
-    act.mark_turn(info.id, &mut parcel.head, now);
-    let span = traced::begin(&act, &mut parcel.head, info.name);
-    let (shared, msg) = (info.shared, parcel.msg);
-    let ctx = Ctx::new(act, parcel.head, shared);
+    let info = G::Service::info(&message.msg);
+    act.mark_turn(info.id, &mut message.header, now);
+    let span = traced::begin(&act, &mut message.header, info.name);
+    let (shared, msg) = (info.shared, message.msg);
+    let ctx = Ctx::new(act, message.header, shared);
     async move {
         let panicked = if shared {
             let lead = pin!(shared_turn(&ctx, &g, msg, span, info.name));
             let mut none = Batch::<G>::new();
             let turns = pin!(readers(ctx.activation(), &g, lead, &mut none));
-            attended(ctx.activation(), turns, || ()).await
+            watching_mailbox(ctx.activation(), turns, || ()).await
         } else {
             let turn = pin!(exclusive_turn(&ctx, &mut g, msg, span, info.name));
-            attended(ctx.activation(), turn, || ()).await
+            watching_mailbox(ctx.activation(), turn, || ()).await
         };
         let act = ctx.activation();
         if let Some(end) = ended(act, panicked) {
-            return Box::pin(end::finish(act, g, end)).await;
+            return Box::pin(end::deactivate(act, g, end)).await;
         }
         if let Some(g) = act.rest(g) {
             Box::pin(turns(ctx, g, Batch::<G>::new(), Some((info.name, now)))).await;
@@ -172,25 +172,25 @@ fn alone<G: Grain>(
 async fn run<G: Grain>(
     act: Arc<Activation<G>>,
     grain: Option<Box<G>>,
-    mut first: Option<Parcel<G::Service>>,
+    mut first: Option<Message<G::Service>>,
 ) {
     if let Some(g) = grain {
-        let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
+        let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
         return turns(ctx, g, Batch::<G>::from_iter(first), None).await;
     }
-    let mut lay_down = || act.lay_down(&mut first.take().into_iter().collect());
-    let born = attended(&act, pin!(lifecycle::start::birth(&act)), &mut lay_down).await;
-    if born.is_err() {
-        lay_down();
+    let mut return_to_mailbox = || act.return_to_mailbox(&mut first.take().into_iter().collect());
+    let lease = watching_mailbox(&act, pin!(lifecycle::start::activate(&act)), &mut return_to_mailbox).await;
+    if lease.is_err() {
+        return_to_mailbox();
     }
-    match (born, first) {
-        (Err(end), _) => Box::pin(end::stillborn(&act, end)).await,
-        (Ok((g, now)), Some(parcel)) if may_run(&act, &parcel, now) => {
+    match (lease, first) {
+        (Err(end), _) => Box::pin(end::activation_failed(&act, end)).await,
+        (Ok((g, now)), Some(message)) if may_run(&act, &message, now) => {
             act.note_taken(0);
-            alone(act, g, parcel, now).await;
+            first_turn(act, g, message, now).await;
         }
         (Ok((g, _)), first) => {
-            let ctx = Ctx::new(act, Head::background(BootTime(0), RequestId(0)), false);
+            let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
             Box::pin(turns(ctx, g, Batch::<G>::from_iter(first), None)).await;
         }
     }
@@ -203,10 +203,12 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
         let act = ctx.activation();
         match schedule.next(act.flags.has_system_work(), !batch.is_empty()) {
             Step::Yield => tokio::task::yield_now().await,
-            Step::SendReply => once_more().await,
+            Step::SendReply => yield_once().await,
             Step::System => {
-                act.lay_down(&mut batch);
-                if let Err(end) = attended(act, Box::pin(system_lane(act, &mut g)).as_mut(), || ()).await {
+                act.return_to_mailbox(&mut batch);
+                if let Err(end) =
+                    watching_mailbox(act, Box::pin(system_lane(act, &mut g)).as_mut(), || ()).await
+                {
                     break end;
                 }
             }
@@ -218,30 +220,32 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                 Next::More(back) => g = back,
                 Next::Nothing(back) => {
                     g = back;
-                    once_more().await;
+                    yield_once().await;
                 }
             },
             Step::Message => {
-                let Some(mut parcel) = batch.pop_front() else { continue };
+                let Some(mut message) = batch.pop_front() else { continue };
                 act.note_taken(batch.len());
                 let now = act.host.deps.clock.boottime();
-                if let Err(why) = act.standing_at(now).admits(now, parcel.head.deadline) {
-                    let Some(parcel) = refuse(act, parcel, why, (schedule.last_turn, now)) else { continue };
-                    batch.push_front(parcel);
-                    break lost(act);
+                if let Err(why) = act.lease_status_at(now).admits(now, message.header.deadline) {
+                    let Some(message) = refuse(act, message, why, (schedule.last_turn, now)) else {
+                        continue;
+                    };
+                    batch.push_front(message);
+                    break why_lease_ended(act);
                 }
-                let info = G::Service::info(&parcel.msg);
-                act.mark_turn(info.id, &mut parcel.head, now);
-                schedule.started(info.name, now, parcel.head.one_way, parcel.head.wakes_a_lane());
+                let info = G::Service::info(&message.msg);
+                act.mark_turn(info.id, &mut message.header, now);
+                schedule.started(info.name, now, message.header.one_way, message.header.wakes_a_lane());
                 let panicked = if info.shared {
-                    let lead = pin!(read_turn(act, &g, parcel));
-                    attended(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
+                    let lead = pin!(read_turn(act, &g, message));
+                    watching_mailbox(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
                 } else {
-                    let span = traced::begin(act, &mut parcel.head, info.name);
-                    ctx.next(parcel.head);
-                    let turn = pin!(exclusive_turn(&ctx, &mut g, parcel.msg, span, info.name));
+                    let span = traced::begin(act, &mut message.header, info.name);
+                    ctx.next(message.header);
+                    let turn = pin!(exclusive_turn(&ctx, &mut g, message.msg, span, info.name));
                     let act = ctx.activation();
-                    attended(act, turn, || act.lay_down(&mut batch)).await
+                    watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
                 };
                 if let Some(end) = ended(ctx.activation(), panicked) {
                     break end;
@@ -249,6 +253,6 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
             }
         }
     };
-    ctx.activation().lay_down(&mut batch);
-    Box::pin(end::finish(ctx.activation(), g, end)).await;
+    ctx.activation().return_to_mailbox(&mut batch);
+    Box::pin(end::deactivate(ctx.activation(), g, end)).await;
 }

@@ -9,12 +9,12 @@ use crate::{
     activation::{
         Activation,
         cold::System,
-        fence::lost,
+        fence::why_lease_ended,
         flags::Flag,
-        panics::{answer_panic, let_go},
+        panics::{answer_panic, drop_caught},
     },
-    calling::parcel::Head,
-    checks::Standing,
+    calling::message::Header,
+    checks::LeaseStatus,
     state::{saving, show},
     unwind::caught,
 };
@@ -36,7 +36,7 @@ pub(crate) async fn system_lane<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -
             for item in items {
                 match item {
                     System::End(_, guard) => act.keep_guard(guard),
-                    other => drop(let_go(act, other)),
+                    other => drop(drop_caught(act, other)),
                 }
             }
             return Err(end);
@@ -66,7 +66,7 @@ async fn system_item<G: Grain>(
         System::Collect => {
             let now = act.host.deps.clock.boottime();
             let idle = act.host.idle_ms.is_some_and(|idle| act.may_be_collected(act.host.deps.ms(now), idle));
-            if idle && act.standing_at(now) == Standing::Valid {
+            if idle && act.lease_status_at(now) == LeaseStatus::Valid {
                 return Err(EndReason::Idle);
             }
             // Looked at again after another idle period, so that a sweep gets to others.
@@ -91,7 +91,7 @@ async fn system_item<G: Grain>(
             may_start(act).await?;
             let Some(due) = act.timer_due(id) else { return Ok(()) };
             let turn = background_turn(act, g, |g, ctx| (due.fire)(g, ctx)).await;
-            let panicked = act.rearm(id, due).is_some_and(|fire| let_go(act, fire));
+            let panicked = act.rearm(id, due).is_some_and(|fire| drop_caught(act, fire));
             if panicked { turn.and(Err(EndReason::Panicked)) } else { turn }
         }
     }
@@ -105,7 +105,7 @@ async fn background_turn<G: Grain>(
 ) -> Result<(), EndReason> {
     let now = act.host.deps.clock.boottime();
     act.mark_background(now);
-    let ctx = Ctx::new(act.clone(), Head::background(now, act.host.deps.fresh_request()), false);
+    let ctx = Ctx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
     // Within: a continuation that is no future runs when it is called.
     let ran = caught(async { work(g, &ctx).await }).await;
     act.between_turns();
@@ -121,5 +121,9 @@ async fn background_turn<G: Grain>(
 
 /// No turn starts in a frozen session.
 async fn may_start<G: Grain>(act: &Activation<G>) -> Result<(), EndReason> {
-    if act.standing() == Standing::Valid || act.thawed().await { Ok(()) } else { Err(lost(act)) }
+    if act.lease_status() == LeaseStatus::Valid || act.until_unfrozen().await {
+        Ok(())
+    } else {
+        Err(why_lease_ended(act))
+    }
 }

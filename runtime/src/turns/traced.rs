@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millet_core::trace::{TRACEPARENT, TRACESTATE, TraceParent};
 use tracing::Span;
 
-use crate::{Grain, activation::Activation, calling::parcel::Head};
+use crate::{Grain, activation::Activation, calling::message::Header};
 
 /// The target of the spans: whoever records them asks for it.
 pub const TARGET: &str = "millet::turn";
@@ -17,19 +17,20 @@ pub const TARGET: &str = "millet::turn";
 #[inline]
 pub(crate) fn begin<G: Grain>(
     act: &Activation<G>,
-    head: &mut Head,
+    header: &mut Header,
     method: &'static str,
 ) -> Option<Box<Span>> {
-    if head.context.is_some() { below(act, head, method) } else { None }
+    if header.context.is_some() { below(act, header, method) } else { None }
 }
 
 #[cold]
-fn below<G: Grain>(act: &Activation<G>, head: &mut Head, method: &'static str) -> Option<Box<Span>> {
-    let caller = TraceParent::of(head.context.as_ref()?).filter(TraceParent::is_sampled)?;
+fn below<G: Grain>(act: &Activation<G>, header: &mut Header, method: &'static str) -> Option<Box<Span>> {
+    let caller = TraceParent::of(header.context.as_ref()?).filter(TraceParent::is_sampled)?;
     if !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return None;
     }
-    let state = head.context.as_ref()?.iter().find(|(name, _)| name == TRACESTATE).map(|(_, state)| &**state);
+    let state =
+        header.context.as_ref()?.iter().find(|(name, _)| name == TRACESTATE).map(|(_, state)| &**state);
     let own = caller.at(act.host.deps.entropy.next_u64().max(1));
     let span = tracing::info_span!(
         target: TARGET,
@@ -43,7 +44,8 @@ fn below<G: Grain>(act: &Activation<G>, head: &mut Head, method: &'static str) -
         parent_id = %format_args!("{:016x}", caller.span),
         trace_state = state,
     );
-    head.context
+    header
+        .context
         .as_mut()
         .map(Arc::make_mut)?
         .iter_mut()

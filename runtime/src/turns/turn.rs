@@ -10,8 +10,8 @@ use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
     activation::{Activation, flags::Flag, panics::answer_panic},
     calling::{
+        message::{Blocker, Message},
         origin::frozen,
-        parcel::{Blocker, Parcel},
     },
     checks::{NotAdmitted, turn_outlives_caller},
     unwind::{Caught, Panic},
@@ -20,18 +20,18 @@ use crate::{
 /// A shared turn that has ended.
 pub(crate) struct Read {
     pub(super) panicked: bool,
-    pub(super) woke_a_lane: bool,
+    pub(super) wakes_a_lane: bool,
 }
 
 pub(crate) async fn read_turn<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &G,
-    mut parcel: Parcel<G::Service>,
+    mut message: Message<G::Service>,
 ) -> Read {
-    let name = G::Service::info(&parcel.msg).name;
-    let span = traced::begin(act, &mut parcel.head, name);
-    let ctx = Ctx::new(act.clone(), parcel.head, true);
-    shared_turn(&ctx, g, parcel.msg, span, name).await
+    let name = G::Service::info(&message.msg).name;
+    let span = traced::begin(act, &mut message.header, name);
+    let ctx = Ctx::new(act.clone(), message.header, true);
+    shared_turn(&ctx, g, message.msg, span, name).await
 }
 
 /// Runs a shared turn.
@@ -47,7 +47,7 @@ pub(crate) async fn shared_turn<G: Grain>(
         None => turn.await,
         Some(span) => Box::pin(turn.instrument(*span)).await,
     };
-    Read { panicked: has_panicked(ctx, ended, name), woke_a_lane: ctx.wakes_a_lane() }
+    Read { panicked: has_panicked(ctx, ended, name), wakes_a_lane: ctx.wakes_a_lane() }
 }
 
 /// Whether a turn panicked, which is answered here.
@@ -90,20 +90,20 @@ pub(super) async fn exclusive_turn<G: Grain>(
 
 /// Whether a message that finds its grain idle may start at once. `now` was read just before.
 #[inline]
-pub(super) fn may_run<G: Grain>(act: &Activation<G>, parcel: &Parcel<G::Service>, now: BootTime) -> bool {
-    act.flags.is_empty() && act.standing_at(now).admits(now, parcel.head.deadline).is_ok()
+pub(super) fn may_run<G: Grain>(act: &Activation<G>, message: &Message<G::Service>, now: BootTime) -> bool {
+    act.flags.is_empty() && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
 }
 
 /// Answers a message that failed the entry check. It comes back if the activation has ended.
 #[cold]
 pub(super) fn refuse<G: Grain>(
     act: &Activation<G>,
-    parcel: Parcel<G::Service>,
+    message: Message<G::Service>,
     why: NotAdmitted,
     (last, now): (LastTurn, BootTime),
-) -> Option<Parcel<G::Service>> {
+) -> Option<Message<G::Service>> {
     let kind = match why {
-        NotAdmitted::Ended => return Some(parcel),
+        NotAdmitted::Ended => return Some(message),
         NotAdmitted::Frozen => frozen(),
         NotAdmitted::Expired => {
             act.host.meter.expired.add(1);
@@ -113,6 +113,6 @@ pub(super) fn refuse<G: Grain>(
             ErrorKind::DeadlineExceeded { blocker }
         }
     };
-    act.refuse(parcel, kind);
+    act.refuse(message, kind);
     None
 }

@@ -25,21 +25,21 @@ const WORTH_IT: usize = 4;
 
 thread_local! {
     /// Whether a task was made ready on this thread during the current poll.
-    static WOKE: Cell<bool> = const { Cell::new(false) };
+    static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A turn has made a task ready that only this thread would take.
-pub(crate) fn woke() {
-    WOKE.set(true);
+pub(crate) fn note_woken_task() {
+    HAS_WOKEN.set(true);
 }
 
 /// Gathers runs. Dropped, it has them polled: they own their grains, so none may be lost, whatever panics meanwhile.
-pub(crate) struct Together<'a> {
+pub(crate) struct RunGroup<'a> {
     runs: RefCell<VecDeque<BoxFuture<'static, ()>>>,
     spawner: &'a Arc<dyn Spawner>,
 }
 
-impl<'a> Together<'a> {
+impl<'a> RunGroup<'a> {
     pub(crate) fn new(spawner: &'a Arc<dyn Spawner>) -> Self {
         Self { runs: RefCell::default(), spawner }
     }
@@ -48,7 +48,7 @@ impl<'a> Together<'a> {
     }
 }
 
-impl Drop for Together<'_> {
+impl Drop for RunGroup<'_> {
     fn drop(&mut self) {
         let runs = self.runs.take();
         if runs.len() < WORTH_IT {
@@ -65,7 +65,7 @@ impl Drop for Together<'_> {
 async fn stand_by(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
     while !runs.lock().is_empty() {
         spawner.spawn("grain-runs", Box::pin(work_off(runs.clone(), spawner.clone())));
-        once_more().await;
+        yield_once().await;
     }
 }
 
@@ -74,22 +74,22 @@ async fn work_off(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
         for _ in 0..limits::TURN_BUDGET {
             let Some(mut run) = runs.lock().pop_front() else { return };
             // What this thread woke before it got here has had its turn.
-            WOKE.set(false);
+            HAS_WOKEN.set(false);
             if run.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
                 spawner.spawn("grain-run", run);
-                woke();
+                note_woken_task();
             }
-            if WOKE.take() && !runs.lock().is_empty() {
+            if HAS_WOKEN.take() && !runs.lock().is_empty() {
                 spawner.share_woken();
             }
         }
         // What else this thread has to do comes first, then.
-        once_more().await;
+        yield_once().await;
     }
 }
 
 /// Lets other tasks of this worker go first. Unlike tokio's `yield_now`, any worker may go on with it.
-pub(crate) async fn once_more() {
+pub(crate) async fn yield_once() {
     let mut asked = false;
     poll_fn(|cx| match std::mem::replace(&mut asked, true) {
         true => Poll::Ready(()),

@@ -17,19 +17,19 @@ use crate::{
 };
 
 /// Takes an order back when nobody waits for it any more.
-struct Standing<'a> {
+struct PendingOrder<'a> {
     host: &'a dyn AnyHost,
     key: &'a Key,
     number: u64,
 }
 
-impl Standing<'_> {
+impl PendingOrder<'_> {
     fn take_back(&self) -> bool {
         self.host.take_back(self.key, self.number)
     }
 }
 
-impl Drop for Standing<'_> {
+impl Drop for PendingOrder<'_> {
     fn drop(&mut self) {
         self.take_back();
     }
@@ -71,7 +71,7 @@ impl Runtime {
         let host = self.host_of(grain)?;
         let until = self.deps.clock.boottime().after(limit);
         let Accepted { number, mut heard } = host.order(&grain.key, write)?;
-        let order = Standing { host: &**host, key: &grain.key, number };
+        let order = PendingOrder { host: &**host, key: &grain.key, number };
         // Whatever is born from here on finds the order.
         let end = |guard: &_| {
             let _is_active = host.end_one(&grain.key, guard);

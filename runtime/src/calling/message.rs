@@ -7,8 +7,8 @@ use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformE
 
 use crate::{
     Hosted,
-    metrics::measure::Waited,
-    together::Together,
+    metrics::meter::Waited,
+    tasks::RunGroup,
     unwind::{caught_now, said},
 };
 
@@ -17,7 +17,7 @@ pub(crate) type Context = Arc<Vec<(String, String)>>;
 
 /// What rides along with a message.
 #[derive(Clone)]
-pub(crate) struct Head {
+pub(crate) struct Header {
     /// When it came: from a caller here, or from the wire.
     pub(crate) sent: BootTime,
     /// No turn starts at or after this.
@@ -29,19 +29,19 @@ pub(crate) struct Head {
     /// Nobody waits for a reply.
     pub(crate) one_way: bool,
     /// It came by the directory's road: a lane waits for the reply, not the caller.
-    pub(crate) by_road: bool,
+    pub(crate) is_routed: bool,
     /// If its turn is timed.
     pub(crate) waited: Waited,
 }
 
-impl Head {
+impl Header {
     /// Its reply wakes somebody whom others need, too.
     pub(crate) fn wakes_a_lane(&self) -> bool {
-        self.by_road && !self.one_way
+        self.is_routed && !self.one_way
     }
 }
 
-impl Head {
+impl Header {
     /// For work that nobody called for: timers, continuations, `activate`.
     pub(crate) fn background(now: BootTime, request: RequestId) -> Self {
         Self {
@@ -51,21 +51,21 @@ impl Head {
             chain: Chain(None),
             context: None,
             one_way: true,
-            by_road: false,
+            is_routed: false,
             waited: Waited::default(),
         }
     }
 }
 
 /// A message and its way back.
-pub(crate) struct Parcel<S: Hosted> {
-    pub(crate) head: Head,
+pub(crate) struct Message<S: Hosted> {
+    pub(crate) header: Header,
     pub(crate) msg: S::Msg,
     /// Answers a message that will not run.
     pub(crate) bounce: fn(S::Msg, PlatformError),
 }
 
-impl<S: Hosted> Parcel<S> {
+impl<S: Hosted> Message<S> {
     /// Answers it. If the caller has gone, its arguments are dropped here, and a panic of theirs ends here.
     pub(crate) fn reject(self, error: PlatformError) {
         let Err(panic) = caught_now(|| (self.bounce)(self.msg, error)) else { return };
@@ -79,14 +79,14 @@ impl<S: Hosted> Parcel<S> {
 
 /// Takes the calls out of what waits in a mailbox; what nobody waits for stays, in its order.
 pub(crate) fn calls_of<S: Hosted>(
-    laid_down: &mut VecDeque<Parcel<S>>,
-    queue: &mut Vec<Parcel<S>>,
-) -> Vec<Parcel<S>> {
-    let is_call = |parcel: &Parcel<S>| !parcel.head.one_way;
+    returned: &mut VecDeque<Message<S>>,
+    queue: &mut Vec<Message<S>>,
+) -> Vec<Message<S>> {
+    let is_call = |message: &Message<S>| !message.header.one_way;
     let (mut calls, others): (VecDeque<_>, VecDeque<_>) =
-        std::mem::take(laid_down).into_iter().partition(is_call);
-    *laid_down = others;
-    calls.extend(queue.extract_if(.., |parcel| is_call(parcel)));
+        std::mem::take(returned).into_iter().partition(is_call);
+    *returned = others;
+    calls.extend(queue.extract_if(.., |message| is_call(message)));
     calls.into()
 }
 
@@ -99,7 +99,7 @@ pub(crate) enum FirstPoll<'a> {
     /// By the spawner: the caller is a transport, a timer, or someone else who must not run turns.
     Spawned,
     /// With the others of its frame.
-    With(&'a Together<'a>),
+    With(&'a RunGroup<'a>),
 }
 
 /// What keeps an activation busy.
@@ -152,7 +152,7 @@ mod tests {
     /// It is in every message that waits, and moves with it: 64 bytes are one cache line.
     #[test]
     fn what_rides_along_fits_a_cache_line() {
-        assert_eq!(size_of::<Head>(), 64);
+        assert_eq!(size_of::<Header>(), 64);
     }
 
     fn grain(n: u64) -> GrainId {

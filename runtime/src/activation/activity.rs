@@ -1,8 +1,6 @@
-//! What can be seen of one activation from outside of its turns: where it stands, what it does and for how
-//! long, and, by a word in its system lane, its states.
+//! What an activation is doing, and since when: for the idle sweep, for callers that time out, and for operators.
 //!
-//! Whoever looks takes the activation's own lock for a moment and waits for nothing under it. Looking is no
-//! use of a grain: it does not keep it from being collected, and saves nothing.
+//! An operator's look takes the activation's lock for a moment. It does not count as use, and saves nothing.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -19,8 +17,8 @@ use super::{
     report::{GrainFilter, GrainPhase, GrainRow, Running},
 };
 use crate::{
-    calling::parcel::{Blocker, Head},
-    metrics::measure::Waited,
+    calling::message::{Blocker, Header},
+    metrics::meter::Waited,
 };
 
 impl<G: Runnable> Activation<G> {
@@ -120,17 +118,17 @@ impl<G: Runnable> Activation<G> {
         if mailbox < filter.mailbox || lasts < filter.running || idle < filter.idle {
             return None;
         }
-        let born = self.born.get();
+        let lease = self.lease.get();
         Some(GrainRow {
             grain: self.id(),
             phase: phase_shown,
             mailbox,
             running,
             idle,
-            session: born.map(|b| b.session.id()),
-            grant: born.map(|b| b.grant),
-            activation: born.map(|b| b.number),
-            shard: born.and_then(|b| b.shard),
+            session: lease.map(|b| b.session.id()),
+            grant: lease.map(|b| b.grant),
+            activation: lease.map(|b| b.number),
+            shard: lease.and_then(|b| b.shard),
             quarantined: None,
         })
     }
@@ -148,12 +146,12 @@ pub(crate) const BETWEEN: u64 = 0;
 impl<G: Runnable> Activation<G> {
     /// Notes that the turn of a message starts; some are timed.
     #[inline]
-    pub(crate) fn mark_turn(&self, method: MethodId, head: &mut Head, now: BootTime) {
+    pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) {
         let ms = self.host.deps.ms(now);
         self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);
         self.last_used.store(ms, Ordering::Relaxed);
         if self.host.meter.turn(method) {
-            head.waited = Waited::of(now.since(head.sent));
+            header.waited = Waited::of(now.since(header.sent));
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millet_core::{ErrorKind, GrainType, Key};
 
-use super::parcel::{Blocker, FirstPoll, Parcel};
+use super::message::{Blocker, FirstPoll, Message};
 use crate::{Hosted, deps::Deps, stripe::stripe};
 
 /// Who may be made to take a message.
@@ -26,14 +26,14 @@ pub(crate) enum NotDelivered {
 }
 
 /// A message that was not taken, and why.
-pub(crate) type Undelivered<S> = Box<(NotDelivered, Parcel<S>)>;
+pub(crate) type Undelivered<S> = Box<(NotDelivered, Message<S>)>;
 
 /// The way to grains of a service on this node, blind to the type that implements them.
 pub(crate) trait Deliver<S: Hosted>: Send + Sync {
     fn deliver(
         &self,
         key: &Key,
-        parcel: Parcel<S>,
+        message: Message<S>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<S>>;
@@ -41,14 +41,14 @@ pub(crate) trait Deliver<S: Hosted>: Send + Sync {
 }
 
 /// What the references to one service share: the type, and its host on this node.
-pub(crate) struct Road<S: Hosted> {
+pub(crate) struct Binding<S: Hosted> {
     pub(crate) deps: Arc<Deps>,
     /// `None` where this node hosts none.
     pub(crate) host: Option<Arc<dyn Deliver<S>>>,
     pub(crate) ty: Result<GrainType, ErrorKind>,
 }
 
-impl<S: Hosted> Road<S> {
+impl<S: Hosted> Binding<S> {
     /// To a service that is not hosted here.
     pub(crate) fn foreign(deps: &Arc<Deps>) -> Self {
         Self { deps: deps.clone(), host: None, ty: GrainType::of_service(S::NAME) }
@@ -57,11 +57,11 @@ impl<S: Hosted> Road<S> {
 
 impl Deps {
     /// The road to the grains of a service, hosted here or not.
-    pub(crate) fn road<S: Hosted>(self: &Arc<Self>) -> Arc<Road<S>> {
-        match self.roads.get().and_then(|roads| roads[stripe()].upgrade()) {
-            Some(roads) => roads.get_or(|| Road::foreign(self)),
+    pub(crate) fn binding<S: Hosted>(self: &Arc<Self>) -> Arc<Binding<S>> {
+        match self.bindings.get().and_then(|bindings| bindings[stripe()].upgrade()) {
+            Some(bindings) => bindings.get_or(|| Binding::foreign(self)),
             // The runtime has ended, or has not begun.
-            None => Arc::new(Road::foreign(self)),
+            None => Arc::new(Binding::foreign(self)),
         }
     }
 }

@@ -93,7 +93,7 @@ const RAN: usize = 1;
 const COMMON: usize = 2;
 
 /// How long a message has waited for its turn, if that is timed: in steps of 64 ns and one more, so that it
-/// fits where `Head` has room. Four minutes are more than any call waits.
+/// fits where `Header` has room. Four minutes are more than any call waits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Waited(u32);
 
