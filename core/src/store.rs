@@ -3,10 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::{
-    BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    control::{Rule, off},
-};
+use crate::{BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId};
 
 /// Counts the accepted writes of one grain; `clear` does not restart it. A store may forget a cleared row once every
 /// session that could have written it has ended.
@@ -29,23 +26,6 @@ impl Token {
         epoch: Epoch { grant: Grant { generation: u32::MAX, index: u64::MAX }, activation: u32::MAX },
         session: SessionId(u64::MAX),
     };
-}
-
-/// What the memory image of a moving activation is stamped with.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct ImageStamp {
-    /// The token it ran under.
-    pub epoch: Epoch,
-    /// The version it had loaded or saved last.
-    pub version: Version,
-}
-
-impl ImageStamp {
-    /// Whether the image may be used under a grant that replaced `previous` by a Move, where `open`
-    /// returned `opened`. If not it is thrown away and the state loaded (R23).
-    pub fn fits(&self, previous: Option<Grant>, opened: Version) -> bool {
-        off(Rule::R23) || previous == Some(self.epoch.grant) && opened == self.version
-    }
 }
 
 /// A grain's stored value.

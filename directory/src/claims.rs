@@ -133,7 +133,7 @@ impl Directory {
 
     fn open_claim(&self, key: &ShardKey, session: Arc<SessionLease>) -> Option<Claim> {
         match self.shards.read().stage(key)? {
-            (Stage::Open, grant) => Some(Claim { session, grant, shard: Some(key.1), previous: None }),
+            (Stage::Open, grant) => Some(Claim { session, grant, shard: Some(key.1) }),
             (Stage::Opening | Stage::Closing, _) => None,
         }
     }
@@ -228,7 +228,7 @@ impl Directory {
             }
             Acquisition::Use(grant) => {
                 self.remember_own(grain, session.id(), grant);
-                Asked::Claimed(Claim { session: session.clone(), grant, shard: None, previous: None })
+                Asked::Claimed(Claim { session: session.clone(), grant, shard: None })
             }
             Acquisition::AskAgain => {
                 Asked::Again("the lease was just given up or granted; asked again".into())

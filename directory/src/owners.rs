@@ -19,8 +19,6 @@ pub struct Claim {
     pub grant: Grant,
     /// The shard, for sharded types. The directory has opened it in the state store (`open_shard`).
     pub shard: Option<ShardId>,
-    /// The grant this one replaced by a `Move`, if it did (R23).
-    pub previous: Option<Grant>,
 }
 
 /// Who holds a grain, for people who ask.

@@ -83,9 +83,4 @@ impl KeeperClient {
         let answer = answer.map_err(|status| Failure::of(&status))?;
         answer.into_inner().try_into().map_err(|e| Failure::unreadable(e).into())
     }
-
-    /// Which member is thought to lead, by position: send there first.
-    pub fn likely_leader(&self) -> usize {
-        self.road.leader()
-    }
 }

@@ -50,72 +50,28 @@ pub struct Services {
 impl Services {
     /// Adds every service to a server's routes.
     pub fn add_to(self, routes: Routes) -> Routes {
-        let (members, steps) = self.clone().members();
-        let (meta, state, raft, bootstrap, steer) = self.parts();
-        let routes = routes.add_service(meta).add_service(state).add_service(raft).add_service(bootstrap);
-        routes.add_service(members).add_service(steps).add_service(steer)
+        let shared = || Arc::clone(&self.shared);
+        let state = StateServer::new(state::Service(shared()));
+        let raft = RaftServer::new(raft::Service(shared()));
+        routes
+            .add_service(MetaServer::new(meta::Service(shared())))
+            .add_service(
+                state.max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES),
+            )
+            .add_service(
+                raft.max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES),
+            )
+            .add_service(BootstrapServer::new(bootstrap::Service(shared())))
+            .add_service(MembersServer::new(members::Service(shared())))
+            .add_service(MemberStepsServer::new(members::Steps(shared())))
+            .add_service(SteerServer::new(steer::Service(shared())))
     }
 
     /// What administrators ask for, for a listener of their own.
     pub fn administration(self) -> impl Members {
         members::Service(self.shared)
     }
-
-    fn members(self) -> (MembersServer<members::Service>, MemberStepsServer<members::Steps>) {
-        let shared = self.shared;
-        (
-            MembersServer::new(members::Service(Arc::clone(&shared))),
-            MemberStepsServer::new(members::Steps(shared)),
-        )
-    }
-
-    /// Serves them alone on connections that the caller accepts (with `tcp_nodelay` set), until `incoming`
-    /// ends.
-    ///
-    /// Cancel safety: dropping the future closes every connection.
-    pub async fn serve<S, IO, E>(self, incoming: S) -> Result<(), tonic::transport::Error>
-    where
-        S: futures::Stream<Item = Result<IO, E>>,
-        IO: tokio::io::AsyncRead
-            + tokio::io::AsyncWrite
-            + tonic::transport::server::Connected
-            + Unpin
-            + Send
-            + 'static,
-        IO::ConnectInfo: Clone + Send + Sync + 'static,
-        E: Into<Box<dyn std::error::Error + Send + Sync>>,
-    {
-        let (members, steps) = self.clone().members();
-        let (meta, state, raft, bootstrap, steer) = self.parts();
-        let router =
-            tonic::transport::Server::builder().add_service(meta).add_service(state).add_service(raft);
-        let router = router.add_service(bootstrap).add_service(members).add_service(steps).add_service(steer);
-        router.serve_with_incoming(incoming).await
-    }
-
-    fn parts(self) -> Parts {
-        let shared = self.shared;
-        (
-            MetaServer::new(meta::Service(Arc::clone(&shared))),
-            StateServer::new(state::Service(Arc::clone(&shared)))
-                .max_decoding_message_size(MESSAGE_BYTES)
-                .max_encoding_message_size(MESSAGE_BYTES),
-            RaftServer::new(raft::Service(Arc::clone(&shared)))
-                .max_decoding_message_size(MESSAGE_BYTES)
-                .max_encoding_message_size(MESSAGE_BYTES),
-            BootstrapServer::new(bootstrap::Service(Arc::clone(&shared))),
-            SteerServer::new(steer::Service(shared)),
-        )
-    }
 }
-
-type Parts = (
-    MetaServer<meta::Service>,
-    StateServer<state::Service>,
-    RaftServer<raft::Service>,
-    BootstrapServer<bootstrap::Service>,
-    SteerServer<steer::Service>,
-);
 
 /// A refusal that says that nothing was done.
 pub(crate) fn not_done(why: impl Into<String>, leader: Option<&str>) -> Status {

@@ -12,9 +12,15 @@ use millet_raft_meta::{
     client::{ClientOptions, KeeperClient, MetaClient},
 };
 use millet_testkit::{SimDisk, TokioSpawner};
-use tonic::transport::server::TcpIncoming;
+use tonic::{
+    service::Routes,
+    transport::{Server, server::TcpIncoming},
+};
 
-use crate::cluster::{self, Settings, bind, open, options, player};
+use crate::{
+    cluster,
+    cluster::{Settings, bind, open, options, player},
+};
 
 /// A cluster of one on a simulated disk, and a session on it.
 struct Alone {
@@ -30,7 +36,11 @@ async fn alone(disk: &SimDisk, settings: Settings) -> Alone {
         MemberOptions { disk: Arc::new(disk.clone()), ..options(PathBuf::from("/data"), &addr, &settings) };
     let member = Member::start(on_sim).await.unwrap();
     let services = member.services();
-    tokio::spawn(services.serve(TcpIncoming::from(listener).with_nodelay(Some(true))));
+    tokio::spawn(
+        Server::builder()
+            .add_routes(services.add_to(Routes::default()))
+            .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true))),
+    );
     let cluster = member.init(std::slice::from_ref(&addr)).await.unwrap().cluster;
     let members = vec![addr];
     let keeper = KeeperClient::new(&cluster, &members, cluster::dial());

@@ -23,7 +23,10 @@ use millet_raft_meta::{
 use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_async, until_some};
 use parking_lot::Mutex;
 use tokio::{net::TcpListener, task::JoinHandle};
-use tonic::transport::{Endpoint, server::TcpIncoming};
+use tonic::{
+    service::Routes,
+    transport::{Endpoint, Server, server::TcpIncoming},
+};
 
 use crate::book::{Book, Event, value};
 
@@ -182,7 +185,10 @@ impl One {
         let services = member.services();
         let server = tokio::spawn(async move {
             // It ends with the test.
-            let _ = services.serve(TcpIncoming::from(listener).with_nodelay(Some(true))).await;
+            let _ = Server::builder()
+                .add_routes(services.add_to(Routes::default()))
+                .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)))
+                .await;
         });
         let cluster = init(&member).await?;
         let spawner = Arc::new(TokioSpawner::current());

@@ -82,7 +82,7 @@ impl Lease {
         Token { epoch: self.epoch(), session: self.session.id() }
     }
     pub(crate) fn claim(&self) -> Claim {
-        Claim { session: self.session.clone(), grant: self.grant, shard: self.shard, previous: None }
+        Claim { session: self.session.clone(), grant: self.grant, shard: self.shard }
     }
 }
 

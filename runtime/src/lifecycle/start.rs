@@ -51,7 +51,7 @@ async fn claim_and_create<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<
     let number = host.next_number().ok_or_else(|| ErrorKind::Unavailable {
         what: "activation numbers are used up; restart this node".into(),
     })?;
-    let Claim { session, grant, shard, previous: _ } = claim;
+    let Claim { session, grant, shard } = claim;
     act.lease.get_or_init(|| Lease { session, grant, shard, number });
     act.go(Event::Claimed);
 

@@ -1,5 +1,5 @@
 //! Shape and habits of single files: module docs, length, forbidden marks, and what must not be
-//! written down (package hosts, this machine's folders, papers from elsewhere).
+//! written down (this machine's folders, papers from elsewhere).
 
 use std::collections::BTreeSet;
 
@@ -25,19 +25,7 @@ const MARKS: &[(&str, &str)] = &[
     ("dbg!(", "use tracing"),
 ];
 
-/// Hosts of package registries, in two parts so that this file does not name them.
-const HOSTS: &[(&str, &str)] = &[
-    ("index.", "crates.io"),
-    ("static.", "crates.io"),
-    ("registry.npmjs", ".org"),
-    ("pypi", ".org"),
-    ("pythonhosted", ".org"),
-    ("proxy.", "golang.org"),
-    ("deb.", "debian.org"),
-    ("archive.", "ubuntu.com"),
-];
-
-/// Folders of one machine, likewise in two parts.
+/// Folders of one machine, in two parts so that this file does not name them.
 const FOLDERS: &[(&str, &str)] =
     &[("/ho", "me/"), ("/ro", "ot/"), ("/Us", "ers/"), ("/wo", "rk/"), ("/tm", "p/")];
 
@@ -133,15 +121,6 @@ fn habits(source: &Source, found: &mut Vec<Finding>) {
 
 fn places(path: &str, text: &str, found: &mut Vec<Finding>) {
     for (number, line) in text.lines().enumerate() {
-        for (one, two) in HOSTS {
-            if line.contains(&format!("{one}{two}")) {
-                found.push(Finding::line(
-                    path,
-                    number + 1,
-                    "names a package registry's host; the registry is the reader's choice",
-                ));
-            }
-        }
         for (one, two) in PAPERS {
             if line.contains(&format!("{one}{two}")) {
                 let says = "cites a paper that is not here; say it in docs/ and cite that";
@@ -240,10 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_and_machine_folders_are_found_in_any_file() {
-        for (one, two) in HOSTS {
-            assert_eq!(says("docs/a.md", &format!("see {one}{two} for it\n")).len(), 1, "{one}{two}");
-        }
+    fn machine_folders_are_found_in_any_file() {
         for (one, two) in FOLDERS {
             assert_eq!(says("docs/a.md", &format!("in `{one}{two}x`\n")).len(), 1, "{one}{two}");
         }

@@ -5,7 +5,10 @@ use std::{path::PathBuf, time::Instant};
 use millet_core::{BootTime, Clock, NodeId};
 use millet_testkit::{SeededEntropy, SimDisk, StdThreads, until_async};
 use tokio::net::TcpListener;
-use tonic::transport::server::TcpIncoming;
+use tonic::{
+    service::Routes,
+    transport::{Server, server::TcpIncoming},
+};
 
 use super::*;
 use crate::{EngineKind, Member, MemberOptions, machine::Secret, member::META, raft::NodeLook};
@@ -161,7 +164,11 @@ async fn r34_a_voter_counts_only_if_it_answers_as_itself() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let addr = listener.local_addr().expect("bound").to_string();
     let other = Member::start(options()).await.expect("fresh");
-    let serving = tokio::spawn(other.services().serve(TcpIncoming::from(listener)));
+    let serving = tokio::spawn(
+        Server::builder()
+            .add_routes(other.services().add_to(Routes::default()))
+            .serve_with_incoming(TcpIncoming::from(listener)),
+    );
     running.inspect(&addr, LIMIT).await.expect("it answers");
     let heard = |id, addr: &str| NodeLook {
         id,

@@ -131,11 +131,6 @@ impl Wal {
         self.shared.failure()
     }
 
-    /// Segment files there are now.
-    pub fn segment_count(&self) -> usize {
-        self.shared.with(|m| m.segments.len())
-    }
-
     fn fetch(&self, located: Located) -> io::Result<LogEntry> {
         match located {
             Located::Here(entry) => Ok(entry),

@@ -18,11 +18,14 @@ use millet_raft_meta::{
 };
 use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_some};
 use tokio::net::TcpListener;
-use tonic::transport::{Channel, Endpoint, server::TcpIncoming};
-
-pub mod admin;
+use tonic::{
+    service::Routes,
+    transport::{Channel, Endpoint, Server, server::TcpIncoming},
+};
 
 use crate::{real::RealDisk, slow};
+
+pub mod admin;
 
 /// For waits that end as soon as something is so: generous, for machines that do much else.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -133,7 +136,11 @@ impl Node {
         server.spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-            services.serve(incoming).await.unwrap();
+            Server::builder()
+                .add_routes(services.add_to(Routes::default()))
+                .serve_with_incoming(incoming)
+                .await
+                .unwrap();
         });
         Self { member, addr, dir, server: Some(server) }
     }

@@ -16,7 +16,7 @@ use crate::world::{Accepted, Reading, Writing};
 
 /// What says that a connection is such a lane.
 pub(super) const PREFACE: &[u8] = b"MILLET LANE\r\n\r\n";
-/// What a hello names if its speaker's port takes such lanes.
+/// The listener's hello names this. Without it, 0.1.0 would send its calls over gRPC.
 pub(super) const FEATURE: &str = "framed-lanes";
 
 /// Bytes that are read at least at a time. Smaller frames are copied: what a grain keeps of one keeps no more.
@@ -30,7 +30,7 @@ pub(super) const LENGTH: usize = 4;
 
 /// What comes on a lane.
 pub(super) enum Frames {
-    /// On a stream of gRPC: a control lane, or calls of an older node.
+    /// On a gRPC stream: the control lane.
     Grpc(Streaming<Frame>),
     /// On a connection of its own.
     Framed(Reader),
@@ -45,11 +45,6 @@ impl Frames {
             Self::Grpc(stream) => stream.message().await,
             Self::Framed(reader) => reader.message().await,
         }
-    }
-
-    /// Whether nobody but us notices it when the other side is gone.
-    pub(super) fn is_framed(&self) -> bool {
-        matches!(self, Self::Framed(_))
     }
 }
 

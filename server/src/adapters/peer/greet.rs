@@ -113,12 +113,7 @@ impl Transport {
             target_node: theirs.node,
             target_session: theirs.session,
             lane: theirs.lane,
-            features: self
-                .takes_lanes
-                .load(Ordering::Acquire)
-                .then(|| FEATURE.to_owned())
-                .into_iter()
-                .collect(),
+            features: vec![FEATURE.to_owned()],
             credit: CREDIT,
             link: 0,
         }

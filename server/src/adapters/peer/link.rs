@@ -203,7 +203,7 @@ impl Link {
 
     /// Opens the control lane, lets both sides bound each other's clock, then opens the call lanes.
     async fn open(self: &Arc<Self>, channel: Channel, dial: Dial) -> Result<(Frames, ClockBound), String> {
-        let (mut control, mut frame, hello) = self.open_lane(&channel, 0).await?;
+        let (mut control, mut frame, hello) = self.open_control_lane(channel).await?;
         let mut bound = ClockBound::default();
         // Our ping follows our answer to the listener's, so that its answer says: both are bounded (R15).
         loop {
@@ -242,27 +242,19 @@ impl Link {
 
     /// Opens the call lanes, each on a connection of its own, which the grains' threads serve: a caller wakes
     /// nobody on another thread, and who calls at the same time gets into the same frame. What keeps the
-    /// link alive stays where no turn can hold it up. An older peer takes them over gRPC only.
+    /// link alive stays where no turn can hold it up.
     async fn call_lanes_opened(
         self: &Arc<Self>,
         transport: &Arc<Transport>,
         dial: Dial,
         control: &wire::Hello,
     ) -> Result<Vec<Opened>, String> {
-        let is_framed = control.features.iter().any(|f| f == framed::FEATURE);
         self.lanes[1..].iter().for_each(|lane| lane.with(|state| state.belongs_to(control.link)));
         let (opened, heard) = oneshot::channel();
         let (link, spawner) = (self.clone(), transport.world.spawner.clone());
         let open = async move {
-            let lanes = 1..link.lanes.len();
-            if is_framed {
-                let open = |lane| link.dial_lane(&dial, &*spawner, lane);
-                return futures::future::try_join_all(lanes.map(open)).await;
-            }
-            let channel = dial.connect(&link.to.addr).await.map_err(|e| e.to_string())?;
-            futures::future::try_join_all(lanes.map(|lane| link.open_lane(&channel, lane))).await
-        };
-        let open = async move {
+            let lanes = (1..link.lanes.len()).map(|lane| link.dial_lane(&dial, &*spawner, lane));
+            let open = futures::future::try_join_all(lanes);
             // Who asked may have gone: then the lanes are closed with what is dropped here.
             let _ = opened.send(tokio::time::timeout(HANDSHAKE, open).await);
         };
@@ -283,14 +275,14 @@ impl Link {
         self.greeted(lane, Frames::Framed(framed::Reader::new(from))).await
     }
 
-    /// Opens one lane on a stream of gRPC.
-    async fn open_lane(&self, channel: &Channel, lane: usize) -> Result<Opened, String> {
-        let mut client = PeerClient::new(channel.clone())
+    /// Opens the control lane, a gRPC stream.
+    async fn open_control_lane(&self, channel: Channel) -> Result<Opened, String> {
+        let mut client = PeerClient::new(channel)
             .max_decoding_message_size(FRAME_LIMIT)
             .max_encoding_message_size(FRAME_LIMIT);
-        let answer = client.lane(Writer::new(self.lanes[lane].clone())).await;
+        let answer = client.lane(Writer::new(self.lanes[0].clone())).await;
         let stream = answer.map_err(|s| format!("refused: {}", cut(s.message())))?.into_inner();
-        self.greeted(lane, Frames::Grpc(stream)).await
+        self.greeted(0, Frames::Grpc(stream)).await
     }
 
     /// Reads the first frame of a lane, with the listener's hello in it.
@@ -366,8 +358,7 @@ impl Link {
                     }
                     Err(why) => break why,
                 },
-                // HTTP/2 looks after its connections itself.
-                _ = pings.tick(), if stream.is_framed() => {
+                _ = pings.tick() => {
                     if link.clock.boottime().since(heard) > link.patience {
                         break format!("no answer to pings on lane {lane} for {:?}", link.patience);
                     }

@@ -126,8 +126,6 @@ pub struct Transport {
     refusals: Mutex<HashMap<String, BootTime>>,
     /// No more lanes are taken.
     leaving: AtomicBool,
-    /// Its port takes lanes on connections of their own.
-    takes_lanes: AtomicBool,
     relief: Arc<Relief>,
     counters: Arc<Counters>,
 }
@@ -145,7 +143,6 @@ impl Transport {
             inbound: Mutex::default(),
             refusals: Mutex::default(),
             leaving: AtomicBool::new(false),
-            takes_lanes: AtomicBool::new(false),
             counters: Arc::default(),
         })
     }

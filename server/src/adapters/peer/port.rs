@@ -2,10 +2,7 @@
 //! no call is handed from thread to thread; and gRPC for the rest, which the network's serve, where no turn can hold it
 //! up.
 
-use std::{
-    io,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{io, sync::Arc};
 
 use futures::StreamExt as _;
 use millet_gateway::FIRST_BYTES;
@@ -69,7 +66,6 @@ impl Transport {
         let taking = ReceiverStream::new(lanes)
             .for_each_concurrent(WAITING, move |accepted| me.clone().take_lane(port.count(accepted)));
         self.world.spawner.spawn("peer lanes", Box::pin(taking));
-        self.takes_lanes.store(true, Ordering::Release);
         others.into()
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use millet_core::{
     Epoch, SessionId,
     control::{Rule, off},
-    store::{ImageStamp, Token, Version, Write},
+    store::{Token, Version, Write},
 };
 use millet_directory::{Acquired, leases::Acquisition};
 use millet_store::machine::{Op, OpResult};
@@ -300,8 +300,9 @@ impl State {
         let token = Token { epoch: act.epoch(), session: act.session };
         let Ok(stored) = self.store.open(grain(), SLOT, token) else { return self.end_activation(n, None) };
         let image = self.nodes[n].image.take().filter(|image| {
-            ImageStamp { epoch: image.epoch, version: Version(image.version) }
-                .fits(act.previous, stored.version)
+            // R23: the Move that granted this lease replaced the image's grant, and nothing was stored since.
+            off(Rule::R23)
+                || act.previous == Some(image.epoch.grant) && stored.version == Version(image.version)
         });
         let loaded = stored.value.as_ref().and_then(|v| v.first().copied()).unwrap_or_default();
         let memory = image.map_or(loaded, |image| image.memory);
