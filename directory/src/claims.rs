@@ -1,10 +1,19 @@
 //! The runtime's side of ownership: claims, giving up, waiting through a freeze. Drives `leases`.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    ops::{
+        ControlFlow,
+        ControlFlow::{Break, Continue},
+    },
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Outcome, SessionId, SessionLease, hash, limits,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Outcome, SessionId, SessionLease, hash,
+    lease::{Acquired, Holder, MetaError},
+    limits,
     model::Ownership,
 };
 use tokio::sync::oneshot;
@@ -12,9 +21,8 @@ use tokio::sync::oneshot;
 use crate::{
     cache::Route,
     directory::Directory,
-    leases::{AcquireId, Acquisition},
+    leases::AcquireId,
     locate::Target,
-    meta::{Holder, MetaError},
     owners::{Claim, HandedTo, Owner, Owners, Placement},
     placement::BACKOFF_MAX,
     shards::{ShardKey, Stage},
@@ -186,9 +194,8 @@ impl Directory {
                 "its lease is being handed back".to_owned()
             } else {
                 match self.ask(grain, &session).await {
-                    Asked::Claimed(claim) => return Ok(claim),
-                    Asked::Failed(error) => return Err(error),
-                    Asked::Again(why) => why,
+                    Break(claimed) => return claimed,
+                    Continue(why) => why,
                 }
             };
             if self.deps.clock.boottime() >= limit {
@@ -210,39 +217,36 @@ impl Directory {
         }
     }
 
-    /// Asks the metadata store for the grain's lease, once.
-    async fn ask(&self, grain: &GrainId, session: &Arc<SessionLease>) -> Asked {
+    /// Asks the metadata store for the grain's lease, once. `Continue` says why it must be asked again.
+    async fn ask(
+        &self,
+        grain: &GrainId,
+        session: &Arc<SessionLease>,
+    ) -> ControlFlow<Result<Claim, ErrorKind>, String> {
         let under_way = UnderWay::new(self, grain);
-        let answer = match self.deps.meta.acquire(grain, session.id()).await {
-            Ok(answer) => answer,
-            Err(error @ MetaError::Unavailable(_)) => return Asked::Again(error.to_string()),
-            Err(error @ (MetaError::SessionNotAlive(_) | MetaError::Refused(_))) => {
-                return Asked::Failed(ErrorKind::Unavailable { what: error.to_string() });
-            }
-        };
-        let meaning = self.leases.lock().acquire_answered(grain, under_way.id, session.id(), answer);
-        match meaning {
-            Acquisition::Use(grant) if self.is_leaving() => {
+        let answer = self.deps.meta.acquire(grain, session.id()).await;
+        let checked = |answer| self.leases.lock().acquire_answered(grain, under_way.id, session.id(), answer);
+        match answer.and_then(checked) {
+            Ok(Acquired::Granted(grant)) if self.is_leaving() => {
                 self.release(grain, session.id(), grant); // R30: adopt or release
-                Asked::Failed(moved(None))
+                Break(Err(moved(None)))
             }
-            Acquisition::Use(grant) => {
+            Ok(Acquired::Granted(grant)) => {
                 self.remember_own(grain, session.id(), grant);
-                Asked::Claimed(Claim { session: session.clone(), grant, shard: None })
+                Break(Ok(Claim { session: session.clone(), grant, shard: None }))
             }
-            Acquisition::AskAgain => {
-                Asked::Again("the lease was just given up or granted; asked again".into())
-            }
-            Acquisition::SessionOver => {
-                Asked::Failed(ErrorKind::Unavailable { what: format!("{} has ended", session.id()) })
-            }
-            Acquisition::Held(holder) => match self.view().session_state(holder.session) {
-                Standing::Ended => Asked::Again(format!("{} holds it and has just ended", holder.session)),
+            Ok(Acquired::Held(holder)) => match self.view().session_state(holder.session) {
+                Standing::Ended => Continue(format!("{} holds it and has just ended", holder.session)),
                 Standing::Alive(_) | Standing::Newer => {
                     self.routes.learn(grain, Route { session: holder.session, grant: holder.grant });
-                    Asked::Failed(moved(Some(holder)))
+                    Break(Err(moved(Some(holder))))
                 }
             },
+            Ok(Acquired::Retry) => Continue("the lease was just given up or granted; asked again".into()),
+            Err(MetaError::Unavailable(why)) => Continue(why),
+            Err(error @ (MetaError::SessionNotAlive(_) | MetaError::Refused(_))) => {
+                Break(Err(ErrorKind::Unavailable { what: error.to_string() }))
+            }
         }
     }
 
@@ -337,13 +341,6 @@ pub(crate) struct HandBack {
     grant: Grant,
     /// Who is to get the lease; `None` if it is only released.
     to: Option<Receiver>,
-}
-
-/// What one acquire led to.
-enum Asked {
-    Claimed(Claim),
-    Failed(ErrorKind),
-    Again(String),
 }
 
 /// Registers an acquire for as long as its answer may still come, dropped futures included (R1).

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError, SessionId,
-    limits, model::Ownership,
+    lease::Holder, limits, model::Ownership,
 };
 
 use crate::{
@@ -16,7 +16,6 @@ use crate::{
     claims::no_session,
     directory::Directory,
     locate::Target,
-    meta::Holder,
     peer::PeerId,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     view::Standing,

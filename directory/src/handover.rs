@@ -5,13 +5,14 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{
     BootTime, Grant, SessionId, SessionLease,
     control::{Point, reached},
+    lease::MetaError,
     limits,
     store::StoreError,
 };
 
 use crate::{
     directory::Directory,
-    meta::{MetaError, ShardAck},
+    meta::ShardAck,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     shards::{ShardEffect, ShardKey, Stage},
 };

@@ -16,6 +16,7 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered}
 use millet_core::{
     BootTime, Clock, Revision, SessionId, SessionLease,
     control::{Point, reached},
+    lease::MetaError,
     limits,
     model::{Keepalive, KeepaliveAnswer, NodeInfo, OpenSession, OpenedSession, WorkerLease},
 };
@@ -23,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::{
     keeper::{Effect, EndReason, Keeper, Report, To},
-    meta::{KeeperLink, MetaError},
+    meta::KeeperLink,
 };
 
 /// One request to a member is given up after this; a repeat under the same number is long under way.

@@ -10,26 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use millet_core::{
     GrainId, Grant, SessionId,
     control::{Rule, off},
+    lease::{Acquired, MetaError},
 };
-
-use crate::meta::{Acquired, Holder};
 
 /// Names one acquire under way.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct AcquireId(u64);
-
-/// What an answered acquire means here.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Acquisition {
-    /// The grant may be used.
-    Use(Grant),
-    /// It may not: it has been given up here (R1), or the store said Retry. Ask again.
-    AskAgain,
-    /// Someone else holds the grain.
-    Held(Holder),
-    /// The session it was asked for is over.
-    SessionOver,
-}
 
 /// The lease book of the current session.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -72,24 +58,23 @@ impl LeaseBook {
         AcquireId(id)
     }
 
-    /// The answer to an acquire that was sent under `session`.
+    /// Checks the answer to an acquire that was sent under `session`. A grant that was given up here becomes `Retry`
+    /// (R1): only a grant that this returns may be used.
     pub fn acquire_answered(
         &mut self,
         grain: &GrainId,
         id: AcquireId,
         session: SessionId,
         answer: Acquired,
-    ) -> Acquisition {
+    ) -> Result<Acquired, MetaError> {
         if self.session != Some(session) {
-            return Acquisition::SessionOver;
+            return Err(MetaError::SessionNotAlive(session));
         }
         let given_up = self.grains.get(grain).and_then(|p| p.given_up).filter(|_| !off(Rule::R1));
         self.acquire_ended(grain, id);
         match answer {
-            Acquired::Granted(grant) if given_up.is_some_and(|mark| grant <= mark) => Acquisition::AskAgain,
-            Acquired::Granted(grant) => Acquisition::Use(grant),
-            Acquired::Held(holder) => Acquisition::Held(holder),
-            Acquired::Retry => Acquisition::AskAgain,
+            Acquired::Granted(grant) if given_up.is_some_and(|mark| grant <= mark) => Ok(Acquired::Retry),
+            Acquired::Granted(_) | Acquired::Held(_) | Acquired::Retry => Ok(answer),
         }
     }
 

@@ -3,47 +3,10 @@
 
 use futures::stream::BoxStream;
 use millet_core::{
-    BoxFuture, GrainId, GrainType, Grant, NodeId, Revision, SessionId, ShardId,
+    BoxFuture, GrainId, GrainType, Grant, Revision, SessionId, ShardId,
+    lease::{Acquired, Holder, MetaError},
     model::{Keepalive, KeepaliveAnswer, OpenSession, OpenedSession, Watched},
 };
-
-/// Why the metadata store did not answer.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum MetaError {
-    /// No leader, no quorum, not reachable. Nothing is known about the outcome of writes; all of them
-    /// may be repeated.
-    #[error("{0}")]
-    Unavailable(String),
-    /// The session that asks is not alive.
-    #[error("session {0} is not alive")]
-    SessionNotAlive(SessionId),
-    /// The request itself is wrong (unknown type, mode differs, …).
-    #[error("{0}")]
-    Refused(String),
-}
-
-/// Who holds a grain.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Holder {
-    /// The holding session, alive as of the answer.
-    pub session: SessionId,
-    /// The node that holds that session.
-    pub node: NodeId,
-    /// The grant it holds.
-    pub grant: Grant,
-}
-
-/// The answer to an acquire: from an applied entry or a read-index read (R24).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Acquired {
-    /// The asking session holds the grain. May be a grant given before: check it against R1.
-    Granted(Grant),
-    /// Another living session does.
-    Held(Holder),
-    /// Ask again: this entry has already granted the grain (R24).
-    Retry,
-}
 
 /// What became of a shard acknowledgement.
 #[derive(Clone, PartialEq, Eq, Debug)]

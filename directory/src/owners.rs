@@ -5,10 +5,8 @@ use std::{future::ready, sync::Arc};
 
 use millet_core::{
     BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, Outcome, SessionId, SessionLease,
-    ShardId,
+    ShardId, lease::Holder,
 };
-
-use crate::meta::Holder;
 
 /// The right to run one grain, obtained before its activation starts.
 #[derive(Clone, Debug)]

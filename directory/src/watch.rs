@@ -5,13 +5,13 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt};
-
 use millet_core::{
     Revision,
     control::{Rule, off},
+    lease::MetaError,
 };
 
-use crate::{directory::Directory, meta::MetaError};
+use crate::directory::Directory;
 
 /// A stream that says nothing for this long is taken for half-open: the store's Ticks alone make it
 /// speak ten times a second.

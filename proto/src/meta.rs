@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millet_core::{
-    GrainId, GrainType, Grant, NodeId, Revision, SessionId, ShardId,
+    GrainType, Grant, NodeId, Revision, SessionId, ShardId,
+    lease::{Holder, Op, OpResult},
     model::{
         Change, Keepalive, KeepaliveAnswer, OpenSession, OpenedSession, SessionInfo, SessionState,
         ShardState, TypeRow, Verdict, ViewSnapshot, WatchEvent, Watched, WorkerLease,
@@ -13,104 +14,9 @@ use millet_core::{
 use crate::{
     WireError,
     common::{grain_type, millis},
-    required,
-    wire::{self, change, meta_op, meta_op_result, watch_response},
+    required, wire,
+    wire::{change, meta_op, meta_op_result, watch_response},
 };
-
-/// One thing a node asks of the metadata store; many travel in one request.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Op {
-    /// Asks for a grain's lease.
-    Acquire {
-        /// The grain whose lease is asked for.
-        grain: GrainId,
-        /// The session that asks for the lease.
-        session: SessionId,
-    },
-    /// Gives a lease back.
-    Release {
-        /// The grain whose lease is given up.
-        grain: GrainId,
-        /// The session that gives the lease up.
-        session: SessionId,
-        /// The grant given up.
-        grant: Grant,
-    },
-    /// Gives a lease up in favour of another session (R23).
-    Move {
-        /// The grain whose lease is given up.
-        grain: GrainId,
-        /// The session that gives the lease up.
-        session: SessionId,
-        /// The grant given up.
-        grant: Grant,
-        /// The session that is to get the lease.
-        to: SessionId,
-    },
-    /// Answers a revoke (R8).
-    AckShard {
-        /// The grain type that the shard belongs to.
-        ty: GrainType,
-        /// The shard that was asked back.
-        shard: ShardId,
-        /// The session that answers the revoke.
-        session: SessionId,
-        /// The grant given up, or kept.
-        grant: Grant,
-        /// False: the shard stays.
-        given_up: bool,
-    },
-    /// The session is leaving.
-    Drain {
-        /// The session that is leaving.
-        session: SessionId,
-    },
-    /// Ends the caller's own session, or that of a process that is proven dead (R18).
-    Close {
-        /// The session to end.
-        session: SessionId,
-        /// Whether the session's process has died.
-        died: bool,
-    },
-    /// The session that was leaving stays.
-    Undrain {
-        /// The session that stays.
-        session: SessionId,
-    },
-}
-
-/// The result of one [`Op`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum OpResult {
-    /// The asking session (after a move: the new one) holds the grain.
-    Granted {
-        /// The grant under which the session holds the grain.
-        grant: Grant,
-        /// Which replaced this one by a move (R23).
-        previous: Option<Grant>,
-    },
-    /// Another living session holds it.
-    Held(Held),
-    /// Ask again (R24).
-    Retry,
-    /// Done, or nothing left to do.
-    Done,
-    /// This session is not alive.
-    NotAlive(SessionId),
-    /// The request is wrong.
-    Refused(String),
-}
-
-/// Who holds a grain.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Held {
-    /// The session that holds the grain.
-    pub session: SessionId,
-    /// The node that holds that session.
-    pub node: NodeId,
-    /// The grant it holds.
-    pub grant: Grant,
-}
 
 fn grant(g: Option<wire::Grant>, field: &'static str) -> Result<Grant, WireError> {
     required(g, field).map(Grant::from)
@@ -185,16 +91,20 @@ impl TryFrom<wire::MetaOp> for Op {
     }
 }
 
-impl From<Held> for meta_op_result::Held {
-    fn from(h: Held) -> Self {
+impl From<Holder> for meta_op_result::Held {
+    fn from(h: Holder) -> Self {
         Self { session: h.session.0, node: h.node.0, grant: Some(h.grant.into()) }
     }
 }
 
-impl TryFrom<meta_op_result::Held> for Held {
+impl TryFrom<meta_op_result::Held> for Holder {
     type Error = WireError;
     fn try_from(h: meta_op_result::Held) -> Result<Self, WireError> {
-        Ok(Self { session: SessionId(h.session), node: NodeId(h.node), grant: grant(h.grant, "Held.grant")? })
+        Ok(Self {
+            session: SessionId(h.session),
+            node: NodeId(h.node),
+            grant: grant(h.grant, "Holder.grant")?,
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use millet_core::{
     BootTime, Epoch, GrainId, Key, PlatformError, SessionId,
     model::{NodeInfo, OpenSession, OpenedSession, SessionInfo, TypeDecl, Watched},
 };
-use millet_proto::{codec, common, meta, peer, state, status, wire};
+use millet_proto::{codec, common, peer, state, status, wire};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -116,8 +116,8 @@ proptest! {
 
     #[test]
     fn the_metadata_store(bytes in protobuf()) {
-        there_and_back::<wire::MetaOp, meta::Op>(&bytes);
-        there_and_back::<wire::MetaOpResult, meta::OpResult>(&bytes);
+        there_and_back::<wire::MetaOp, millet_core::lease::Op>(&bytes);
+        there_and_back::<wire::MetaOpResult, millet_core::lease::OpResult>(&bytes);
         there_and_back::<wire::OpenSessionRequest, WithCluster>(&bytes);
         there_and_back::<wire::OpenSessionResponse, OpenedSession>(&bytes);
         there_and_back::<wire::WatchResponse, Watched>(&bytes);

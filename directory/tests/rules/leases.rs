@@ -3,8 +3,8 @@
 
 use millet_core::{GrainId, GrainType, Grant, NodeId, SessionId};
 use millet_directory::{
-    Acquired, Holder,
-    leases::{AcquireId, Acquisition, LeaseBook},
+    Acquired, Holder, MetaError,
+    leases::{AcquireId, LeaseBook},
 };
 use proptest::prelude::*;
 
@@ -31,11 +31,11 @@ fn r1_a_queued_release_kills_its_grant_before_it_is_sent() {
     assert!(book.give_up(&grain(), S1, grant(1)));
     let id = book.acquire_sent(&grain());
     let meaning = book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(1)));
-    assert_eq!(meaning, Acquisition::AskAgain);
+    assert_eq!(meaning, Ok(Acquired::Retry));
     book.hand_back_answered(&grain(), S1);
     let id = book.acquire_sent(&grain());
     let meaning = book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(9)));
-    assert_eq!(meaning, Acquisition::Use(grant(9)));
+    assert_eq!(meaning, Ok(Acquired::Granted(grant(9))));
 }
 
 /// R1, second schedule: the acquire overtakes the release, whose answer comes first: the mark outlives that answer,
@@ -47,7 +47,7 @@ fn r1_the_mark_is_kept_until_every_earlier_acquire_is_answered() {
     let overtakes = book.acquire_sent(&grain());
     book.hand_back_answered(&grain(), S1);
     let meaning = book.acquire_answered(&grain(), overtakes, S1, Acquired::Granted(grant(1)));
-    assert_eq!(meaning, Acquisition::AskAgain);
+    assert_eq!(meaning, Ok(Acquired::Retry));
     assert_eq!(book.hand_backs(), 0);
 }
 
@@ -57,7 +57,7 @@ fn the_book_holds_only_grains_with_requests_under_way() {
     let mut book = book();
     let empty = format!("{book:?}");
     let id = book.acquire_sent(&grain());
-    book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(1)));
+    book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(1))).expect("the session lives");
     book.give_up(&grain(), S1, grant(1));
     book.hand_back_answered(&grain(), S1);
     assert_eq!(format!("{book:?}").split("counter").next(), empty.split("counter").next());
@@ -80,7 +80,7 @@ fn r12_a_grant_of_an_ended_session_is_refused() {
     let id = book.acquire_sent(&grain());
     book.session(Some(S2));
     let meaning = book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(5)));
-    assert_eq!(meaning, Acquisition::SessionOver);
+    assert_eq!(meaning, Err(MetaError::SessionNotAlive(S1)));
 }
 
 /// R12: the end of a session may be heard twice, from the keeper and from the watch, and the second time
@@ -92,11 +92,11 @@ fn r12_a_late_end_of_the_last_session_leaves_the_next_one_alone() {
     book.ended(S1);
     let id = book.acquire_sent(&grain());
     let meaning = book.acquire_answered(&grain(), id, S2, Acquired::Granted(grant(9)));
-    assert_eq!(meaning, Acquisition::Use(grant(9)));
+    assert_eq!(meaning, Ok(Acquired::Granted(grant(9))));
     book.ended(S2);
     let id = book.acquire_sent(&grain());
     let meaning = book.acquire_answered(&grain(), id, S2, Acquired::Granted(grant(10)));
-    assert_eq!(meaning, Acquisition::SessionOver);
+    assert_eq!(meaning, Err(MetaError::SessionNotAlive(S2)));
 }
 
 /// A lease that the store says is ours, though nobody here remembers it, is adopted.
@@ -108,7 +108,7 @@ fn r30_a_forgotten_lease_is_adopted() {
     let id = book.acquire_sent(&grain());
     assert_eq!(
         book.acquire_answered(&grain(), id, S1, Acquired::Granted(grant(3))),
-        Acquisition::Use(grant(3))
+        Ok(Acquired::Granted(grant(3)))
     );
 }
 
@@ -190,7 +190,7 @@ proptest! {
                     Reply::Acquired(n, id, answer) => {
                         let meaning = books[n].acquire_answered(&grain(), id, sessions[n], answer);
                         // One activation per node: the catalog asks for one claim at a time.
-                        if let (Acquisition::Use(g), None) = (meaning, running[n]) { running[n] = Some(g); }
+                        if let (Ok(Acquired::Granted(g)), None) = (meaning, running[n]) { running[n] = Some(g); }
                     }
                     Reply::Released(n) => {
                         answered_releases[n] += 1;
@@ -229,10 +229,10 @@ fn r1_a_grant_stays_dead_for_each_of_several_acquires_from_before_its_release() 
     let mut book = book();
     let [first, later @ ..] = [(); 3].map(|()| book.acquire_sent(&grain()));
     let granted = Acquired::Granted(grant(1));
-    assert_eq!(book.acquire_answered(&grain(), first, S1, granted), Acquisition::Use(grant(1)));
+    assert_eq!(book.acquire_answered(&grain(), first, S1, granted), Ok(Acquired::Granted(grant(1))));
     book.give_up(&grain(), S1, grant(1));
     book.hand_back_answered(&grain(), S1);
     for id in later {
-        assert_eq!(book.acquire_answered(&grain(), id, S1, granted), Acquisition::AskAgain);
+        assert_eq!(book.acquire_answered(&grain(), id, S1, granted), Ok(Acquired::Retry));
     }
 }

@@ -1,7 +1,9 @@
 //! Every form of the metadata contract comes back from the wire as it went.
 
 use millet_core::{
-    Key, KeyKind, limits,
+    Key, KeyKind,
+    lease::Holder,
+    limits,
     model::{NodeInfo, Ownership},
 };
 
@@ -30,7 +32,7 @@ fn every_operation_and_result_survives_the_wire() {
     }
     let results = [
         OpResult::Granted { grant: G, previous: Some(Grant::default()) },
-        OpResult::Held(Held { session, node: NodeId(2), grant: G }),
+        OpResult::Held(Holder { session, node: NodeId(2), grant: G }),
         OpResult::Retry,
         OpResult::Done,
         OpResult::NotAlive(session),

@@ -7,7 +7,7 @@ use millet_core::model::{Keepalive, KeepaliveAnswer, OpenSession, OpenedSession}
 use millet_proto::wire::{self, meta_client::MetaClient as Wire};
 
 use super::{
-    ClientError,
+    MetaError,
     road::{Failure, Road},
 };
 use crate::Dial;
@@ -37,7 +37,7 @@ impl KeeperClient {
     /// incarnation and attempt is harmless (R7).
     ///
     /// Cancel safety: dropped, the session may have been opened; it expires by itself.
-    pub async fn open(&self, open: OpenSession) -> Result<OpenedSession, ClientError> {
+    pub async fn open(&self, open: OpenSession) -> Result<OpenedSession, MetaError> {
         let mut request = wire::OpenSessionRequest::from(open);
         request.cluster = self.road.cluster.to_string();
         request.at = self.road.dial.book().own();
@@ -69,11 +69,7 @@ impl KeeperClient {
     /// Sends a keepalive to one member, by position; it passes it on to the leader it knows.
     ///
     /// Cancel safety: dropped, the keepalive may still renew; the answer is lost.
-    pub async fn keepalive(
-        &self,
-        member: usize,
-        keepalive: Keepalive,
-    ) -> Result<KeepaliveAnswer, ClientError> {
+    pub async fn keepalive(&self, member: usize, keepalive: Keepalive) -> Result<KeepaliveAnswer, MetaError> {
         let mut request = wire::KeepaliveRequest::from(keepalive);
         request.cluster = self.road.cluster.to_string();
         request.at = self.road.dial.book().own();

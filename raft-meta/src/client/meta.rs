@@ -8,24 +8,20 @@ use std::{
     time::Duration,
 };
 
-use futures::{
-    StreamExt,
-    stream::{self, BoxStream},
+use futures::{StreamExt, stream, stream::BoxStream};
+use millet_core::{
+    BoxFuture, GrainId, GrainType, Grant, Revision, SessionId, ShardId,
+    lease::{Acquired, Holder, Op, OpResult},
+    model::Watched,
 };
-use millet_core::{BoxFuture, GrainId, GrainType, Grant, Revision, SessionId, ShardId, model::Watched};
-pub use millet_proto::meta::Held;
-use millet_proto::{
-    meta::{Op, OpResult},
-    wire::{self, meta_client::MetaClient as Wire},
-};
+use millet_proto::{wire, wire::meta_client::MetaClient as Wire};
 
 use super::{
-    ClientError, ClientOptions,
+    ClientOptions, MetaError,
     batch::{Batcher, Request},
     road::{ATTEMPT, Failure, Road},
 };
-use crate::AddressBook;
-use crate::service::BEHIND_HEADER;
+use crate::{AddressBook, service::BEHIND_HEADER};
 
 /// A watch that is silent for so long (members speak every second) has lost its member.
 const WATCH_SILENCE: Duration = Duration::from_secs(3);
@@ -33,22 +29,6 @@ const WATCH_SILENCE: Duration = Duration::from_secs(3);
 const WATCH_BYTES: usize = 64 * 1024 * 1024;
 /// A watch that has found a member which is behind waits this long for each other one.
 const FOR_BETTER: Duration = Duration::from_millis(100);
-
-/// The answer to an acquire: from an applied entry (R24).
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Acquired {
-    /// The asking session holds the grain. May be a grant given before: check it against R1.
-    Granted {
-        /// The grant under which the session holds the grain.
-        grant: Grant,
-        /// Which replaced this one by a move (R23).
-        previous: Option<Grant>,
-    },
-    /// Another living session does.
-    Held(Held),
-    /// Ask again (R24).
-    Retry,
-}
 
 /// How the cluster stands, as one member sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -92,7 +72,7 @@ pub struct MemberRow {
 }
 
 /// A stream of changes; see [`MetaClient::watch`].
-pub type Watch = BoxStream<'static, Result<Watched, ClientError>>;
+pub type Watch = BoxStream<'static, Result<Watched, MetaError>>;
 
 /// The metadata store. Cheap to clone; its tasks end with the last clone.
 ///
@@ -116,40 +96,22 @@ impl MetaClient {
         Self { road, ops, lookups, watches: Arc::default() }
     }
 
-    async fn op(&self, op: Op) -> Result<OpResult, ClientError> {
-        match self.ops.ask(op).await? {
-            OpResult::NotAlive(session) => Err(ClientError::SessionNotAlive(session)),
-            OpResult::Refused(why) => Err(ClientError::Refused(why)),
-            other => Ok(other),
-        }
-    }
-
-    async fn done(&self, op: Op) -> Result<(), ClientError> {
-        match self.op(op).await? {
+    async fn done(&self, op: Op) -> Result<(), MetaError> {
+        match self.ops.ask(op).await?.accepted()? {
             OpResult::Retry => {
-                Err(ClientError::Unavailable("metadata store: busy with this grain, repeat".into()))
+                Err(MetaError::Unavailable("metadata store: busy with this grain, repeat".into()))
             }
             _ => Ok(()),
         }
     }
 
     /// Asks for a grain's lease.
-    pub async fn acquire(&self, grain: &GrainId, session: SessionId) -> Result<Acquired, ClientError> {
-        match self.op(Op::Acquire { grain: grain.clone(), session }).await? {
-            OpResult::Granted { grant, previous } => Ok(Acquired::Granted { grant, previous }),
-            OpResult::Held(held) => Ok(Acquired::Held(held)),
-            OpResult::Retry => Ok(Acquired::Retry),
-            OpResult::Done | OpResult::NotAlive(_) | OpResult::Refused(_) => Err(unfit()),
-        }
+    pub async fn acquire(&self, grain: &GrainId, session: SessionId) -> Result<Acquired, MetaError> {
+        self.ops.ask(Op::Acquire { grain: grain.clone(), session }).await?.acquired()
     }
 
     /// Gives a lease back; the caller has marked the grant as given up (R1). Done also if it was gone.
-    pub async fn release(
-        &self,
-        grain: &GrainId,
-        session: SessionId,
-        grant: Grant,
-    ) -> Result<(), ClientError> {
+    pub async fn release(&self, grain: &GrainId, session: SessionId, grant: Grant) -> Result<(), MetaError> {
         self.done(Op::Release { grain: grain.clone(), session, grant }).await
     }
 
@@ -161,23 +123,23 @@ impl MetaClient {
         session: SessionId,
         grant: Grant,
         to: SessionId,
-    ) -> Result<Option<Held>, ClientError> {
+    ) -> Result<Option<Holder>, MetaError> {
         // Raw: the receiver's end is told like the own one.
         match self.ops.ask(Op::Move { grain: grain.clone(), session, grant, to }).await? {
-            OpResult::NotAlive(ended) if ended == session => Err(ClientError::SessionNotAlive(ended)),
-            OpResult::Refused(why) => Err(ClientError::Refused(why)),
+            OpResult::NotAlive(ended) if ended == session => Err(MetaError::SessionNotAlive(ended)),
+            OpResult::Refused(why) => Err(MetaError::Refused(why)),
             OpResult::Held(held) => Ok(Some(held)),
             // The grant names no node: the lookup does.
             OpResult::Granted { .. } => self.lookup(grain).await,
             OpResult::Retry => {
-                Err(ClientError::Unavailable("metadata store: busy with this grain, repeat".into()))
+                Err(MetaError::Unavailable("metadata store: busy with this grain, repeat".into()))
             }
             OpResult::Done | OpResult::NotAlive(_) => Ok(None),
         }
     }
 
     /// Who holds the grain, by a read-index read.
-    pub async fn lookup(&self, grain: &GrainId) -> Result<Option<Held>, ClientError> {
+    pub async fn lookup(&self, grain: &GrainId) -> Result<Option<Holder>, MetaError> {
         self.lookups.ask(grain.clone()).await
     }
 
@@ -189,27 +151,27 @@ impl MetaClient {
         session: SessionId,
         grant: Grant,
         given_up: bool,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), MetaError> {
         self.done(Op::AckShard { ty: ty.clone(), shard, session, grant, given_up }).await
     }
 
     /// Says that the session is leaving.
-    pub async fn drain(&self, session: SessionId) -> Result<(), ClientError> {
+    pub async fn drain(&self, session: SessionId) -> Result<(), MetaError> {
         self.done(Op::Drain { session }).await
     }
 
     /// Takes [`MetaClient::drain`] back: the session may be chosen again.
-    pub async fn undrain(&self, session: SessionId) -> Result<(), ClientError> {
+    pub async fn undrain(&self, session: SessionId) -> Result<(), MetaError> {
         self.done(Op::Undrain { session }).await
     }
 
     /// Ends the caller's own session, after its last turn has ended and its fence is set (R18).
-    pub async fn close(&self, session: SessionId) -> Result<(), ClientError> {
+    pub async fn close(&self, session: SessionId) -> Result<(), MetaError> {
         self.done(Op::Close { session, died: false }).await
     }
 
     /// Ends the session of a process that is proven dead (R18). Its node counts as one that died (R27).
-    pub async fn close_dead(&self, session: SessionId) -> Result<(), ClientError> {
+    pub async fn close_dead(&self, session: SessionId) -> Result<(), MetaError> {
         self.done(Op::Close { session, died: true }).await
     }
 
@@ -219,7 +181,7 @@ impl MetaClient {
     /// yet be cut off from the others.
     ///
     /// Cancel safety: dropping the future or the stream ends the watch.
-    pub async fn watch(&self, from: Revision) -> Result<Watch, ClientError> {
+    pub async fn watch(&self, from: Revision) -> Result<Watch, MetaError> {
         let mut why = Failure::NotDone("no metadata members are configured".into());
         let begun = self.watches.fetch_add(1, Ordering::Relaxed);
         let mut behind = None;
@@ -244,7 +206,7 @@ impl MetaClient {
     }
 
     /// How the cluster stands, from the first member that answers.
-    pub async fn status(&self) -> Result<ClusterStatus, ClientError> {
+    pub async fn status(&self) -> Result<ClusterStatus, MetaError> {
         let mut why = Failure::NotDone("no metadata members are configured".into());
         for member in self.road.around(self.road.leader()) {
             match status_of(&self.road, member).await {
@@ -256,13 +218,9 @@ impl MetaClient {
     }
 
     /// How the cluster stands, from one member, by position.
-    pub async fn status_of(&self, member: usize) -> Result<ClusterStatus, ClientError> {
+    pub async fn status_of(&self, member: usize) -> Result<ClusterStatus, MetaError> {
         Ok(status_of(&self.road, member).await?)
     }
-}
-
-fn unfit() -> ClientError {
-    ClientError::Unavailable("metadata store: an answer that does not fit the question".into())
 }
 
 async fn status_of(road: &Road, member: usize) -> Result<ClusterStatus, Failure> {
@@ -331,7 +289,7 @@ struct Ops(Arc<Road>);
 
 impl Request for Ops {
     type Op = Op;
-    type Answer = Result<OpResult, ClientError>;
+    type Answer = Result<OpResult, MetaError>;
 
     fn weight(_: &Op) -> usize {
         0
@@ -363,7 +321,7 @@ struct Lookups(Arc<Road>);
 
 impl Request for Lookups {
     type Op = GrainId;
-    type Answer = Result<Option<Held>, ClientError>;
+    type Answer = Result<Option<Holder>, MetaError>;
 
     fn weight(_: &GrainId) -> usize {
         0
@@ -383,7 +341,7 @@ impl Request for Lookups {
             let answer =
                 answered(&self.0, member, tokio::time::timeout(limit, client.lookup(request)).await)?;
             let held = |r: wire::LookupResult| {
-                r.held.map(Held::try_from).transpose().map_err(|e| Failure::unreadable(e).into())
+                r.held.map(Holder::try_from).transpose().map_err(|e| Failure::unreadable(e).into())
             };
             Ok(answer.results.into_iter().map(held).collect())
         })

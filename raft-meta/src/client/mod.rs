@@ -10,10 +10,11 @@ mod steer;
 
 use std::sync::Arc;
 
-use millet_core::{SessionId, world::Spawner};
+use millet_core::world::Spawner;
 
 pub use keeper::KeeperClient;
-pub use meta::{Acquired, ClusterStatus, GroupStatus, Held, MemberRow, MetaClient, Watch};
+pub use meta::{ClusterStatus, GroupStatus, MemberRow, MetaClient, Watch};
+pub use millet_core::lease::{Acquired, MetaError};
 pub(crate) use road::never_connected;
 pub use state::StateClient;
 pub use steer::{Moving, SteerClient};
@@ -31,18 +32,4 @@ pub struct ClientOptions {
     pub dial: Dial,
     /// Runs the client's tasks; they end when the client is dropped.
     pub spawner: Arc<dyn Spawner>,
-}
-
-/// Why the metadata members did not do what was asked.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ClientError {
-    /// No leader, no quorum, nobody reachable. The outcome of writes is not known; all may be repeated.
-    #[error("{0}")]
-    Unavailable(String),
-    /// The session that asks is not alive.
-    #[error("session {0} is not alive")]
-    SessionNotAlive(SessionId),
-    /// The request is wrong: another cluster, an unknown type, a mode that differs.
-    #[error("{0}")]
-    Refused(String),
 }

@@ -5,7 +5,7 @@ use std::{error::Error as _, sync::Arc, time::Duration};
 use parking_lot::{Mutex, MutexGuard};
 use tonic::{Code, Status, metadata::MetadataMap, transport::Channel};
 
-use super::ClientError;
+use super::MetaError;
 use crate::{
     Dial,
     raft::is_somebody_else,
@@ -57,7 +57,7 @@ impl Failure {
     }
 }
 
-impl From<Failure> for ClientError {
+impl From<Failure> for MetaError {
     fn from(f: Failure) -> Self {
         match f {
             Failure::NotDone(text) | Failure::Maybe(text) => {

@@ -8,7 +8,7 @@ use millet_proto::{
 use tonic::{Response, Status, transport::Channel};
 
 use super::{
-    ClientError,
+    MetaError,
     road::{Failure, Road, backoff, patience},
 };
 use crate::Dial;
@@ -46,7 +46,7 @@ impl SteerClient {
     /// The leader forgets it with its leadership: repeat until the session has ended.
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown; repeating is safe.
-    pub async fn evict(&self, session: SessionId, only_check: bool) -> Result<u64, ClientError> {
+    pub async fn evict(&self, session: SessionId, only_check: bool) -> Result<u64, MetaError> {
         let cluster = self.road.cluster.to_string();
         let message = wire::EvictSessionRequest { cluster, forwarded: false, session: session.0, only_check };
         let send = move |channel| -> Sent<wire::EvictedSession> {
@@ -65,7 +65,7 @@ impl SteerClient {
         shard: ShardId,
         to: SessionId,
         only_check: bool,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), MetaError> {
         let message = wire::SteerShardRequest {
             cluster: self.road.cluster.to_string(),
             forwarded: false,
@@ -91,7 +91,7 @@ impl SteerClient {
         shard: ShardId,
         to: Option<SessionId>,
         only_check: bool,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), MetaError> {
         let message = wire::SteerPinRequest {
             cluster: self.road.cluster.to_string(),
             forwarded: false,
@@ -115,7 +115,7 @@ impl SteerClient {
         node: String,
         changes: Vec<LabelChange>,
         only_check: bool,
-    ) -> Result<(), ClientError> {
+    ) -> Result<(), MetaError> {
         let cluster = self.road.cluster.to_string();
         let message = wire::SteerLabelRequest { cluster, forwarded: false, node, changes, only_check };
         let send = move |channel| -> Sent<wire::SteeredLabel> {
@@ -129,7 +129,7 @@ impl SteerClient {
     /// which these would be. None: nothing is uneven, or what is left cannot be moved now.
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown; a repetition evens out what is left.
-    pub async fn rebalance(&self, max_moves: u32, only_check: bool) -> Result<Vec<Moving>, ClientError> {
+    pub async fn rebalance(&self, max_moves: u32, only_check: bool) -> Result<Vec<Moving>, MetaError> {
         let cluster = self.road.cluster.to_string();
         let message = wire::SteerRebalanceRequest { cluster, forwarded: false, max_moves, only_check };
         let send = move |channel| -> Sent<wire::SteeredRebalance> {
@@ -137,7 +137,7 @@ impl SteerClient {
             Box::pin(async move { Wire::new(channel).rebalance(message).await })
         };
         let moving = |m: wire::steered_rebalance::Move| {
-            let ty = GrainType::new(&m.r#type).map_err(|e| ClientError::Unavailable(e.to_string()))?;
+            let ty = GrainType::new(&m.r#type).map_err(|e| MetaError::Unavailable(e.to_string()))?;
             Ok(Moving { ty, shard: ShardId(m.shard), from: SessionId(m.from), to: SessionId(m.to) })
         };
         self.ask(send, false).await?.moves.into_iter().map(moving).collect()
@@ -148,7 +148,7 @@ impl SteerClient {
         &self,
         send: impl Fn(Channel) -> Sent<T> + Send,
         may_repeat: bool,
-    ) -> Result<T, ClientError> {
+    ) -> Result<T, MetaError> {
         let mut last = Failure::late();
         for n in 1..=ATTEMPTS {
             let member = self.road.leader();

@@ -1,13 +1,13 @@
 //! What people ask a member: who holds what, and what happened. All of it as this member has applied it,
 //! which may be behind; nothing here decides anything.
 
-use millet_core::{GrainId, GrainType, NodeId, Revision, SessionId, ShardId};
+use millet_core::{GrainId, GrainType, NodeId, Revision, SessionId, ShardId, lease::Holder};
 use tokio::sync::watch;
 
 use super::Member;
 use crate::{
     history::{Kinds, LeaseHistory, Page, Since},
-    machine::{Labels, LeaseHolder, LeaseKey, Pin},
+    machine::{Labels, LeaseKey, Pin},
 };
 
 /// Leases of one session and type.
@@ -42,7 +42,7 @@ pub struct Holders {
     /// As of this entry.
     pub revision: Revision,
     /// One a grain, in the order in which they were asked for.
-    pub holders: Vec<Option<LeaseHolder>>,
+    pub holders: Vec<Option<Holder>>,
 }
 
 /// Which shards are pinned, and which nodes labelled.

@@ -4,13 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::BoxStream};
 use millet_core::{
-    GrainId, SessionId, limits,
+    GrainId, SessionId,
+    lease::Op,
+    limits,
     model::{Keepalive, OpenSession, OpenedSession},
 };
 use millet_proto::{
-    WireError,
-    meta::{Held, Op, OpResult},
-    wire::{self, meta_client::MetaClient, meta_server::Meta},
+    WireError, wire,
+    wire::{meta_client::MetaClient, meta_server::Meta},
 };
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, metadata::MetadataValue};
@@ -22,8 +23,8 @@ use super::{
     watch::{News, watch},
 };
 use crate::{
-    Process,
-    machine::{self, Command, DEATHS_LEVEL, LeaseKey, Reply, Secret},
+    Process, machine,
+    machine::{Command, DEATHS_LEVEL, LeaseKey, Reply, Secret},
     member::{KeepaliveIn, Running, Shared},
 };
 
@@ -93,17 +94,6 @@ fn to_machine(op: Op, secret: &Secret, level: u32) -> machine::Op {
     }
 }
 
-fn from_machine(result: machine::OpResult) -> OpResult {
-    match result {
-        machine::OpResult::Granted { grant, previous } => OpResult::Granted { grant, previous },
-        machine::OpResult::Held { session, node, grant } => OpResult::Held(Held { session, node, grant }),
-        machine::OpResult::Retry => OpResult::Retry,
-        machine::OpResult::Done => OpResult::Done,
-        machine::OpResult::NotAlive { session } => OpResult::NotAlive(session),
-        machine::OpResult::Refused { why } => OpResult::Refused(why),
-    }
-}
-
 async fn open(
     running: &Running,
     request: wire::OpenSessionRequest,
@@ -161,9 +151,9 @@ async fn batch(running: &Running, ops: Vec<wire::MetaOp>) -> Result<wire::MetaBa
         .collect::<Result<Vec<_>, _>>()
         .map_err(bad)?;
     match propose(running, &Command::Batch(ops)).await? {
-        Reply::Batch(results) => Ok(wire::MetaBatchResponse {
-            results: results.into_iter().map(|r| from_machine(r).into()).collect(),
-        }),
+        Reply::Batch(results) => {
+            Ok(wire::MetaBatchResponse { results: results.into_iter().map(Into::into).collect() })
+        }
         Reply::Refused(why) => Err(Status::failed_precondition(why)),
         other => Err(unfit(&other)),
     }
@@ -179,10 +169,7 @@ async fn lookup(running: &Running, grains: Vec<wire::GrainId>) -> Result<wire::L
     })?;
     let secret = secret(running)?;
     let machine = running.machine.read();
-    let held = |grain: &GrainId| {
-        let holder = machine.holder(LeaseKey::of(&secret, grain))?;
-        Some(Held { session: holder.session, node: holder.node, grant: holder.grant }.into())
-    };
+    let held = |grain: &GrainId| machine.holder(LeaseKey::of(&secret, grain)).map(Into::into);
     Ok(wire::LookupResponse {
         results: grains.iter().map(|g| wire::LookupResult { held: held(g) }).collect(),
     })

@@ -19,7 +19,7 @@ use millet_proto::wire;
 use millet_raft_meta::{
     EngineKind,
     backup::{NewMember, Recovered, force_new_cluster, restore, verify},
-    client::{Acquired, ClientError},
+    client::{Acquired, MetaError},
 };
 use millet_testkit::{SeededEntropy, StdThreads, until_async, until_some};
 
@@ -147,7 +147,7 @@ async fn r16_holds(
     assert_eq!(first, Acquired::Retry, "{first:?}");
     let granted = loop {
         assert_eq!(renew(&keeper, &mut held).await, Verdict::Renewed);
-        if let Acquired::Granted { grant, .. } = meta.acquire(&player(1), held.session).await.unwrap() {
+        if let Acquired::Granted(grant) = meta.acquire(&player(1), held.session).await.unwrap() {
             break grant;
         }
         assert!(quiet.elapsed() < LIMIT, "nothing is granted at all");
@@ -190,7 +190,7 @@ async fn r16_holds(
     let options = millet_raft_meta::client::ClientOptions { cluster: old.to_owned(), ..new.options() };
     let refused = millet_raft_meta::client::MetaClient::new(&options).status().await.unwrap_err();
     assert!(
-        matches!(&refused, ClientError::Refused(why) if why.contains(old) && why.contains(&made.cluster)),
+        matches!(&refused, MetaError::Refused(why) if why.contains(old) && why.contains(&made.cluster)),
         "{refused}"
     );
 }

@@ -8,7 +8,7 @@ use millet_core::{
     model::{ShardState, Verdict, Watched},
 };
 use millet_raft_meta::{
-    client::{Acquired, ClientError, MetaClient, SteerClient},
+    client::{Acquired, MetaClient, MetaError, SteerClient},
     history::{Became, Cause, Kind, LeaseChange, Since, What},
 };
 use millet_testkit::{until_async, until_some};
@@ -19,7 +19,7 @@ const TTL: Duration = Duration::from_secs(2);
 
 async fn acquired(meta: &MetaClient, n: u64, session: SessionId) -> Grant {
     let granted = async || match meta.acquire(&player(n), session).await {
-        Ok(Acquired::Granted { grant, .. }) => Some(grant),
+        Ok(Acquired::Granted(grant)) => Some(grant),
         _ => None,
     };
     until_some("a grant", granted, LIMIT).await
@@ -114,7 +114,7 @@ async fn r18_an_evicted_session_ends_when_its_time_is_over() {
     });
     assert!(told, "{page:?}");
     let again = steer(&cluster, follower).evict(out.session, false).await;
-    assert!(matches!(&again, Err(ClientError::Refused(why)) if why.contains("has ended")), "{again:?}");
+    assert!(matches!(&again, Err(MetaError::Refused(why)) if why.contains("has ended")), "{again:?}");
     cluster.end().await;
 }
 
@@ -185,7 +185,7 @@ async fn r8_a_shard_is_moved_when_its_owner_has_given_it_up() {
     let refused = async |ty: &str, shard, to| {
         let ty = GrainType::new(ty).unwrap();
         match follower.move_shard(&ty, ShardId(shard), to, false).await {
-            Err(ClientError::Refused(why)) => why,
+            Err(MetaError::Refused(why)) => why,
             other => panic!("{other:?}"),
         }
     };

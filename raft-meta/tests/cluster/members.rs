@@ -29,7 +29,7 @@ const TTL: Duration = Duration::from_secs(4);
 
 async fn acquired(meta: &MetaClient, n: u64, session: millet_core::SessionId) -> millet_core::Grant {
     let granted = async || match meta.acquire(&player(n), session).await {
-        Ok(Acquired::Granted { grant, .. }) => Some(grant),
+        Ok(Acquired::Granted(grant)) => Some(grant),
         _ => None,
     };
     until_some("a grant", granted, LIMIT).await
@@ -41,9 +41,7 @@ async fn leases_are_granted_held_and_released_over_the_wire() {
     let cluster = Cluster::of(3, Settings::default()).await;
     let (keeper, meta) = (cluster.keeper(), cluster.meta());
     let (a, b) = (open(&keeper, 1, TTL).await, open(&keeper, 2, TTL).await);
-    let Acquired::Granted { grant, .. } = meta.acquire(&player(1), a.session).await.unwrap() else {
-        panic!("free")
-    };
+    let Acquired::Granted(grant) = meta.acquire(&player(1), a.session).await.unwrap() else { panic!("free") };
     let Acquired::Held(held) = meta.acquire(&player(1), b.session).await.unwrap() else {
         panic!("held by a")
     };
@@ -51,7 +49,7 @@ async fn leases_are_granted_held_and_released_over_the_wire() {
     assert_eq!(meta.lookup(&player(1)).await.unwrap().map(|h| h.session), Some(a.session));
     meta.release(&player(1), a.session, grant).await.unwrap();
     assert_eq!(meta.lookup(&player(1)).await.unwrap(), None);
-    let Acquired::Granted { grant: second, .. } = meta.acquire(&player(1), b.session).await.unwrap() else {
+    let Acquired::Granted(second) = meta.acquire(&player(1), b.session).await.unwrap() else {
         panic!("free")
     };
     assert!(second > grant);
@@ -112,8 +110,7 @@ async fn a_silent_session_expires_after_its_ttl() {
     let renewed = Instant::now();
     assert_eq!(renew(&keeper, &mut silent).await, Verdict::Renewed);
     acquired(&meta, 1, silent.session).await;
-    let free =
-        async || matches!(meta.acquire(&player(1), lively.session).await, Ok(Acquired::Granted { .. }));
+    let free = async || matches!(meta.acquire(&player(1), lively.session).await, Ok(Acquired::Granted(_)));
     until_async("the silent session's grain is free", free, LIMIT).await;
     let after = renewed.elapsed();
     assert!(after >= ttl, "ended {after:?} after the renewal, before its TTL");

@@ -241,7 +241,7 @@ impl One {
         for n in 0..3 {
             let grain = life * 10 + n;
             let granted = async || match self.meta.acquire(&player(grain), session).await {
-                Ok(Acquired::Granted { grant, .. }) => Some(grant),
+                Ok(Acquired::Granted(grant)) => Some(grant),
                 _ => None,
             };
             let grant = until_some("a lease", granted, LIMIT).await;

@@ -120,11 +120,7 @@ impl LocalMeta {
     fn op(&self, op: Op) -> Result<OpResult, MetaError> {
         let mut inner = self.inner.lock();
         match self.apply(&mut inner, Command::Batch(vec![op])) {
-            Reply::Batch(mut results) if results.len() == 1 => match results.remove(0) {
-                OpResult::NotAlive { session } => Err(MetaError::SessionNotAlive(session)),
-                OpResult::Refused { why } => Err(MetaError::Refused(why)),
-                other => Ok(other),
-            },
+            Reply::Batch(mut results) if results.len() == 1 => results.remove(0).accepted(),
             other => Err(MetaError::Unavailable(format!("unexpected reply {other:?}"))),
         }
     }
@@ -159,11 +155,7 @@ impl Meta for LocalMeta {
         session: SessionId,
     ) -> BoxFuture<'a, Result<Acquired, MetaError>> {
         let op = Op::Acquire { key: self.key(grain), ty: grain.ty.id(), session };
-        ready(self.op(op).map(|result| match result {
-            OpResult::Granted { grant, .. } => Acquired::Granted(grant),
-            OpResult::Held { session, node, grant } => Acquired::Held(Holder { session, node, grant }),
-            _ => Acquired::Retry,
-        }))
+        ready(self.op(op).and_then(OpResult::acquired))
     }
 
     fn release<'a>(
@@ -244,8 +236,7 @@ fn revision_of(watched: &Watched) -> Revision {
 
 impl LocalMeta {
     fn holder(&self, key: LeaseKey) -> Option<Holder> {
-        let holder = self.inner.lock().machine.holder(key)?;
-        Some(Holder { session: holder.session, node: holder.node, grant: holder.grant })
+        self.inner.lock().machine.holder(key)
     }
 }
 

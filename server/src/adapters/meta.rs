@@ -4,16 +4,14 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use futures::{StreamExt, stream::BoxStream};
+use futures::stream::BoxStream;
 use millet_core::{
     BoxFuture, GrainId, GrainType, Grant, Revision, SessionId, ShardId,
     model::{Keepalive, KeepaliveAnswer, OpenSession, OpenedSession, Watched},
     store::{StateStore, StoreError, Stored, Token, Version, Write},
 };
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
-use millet_raft_meta::client::{
-    Acquired as Answer, ClientError, ClientOptions, Held, KeeperClient, MetaClient, StateClient,
-};
+use millet_raft_meta::client::{ClientOptions, KeeperClient, MetaClient, StateClient};
 
 /// The clients of a cluster whose id a fresh node learns only when the cluster is made. Until then
 /// everything is `Unavailable`.
@@ -48,31 +46,13 @@ pub struct ClusterStore(pub Arc<Clients>);
 /// [`KeeperLink`] over the members.
 pub struct ClusterKeeper(pub KeeperClient);
 
-fn error(e: ClientError) -> MetaError {
-    match e {
-        ClientError::Unavailable(why) => MetaError::Unavailable(why),
-        ClientError::SessionNotAlive(session) => MetaError::SessionNotAlive(session),
-        ClientError::Refused(why) => MetaError::Refused(why),
-    }
-}
-
-fn holder(held: Held) -> Holder {
-    Holder { session: held.session, node: held.node, grant: held.grant }
-}
-
 impl Meta for ClusterMeta {
     fn acquire<'a>(
         &'a self,
         grain: &'a GrainId,
         session: SessionId,
     ) -> BoxFuture<'a, Result<Acquired, MetaError>> {
-        Box::pin(async move {
-            Ok(match self.0.meta()?.acquire(grain, session).await.map_err(error)? {
-                Answer::Granted { grant, .. } => Acquired::Granted(grant),
-                Answer::Held(held) => Acquired::Held(holder(held)),
-                Answer::Retry => Acquired::Retry,
-            })
-        })
+        Box::pin(async move { self.0.meta()?.acquire(grain, session).await })
     }
 
     fn release<'a>(
@@ -81,7 +61,7 @@ impl Meta for ClusterMeta {
         session: SessionId,
         grant: Grant,
     ) -> BoxFuture<'a, Result<(), MetaError>> {
-        Box::pin(async move { self.0.meta()?.release(grain, session, grant).await.map_err(error) })
+        Box::pin(async move { self.0.meta()?.release(grain, session, grant).await })
     }
 
     fn move_to<'a>(
@@ -91,42 +71,37 @@ impl Meta for ClusterMeta {
         grant: Grant,
         to: SessionId,
     ) -> BoxFuture<'a, Result<Option<Holder>, MetaError>> {
-        Box::pin(async move {
-            Ok(self.0.meta()?.move_to(grain, session, grant, to).await.map_err(error)?.map(holder))
-        })
+        Box::pin(async move { self.0.meta()?.move_to(grain, session, grant, to).await })
     }
 
     fn lookup<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, Result<Option<Holder>, MetaError>> {
-        Box::pin(async move { Ok(self.0.meta()?.lookup(grain).await.map_err(error)?.map(holder)) })
+        Box::pin(async move { self.0.meta()?.lookup(grain).await })
     }
 
     fn ack_shard(&self, ack: ShardAck) -> BoxFuture<'_, Result<(), MetaError>> {
         Box::pin(async move {
             let ShardAck { ty, shard, session, grant, given_up } = ack;
-            self.0.meta()?.ack_shard(&ty, shard, session, grant, given_up).await.map_err(error)
+            self.0.meta()?.ack_shard(&ty, shard, session, grant, given_up).await
         })
     }
 
     fn drain(&self, session: SessionId) -> BoxFuture<'_, Result<(), MetaError>> {
-        Box::pin(async move { self.0.meta()?.drain(session).await.map_err(error) })
+        Box::pin(async move { self.0.meta()?.drain(session).await })
     }
 
     fn undrain(&self, session: SessionId) -> BoxFuture<'_, Result<(), MetaError>> {
-        Box::pin(async move { self.0.meta()?.undrain(session).await.map_err(error) })
+        Box::pin(async move { self.0.meta()?.undrain(session).await })
     }
 
     fn close(&self, session: SessionId) -> BoxFuture<'_, Result<(), MetaError>> {
-        Box::pin(async move { self.0.meta()?.close(session).await.map_err(error) })
+        Box::pin(async move { self.0.meta()?.close(session).await })
     }
 
     fn watch(
         &self,
         from: Revision,
     ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Watched, MetaError>>, MetaError>> {
-        Box::pin(async move {
-            let watch = self.0.meta()?.watch(from).await.map_err(error)?;
-            Ok(watch.map(|event| event.map_err(error)).boxed())
-        })
+        Box::pin(async move { self.0.meta()?.watch(from).await })
     }
 }
 
@@ -175,7 +150,7 @@ impl KeeperLink for ClusterKeeper {
     }
 
     fn open(&self, open: OpenSession) -> BoxFuture<'_, Result<OpenedSession, MetaError>> {
-        Box::pin(async move { self.0.open(open).await.map_err(error) })
+        Box::pin(self.0.open(open))
     }
 
     fn keepalive(
@@ -183,6 +158,6 @@ impl KeeperLink for ClusterKeeper {
         member: usize,
         keepalive: Keepalive,
     ) -> BoxFuture<'_, Result<KeepaliveAnswer, MetaError>> {
-        Box::pin(async move { self.0.keepalive(member, keepalive).await.map_err(error) })
+        Box::pin(self.0.keepalive(member, keepalive))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet_raft_meta::client::{ClientError, ClientOptions, MetaClient};
+use millet_raft_meta::client::{ClientOptions, MetaClient, MetaError};
 
 use super::message::Registration;
 use crate::{
@@ -56,9 +56,9 @@ async fn try_to_close(world: &World, registration: &Registration) -> Result<(), 
     });
     loop {
         match client.close_dead(registration.id()).await {
-            Ok(()) | Err(ClientError::SessionNotAlive(_)) => return Ok(()),
-            Err(ClientError::Refused(why)) => return Err(why),
-            Err(ClientError::Unavailable(why)) => {
+            Ok(()) | Err(MetaError::SessionNotAlive(_)) => return Ok(()),
+            Err(MetaError::Refused(why)) => return Err(why),
+            Err(MetaError::Unavailable(why)) => {
                 tracing::debug!(why, "still trying to close the session");
                 tokio::time::sleep(AGAIN).await;
             }

@@ -186,8 +186,8 @@ impl TestLink {
     async fn done(&self, op: Op) -> Result<(), MetaError> {
         match self.ask(|store| store.op(op)).await? {
             OpResult::Done => Ok(()),
-            OpResult::NotAlive { session } => Err(MetaError::SessionNotAlive(session)),
-            OpResult::Refused { why } => Err(MetaError::Refused(why)),
+            OpResult::NotAlive(session) => Err(MetaError::SessionNotAlive(session)),
+            OpResult::Refused(why) => Err(MetaError::Refused(why)),
             other => panic!("{other:?}"),
         }
     }
@@ -207,12 +207,12 @@ impl Meta for TestLink {
             let op = Op::Acquire { key: key(grain), ty: grain.ty.id(), session };
             match self.ask(|store| store.op(op)).await? {
                 OpResult::Granted { grant, .. } => Ok(Acquired::Granted(grant)),
-                OpResult::Held { session, node, grant } => {
+                OpResult::Held(Holder { session, node, grant }) => {
                     Ok(Acquired::Held(Holder { session, node, grant }))
                 }
                 OpResult::Retry => Ok(Acquired::Retry),
-                OpResult::NotAlive { session } => Err(MetaError::SessionNotAlive(session)),
-                OpResult::Refused { why } => Err(MetaError::Refused(why)),
+                OpResult::NotAlive(session) => Err(MetaError::SessionNotAlive(session)),
+                OpResult::Refused(why) => Err(MetaError::Refused(why)),
                 OpResult::Done => panic!("done for an acquire"),
             }
         })
@@ -244,10 +244,10 @@ impl Meta for TestLink {
             let op = Op::Move { key: key(grain), ty: grain.ty.id(), session, grant, to };
             match self.ask(|store| store.op(op)).await? {
                 OpResult::Granted { .. } => self.lookup(grain).await,
-                OpResult::Held { session, node, grant } => Ok(Some(Holder { session, node, grant })),
-                OpResult::Done | OpResult::NotAlive { .. } => Ok(None),
+                OpResult::Held(Holder { session, node, grant }) => Ok(Some(Holder { session, node, grant })),
+                OpResult::Done | OpResult::NotAlive(_) => Ok(None),
                 OpResult::Retry => Err(MetaError::Unavailable("busy with this grain".into())),
-                OpResult::Refused { why } => Err(MetaError::Refused(why)),
+                OpResult::Refused(why) => Err(MetaError::Refused(why)),
             }
         })
     }

@@ -4,6 +4,7 @@
 use millet_core::{
     Grant, SessionId, ShardId,
     control::{Rule, off},
+    lease::Holder,
     model::{Change, SessionState, ShardState},
 };
 
@@ -57,7 +58,7 @@ impl State {
     /// A draining session may still acquire what it asks for itself: a call that has reached it is
     /// served rather than failed. It is only not *chosen* for anything.
     fn acquire(&mut self, entry: &mut Entry, key: LeaseKey, ty: u64, session: SessionId) -> OpResult {
-        let Some(asking) = self.authority(session) else { return OpResult::NotAlive { session } };
+        let Some(asking) = self.authority(session) else { return OpResult::NotAlive(session) };
         let row = self.leases.get(key);
         if let Some(row) = row
             && let Some(holder) = self.head.sessions.get(row.session())
@@ -65,22 +66,20 @@ impl State {
             return if holder.id == session {
                 OpResult::Granted { grant: row.grant(), previous: self.leases.previous(key) }
             } else {
-                OpResult::Held { session: holder.id, node: holder.node.id, grant: row.grant() }
+                OpResult::Held(Holder { session: holder.id, node: holder.node.id, grant: row.grant() })
             };
         }
         let Some(kind) = self.head.types.get(&ty) else {
-            return OpResult::Refused { why: "no such grain type in this cluster".into() };
+            return OpResult::Refused("no such grain type in this cluster".into());
         };
         let name = &kind.row().ty;
         if kind.is_sharded() {
-            return OpResult::Refused {
-                why: format!("{name} is sharded: its grains have no leases of their own"),
-            };
+            return OpResult::Refused(format!("{name} is sharded: its grains have no leases of their own"));
         }
         if asking.declared(ty) != Some((kind.row().ownership, kind.row().keys)) {
             let why =
                 format!("session {session} does not declare {name} as the cluster does; it is not eligible");
-            return OpResult::Refused { why };
+            return OpResult::Refused(why);
         }
         if entry.has_granted(key) || kind.is_blocked() || self.is_quiet() {
             return OpResult::Retry;
@@ -135,11 +134,11 @@ impl State {
             return self.moved_before(key, grant, to);
         }
         if self.authority(session).is_none() {
-            return OpResult::NotAlive { session };
+            return OpResult::NotAlive(session);
         }
         if session == to || !self.may_receive(to, ty) {
             self.free_lease(entry, key, ty, session, grant);
-            return OpResult::NotAlive { session: to };
+            return OpResult::NotAlive(to);
         }
         if entry.has_granted(key) {
             self.free_lease(entry, key, ty, session, grant);
@@ -159,7 +158,7 @@ impl State {
         if holder.id == to && previous == Some(grant) {
             OpResult::Granted { grant: row.grant(), previous }
         } else {
-            OpResult::Held { session: holder.id, node: holder.node.id, grant: row.grant() }
+            OpResult::Held(Holder { session: holder.id, node: holder.node.id, grant: row.grant() })
         }
     }
 
@@ -229,15 +228,13 @@ impl State {
                 }
                 OpResult::Done
             }
-            Some(_) | None => OpResult::NotAlive { session },
+            Some(_) | None => OpResult::NotAlive(session),
         }
     }
 
     fn undrain(&mut self, entry: &mut Entry, session: SessionId) -> OpResult {
         if self.head.feature < UNDRAIN_LEVEL {
-            return OpResult::Refused {
-                why: "some member's build cannot take a drain back: upgrade it".into(),
-            };
+            return OpResult::Refused("some member's build cannot take a drain back: upgrade it".into());
         }
         match self.head.sessions.get_mut(session) {
             Some(s) if s.has_authority() => {
@@ -247,7 +244,7 @@ impl State {
                 }
                 OpResult::Done
             }
-            Some(_) | None => OpResult::NotAlive { session },
+            Some(_) | None => OpResult::NotAlive(session),
         }
     }
 }

@@ -31,10 +31,16 @@ pub(crate) mod tests;
 use std::{collections::BTreeMap, fmt, hash::Hash, sync::Arc};
 
 use millet_core::{
-    Grant, NodeId, Revision, SessionId, ShardId,
+    NodeId, Revision, SessionId, ShardId,
+    lease::Holder,
     model::{ShardState, ViewSnapshot, WatchEvent},
 };
 use serde::{Deserialize, Serialize};
+
+use lease::LeaseTable;
+use recent::Recent;
+use session::Sessions;
+use worker::Workers;
 
 pub use command::{
     CodecError, Command, Decision, FORMAT, Init, Labelling, Op, Open, Pinning, Renewed, ShardSet, Tick,
@@ -43,17 +49,13 @@ pub use group::{MetaGroup, Published};
 pub use key::{LeaseKey, Secret};
 pub use labels::{LABELS, LABELS_PER_NODE, Labels, NodeLabels};
 pub use members::{EndedChange, MEMBERS_LEVEL, MemberChange, MemberStep, OUTCOMES_LEVEL};
+pub use millet_core::lease::OpResult;
 pub use pins::{PINS, PINS_LEVEL, Pin};
 pub use recent::{Owned, Transition};
 pub use recover::Recovery;
-pub use reply::{OpResult, Opened, Reply, TickAnswer, Ticked};
+pub use reply::{Opened, Reply, TickAnswer, Ticked};
 pub use session::Session;
 pub use shard::TypeEntry;
-
-use lease::LeaseTable;
-use recent::Recent;
-use session::Sessions;
-use worker::Workers;
 
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
 pub const FEATURE_LEVEL: u32 = PINS_LEVEL;
@@ -61,19 +63,6 @@ pub const FEATURE_LEVEL: u32 = PINS_LEVEL;
 pub const UNDRAIN_LEVEL: u32 = 4;
 /// From here on a session can be closed because its process has died.
 pub const DEATHS_LEVEL: u32 = 5;
-
-/// Who holds a grain, as of the last applied entry.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct LeaseHolder {
-    /// A living session.
-    pub session: SessionId,
-    /// The node that holds that session.
-    pub node: NodeId,
-    /// The grant under which that session holds the grain.
-    pub grant: Grant,
-    /// The grant it replaced by a Move (R23).
-    pub previous: Option<Grant>,
-}
 
 /// Everything replicated but the lease rows.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -231,11 +220,10 @@ impl Machine {
     }
 
     /// Who holds a grain. Call it after a read-index wait for an answer to others (R24).
-    pub fn holder(&self, key: LeaseKey) -> Option<LeaseHolder> {
+    pub fn holder(&self, key: LeaseKey) -> Option<Holder> {
         let row = self.state.leases.get(key)?;
         let session = self.session(row.session())?;
-        let previous = self.state.leases.previous(key);
-        Some(LeaseHolder { session: session.id, node: session.node.id, grant: row.grant(), previous })
+        Some(Holder { session: session.id, node: session.node.id, grant: row.grant() })
     }
 
     /// Lease rows, those of dead sessions included.

@@ -1,7 +1,8 @@
 //! What apply answers, in the form in which it travels from the state machine to whoever proposed.
 
 use millet_core::{
-    Grant, NodeId, Revision, SessionId,
+    Revision, SessionId,
+    lease::OpResult,
     model::{Verdict, WorkerLease},
 };
 use serde::{Deserialize, Serialize};
@@ -86,39 +87,4 @@ impl TickAnswer {
     pub fn verdict(&self) -> Verdict {
         if self.alive { Verdict::Renewed } else { Verdict::Dead }
     }
-}
-
-/// The result of one [`Op`](super::Op).
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum OpResult {
-    /// `Acquire`: the asking session holds the grain. `Move`: the new session does.
-    Granted {
-        /// The grant under which the session holds the grain.
-        grant: Grant,
-        /// The grant it replaced by a Move (R23).
-        previous: Option<Grant>,
-    },
-    /// Another living session holds it.
-    Held {
-        /// The session that holds the grain.
-        session: SessionId,
-        /// The node that holds that session.
-        node: NodeId,
-        /// The grant under which that session holds the grain.
-        grant: Grant,
-    },
-    /// Ask again: not in this entry (R24), or leases of an older generation are still out (R11).
-    Retry,
-    /// Done; also where there was nothing left to do.
-    Done,
-    /// This session is not alive, or not yet renewed (R7): nothing was granted to it.
-    NotAlive {
-        /// The session that is not alive.
-        session: SessionId,
-    },
-    /// The request is wrong.
-    Refused {
-        /// What is wrong with the request.
-        why: String,
-    },
 }

@@ -3,17 +3,16 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, GrainType, Key, error::beginning};
+use millet_core::{GrainId, GrainType, Key, error::beginning, lease::Holder};
 use millet_directory::View;
 use millet_proto::{
     admin::{GetLeaseHistoryResponse, GrainName},
-    meta::Held,
     wire::{
         InspectHistoryRequest, InspectLeasesRequest, InspectLeasesResponse, LookupRequest,
         inspect_client::InspectClient, meta_client::MetaClient,
     },
 };
-use millet_raft_meta::client::{ClientError, SteerClient};
+use millet_raft_meta::client::{MetaError, SteerClient};
 use tonic::Status;
 
 use super::Admin;
@@ -43,7 +42,7 @@ fn unknown(view: &View, name: &str) -> Status {
 
 impl Admin {
     /// Who holds a leased grain, confirmed by a quorum.
-    pub(super) async fn holder(&self, grain: &GrainId) -> Result<Option<Held>, Status> {
+    pub(super) async fn holder(&self, grain: &GrainId) -> Result<Option<Holder>, Status> {
         let mut why = Status::unavailable("this node keeps its metadata in memory, or knows no member");
         for addr in &self.dial.members(&self.members) {
             let ask = LookupRequest {
@@ -55,7 +54,7 @@ impl Admin {
             match tokio::time::timeout(MEMBER, client.lookup(ask)).await {
                 Ok(Ok(answer)) => {
                     let held = answer.into_inner().results.pop().and_then(|result| result.held);
-                    let held = held.map(Held::try_from).transpose();
+                    let held = held.map(Holder::try_from).transpose();
                     return held.map_err(|e| Status::internal(format!("an answer that cannot be read: {e}")));
                 }
                 Ok(Err(status)) => why = status,
@@ -128,10 +127,10 @@ pub(super) fn no_member() -> Status {
 }
 
 /// What the leader did not do.
-pub(super) fn refused(e: ClientError) -> Status {
+pub(super) fn refused(e: MetaError) -> Status {
     match e {
-        ClientError::Unavailable(why) => Status::unavailable(why),
-        e @ (ClientError::SessionNotAlive(_) | ClientError::Refused(_)) => {
+        MetaError::Unavailable(why) => Status::unavailable(why),
+        e @ (MetaError::SessionNotAlive(_) | MetaError::Refused(_)) => {
             Status::failed_precondition(e.to_string())
         }
     }

@@ -6,7 +6,7 @@ use millet_core::{
     control::{Rule, off},
     store::{Token, Version, Write},
 };
-use millet_directory::{Acquired, leases::Acquisition};
+use millet_directory::Acquired;
 use millet_store::machine::{Op, OpResult};
 
 use super::{Action, Activation, Grains, Harm, Image, Message, Saves, Slot, Stage, State};
@@ -289,8 +289,8 @@ impl State {
         let (true, Some(session)) = (node.slot == Slot::Claiming(id), node.session()) else { return };
         node.slot = Slot::Empty;
         match node.book.acquire_answered(grain(), id, session, answer) {
-            Acquisition::Use(grant) => node.born(session, grant, previous),
-            Acquisition::AskAgain | Acquisition::Held(_) | Acquisition::SessionOver => {}
+            Ok(Acquired::Granted(grant)) => node.born(session, grant, previous),
+            Ok(Acquired::Retry | Acquired::Held(_)) | Err(_) => {}
         }
     }
 

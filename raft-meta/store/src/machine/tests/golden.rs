@@ -1,6 +1,9 @@
 //! Bytes that must not change: every command and reply as it stands in logs and on the wire.
 
-use millet_core::model::{Verdict, WorkerLease};
+use millet_core::{
+    lease::Holder,
+    model::{Verdict, WorkerLease},
+};
 
 use super::*;
 
@@ -102,11 +105,11 @@ fn replies() -> Vec<(&'static str, Reply)> {
             "batch",
             Reply::Batch(vec![
                 OpResult::Granted { grant: grant(), previous: None },
-                OpResult::Held { session: s, node: NodeId(1), grant: grant() },
+                OpResult::Held(Holder { session: s, node: NodeId(1), grant: grant() }),
                 OpResult::Retry,
                 OpResult::Done,
-                OpResult::NotAlive { session: s },
-                OpResult::Refused { why: "no".into() },
+                OpResult::NotAlive(s),
+                OpResult::Refused("no".into()),
             ]),
         ),
         ("decided", Reply::Decided(vec![true, false])),

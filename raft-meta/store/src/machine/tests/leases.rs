@@ -1,6 +1,6 @@
 //! Grain leases: R1 (as far as the store shows it), R11, R23, R24, R31, end by reference, sweep.
 
-use millet_core::model::Ownership;
+use millet_core::{lease::Holder, model::Ownership};
 
 use super::*;
 
@@ -16,7 +16,7 @@ fn a_grain_has_one_living_owner() {
     let (mut rig, a, b) = two();
     let grant = rig.granted(1, a);
     assert_eq!(grant, Grant { generation: 3, index: rig.index });
-    assert_eq!(rig.acquire(1, b), OpResult::Held { session: a, node: NodeId(1), grant });
+    assert_eq!(rig.acquire(1, b), OpResult::Held(Holder { session: a, node: NodeId(1), grant }));
     assert_eq!(rig.granted(1, a), grant);
     assert_eq!(rig.machine.holder(key(1)).unwrap().grant, grant);
 }
@@ -96,8 +96,8 @@ fn r24_a_dead_session_is_granted_nothing() {
     let (mut rig, a, b) = two();
     let grant = rig.granted(1, b);
     rig.op(Op::Close { session: a });
-    assert_eq!(rig.acquire(2, a), OpResult::NotAlive { session: a });
-    assert_eq!(rig.op(move_to(1, b, grant, a)), OpResult::NotAlive { session: a });
+    assert_eq!(rig.acquire(2, a), OpResult::NotAlive(a));
+    assert_eq!(rig.op(move_to(1, b, grant, a)), OpResult::NotAlive(a));
     assert!(!rig.rank(0, ShardSet::Assign { to: a }));
 }
 
@@ -111,7 +111,10 @@ fn r23_a_move_names_the_previous_grant() {
     assert_eq!(moved, OpResult::Granted { grant: new, previous: Some(old) });
     assert_eq!(rig.acquire(1, b), moved, "the receiver learns which image to trust");
     assert_eq!(rig.op(move_to(1, a, old, b)), moved, "a repeat is answered as the first time");
-    assert_eq!(rig.op(move_to(1, a, old, a)), OpResult::Held { session: b, node: NodeId(2), grant: new });
+    assert_eq!(
+        rig.op(move_to(1, a, old, a)),
+        OpResult::Held(Holder { session: b, node: NodeId(2), grant: new })
+    );
 }
 
 /// After the grain came back by an acquire, nothing names the grant of an earlier life as previous.
@@ -138,7 +141,7 @@ fn r23_a_move_to_a_session_that_may_not_receive_frees_the_grain() {
     let (mut rig, a, b) = two();
     let grant = rig.granted(1, a);
     rig.op(Op::Drain { session: b });
-    assert_eq!(rig.op(move_to(1, a, grant, b)), OpResult::NotAlive { session: b });
+    assert_eq!(rig.op(move_to(1, a, grant, b)), OpResult::NotAlive(b));
     assert!(rig.machine.holder(key(1)).is_none());
     assert_eq!(rig.machine.dead_rows(), 0);
 }
@@ -149,17 +152,14 @@ fn r23_a_session_whose_drain_is_taken_back_may_receive_again() {
     let (mut rig, a, b) = two();
     let (kept, moved) = (rig.granted(1, b), rig.granted(2, a));
     rig.op(Op::Drain { session: b });
-    assert!(
-        matches!(rig.op(Op::Undrain { session: b }), OpResult::Refused { .. }),
-        "the level is not in force"
-    );
+    assert!(matches!(rig.op(Op::Undrain { session: b }), OpResult::Refused(_)), "the level is not in force");
     rig.run(Command::FeatureLevel(UNDRAIN_LEVEL));
     assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::Done);
     assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::Done, "harmless twice");
     assert_eq!(rig.machine.holder(key(1)).map(|h| h.grant), Some(kept));
-    assert!(matches!(rig.op(move_to(2, a, moved, b)), OpResult::Granted { .. } | OpResult::Held { .. }));
+    assert!(matches!(rig.op(move_to(2, a, moved, b)), OpResult::Granted { .. } | OpResult::Held(_)));
     rig.op(Op::Close { session: b });
-    assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::NotAlive { session: b }, "dead is final");
+    assert_eq!(rig.op(Op::Undrain { session: b }), OpResult::NotAlive(b), "dead is final");
 }
 
 /// Sharded types have no grain leases; a type that a session does not declare is not granted to it.
@@ -168,10 +168,10 @@ fn r11_leases_only_for_leased_types_that_the_session_declares() {
     let mut rig = Rig::new();
     let a = rig.join(1);
     let rank = Op::Acquire { key: key(1), ty: ty("Rank"), session: a };
-    assert!(matches!(rig.op(rank), OpResult::Refused { .. }));
+    assert!(matches!(rig.op(rank), OpResult::Refused(_)));
     let other = rig.open(2, vec![decl("Player", Ownership::Sharded { shards: 4 })]);
     rig.tick(0, &[a, other]);
-    assert!(matches!(rig.acquire(1, other), OpResult::Refused { .. }));
+    assert!(matches!(rig.acquire(1, other), OpResult::Refused(_)));
     let row = rig.machine.type_entry(ty("Player")).unwrap().row();
     assert_eq!(row.ownership, Ownership::Leased, "the first declaration makes the row");
 }

@@ -93,10 +93,10 @@ fn r6_the_answer_names_the_keepalive_and_the_entry() {
 fn r7_an_opened_session_is_granted_nothing_until_renewed() {
     let mut rig = Rig::new();
     let (a, fresh) = (rig.join(1), rig.open(2, realm()));
-    assert_eq!(rig.acquire(1, fresh), OpResult::NotAlive { session: fresh });
+    assert_eq!(rig.acquire(1, fresh), OpResult::NotAlive(fresh));
     assert!(!rig.rank(0, ShardSet::Assign { to: fresh }));
     let grant = rig.granted(1, a);
-    assert_eq!(rig.op(move_to(1, a, grant, fresh)), OpResult::NotAlive { session: fresh });
+    assert_eq!(rig.op(move_to(1, a, grant, fresh)), OpResult::NotAlive(fresh));
     rig.tick(0, &[fresh]);
     assert_eq!(rig.machine.session(fresh).unwrap().state, SessionState::Alive);
     assert!(matches!(rig.acquire(1, fresh), OpResult::Granted { .. }));
@@ -299,6 +299,6 @@ fn r7_a_drain_gives_no_authority_to_a_session_that_was_never_renewed() {
     assert_eq!(rig.machine.feature_level(), UNDRAIN_LEVEL);
     let session = rig.open(1, realm());
     for op in [Op::Drain { session }, Op::Undrain { session }, acquire(1, session)] {
-        assert_eq!(rig.op(op), OpResult::NotAlive { session });
+        assert_eq!(rig.op(op), OpResult::NotAlive(session));
     }
 }
