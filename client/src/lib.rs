@@ -8,11 +8,13 @@ mod client;
 pub mod codec;
 mod dial;
 mod endpoint;
+mod options;
 #[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 mod wire;
 
-pub use client::{Client, Options};
+pub use client::Client;
 pub use dial::BadAddress;
 pub use endpoint::{is_loopback, wants_tls};
+pub use options::Options;
 pub use tls::Tls;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::control::{Rule, off};
+use crate::switch::{Rule, off};
 
 /// What the metadata store hands out: a grain or shard lease, of which there is never a second with
 /// the same value. Ordered by generation first, so that any start that does not come from a quorum of

@@ -7,10 +7,9 @@ use std::{
 };
 
 use crate::{
-    BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    control::{Rule, off},
-    limits,
+    BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId, limits,
     store::{StateStore, StoreError, Stored, Token, Version, Write},
+    switch::{Rule, off},
 };
 use bytes::Bytes;
 

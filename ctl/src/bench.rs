@@ -20,7 +20,7 @@ use crate::{
     call::{connect, timeout},
     exit::{Exit, Trouble, one_line},
     explain::problem,
-    grain::name,
+    input::name,
     output::{Answer, Grid, col},
     session::Session,
     text::parse_span,

@@ -1,20 +1,19 @@
 //! `milletctl grain call`: one call through an API listener, and what its failure exits with. The words are in
 //! `explain`.
 
-use std::{borrow::Cow, path::Path, time::Duration};
+use std::time::Duration;
 
 use clap::Args;
 use millet_client::{BadAddress, Client};
-use millet_core::{CallError, ErrorKind, Ran, limits, text};
+use millet_core::{CallError, ErrorKind, Ran, limits};
 use millet_proto::admin::GrainName;
 use serde_json::Value;
 
 use crate::{
     exit::{Exit, Trouble},
     explain::problem,
-    grain::{name, shown},
+    input::{json, name, shown},
     output::Answer,
-    place,
     session::{AUTHORITY, Session},
     text::{clean, parse_span},
 };
@@ -43,19 +42,6 @@ pub fn timeout(text: &str) -> Result<Duration, String> {
     span.ok_or_else(|| {
         format!("write a span as in 5, 5s or 500ms, more than nothing and at most {}s", most.as_secs())
     })
-}
-
-/// JSON of at most so many bytes, from where it is.
-pub fn json(args: &str, most: usize) -> Result<Cow<'_, str>, Trouble> {
-    let (read, from) = match args.strip_prefix('@') {
-        Some(path) => (place::read(Path::new(path), most), path),
-        None if args == "-" => (text::at_most(most, std::io::stdin().lock()), "standard input"),
-        None => return Ok(args.into()),
-    };
-    let bad = |what: String| Trouble::usage(what, "write JSON, @FILE, or - for standard input");
-    let bytes = read.map_err(|e| bad(format!("{from}: {e}")))?;
-    let text = text::read(&bytes).map_err(|e| bad(format!("{from} {e}")))?;
-    Ok(text.into_owned().into())
 }
 
 /// A client of the API listeners.

@@ -6,8 +6,8 @@ use millet_proto::admin::{
 };
 
 use crate::{
-    call,
     exit::{Exit, Trouble},
+    input,
     output::{Answer, Column, col, fields},
     session::Session,
     text::{some, span},
@@ -122,7 +122,7 @@ async fn ask(command: &Command, session: &Session) -> Result<Answer, Trouble> {
             Ok(write.answer(&answer, answer.result.as_ref(), user))
         }
         Command::Push { to, event, json, room, write } => {
-            let json = call::json(json, BODY_BYTES)?.into_owned();
+            let json = input::json(json, BODY_BYTES)?.into_owned();
             let options = write.options(session, "")?;
             let id = options.operation_id.clone();
             let ask = PushEventRequest {

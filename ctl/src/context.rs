@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::{
-    cli::Global,
     exit::{Exit, Trouble},
+    global::Global,
+    input::{self, addresses},
     output::{Answer, Grid, col},
-    place::{self, addresses},
 };
 
 /// Names for the addresses of clusters.
@@ -95,7 +95,7 @@ impl File {
                 "correct the file, or remove it and add the contexts anew",
             )
         };
-        match place::read(&path, limits::TEXT_FILE_BYTES) {
+        match input::read(&path, limits::TEXT_FILE_BYTES) {
             Ok(bytes) => {
                 let text = text::read(&bytes).map_err(|e| bad(format!("it {e}")))?;
                 toml::from_str(&text).map_err(|e| bad(said(&text, &e)))

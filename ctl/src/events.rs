@@ -8,10 +8,9 @@ use millet_proto::admin::{Event, EventKind, WatchEventsRequest, WatchEventsRespo
 use tonic::{Status, Streaming};
 
 use crate::{
-    cli::Done,
     exit::{Trouble, one_line},
     json,
-    output::{Column, Grid, Output, col, line, print, wide},
+    output::{Column, Done, Grid, Output, col, line, print, wide},
     session::Session,
     text::{some, time},
 };

@@ -3,13 +3,9 @@
 
 use std::process::ExitCode;
 
-use serde_json::json;
 use tonic::{Code, Status};
 
-use crate::{
-    output::{Form, Output, tell},
-    text::clean,
-};
+use crate::text::clean;
 
 /// The exit codes; [`EXITS`] is what `--help` says of them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -121,28 +117,6 @@ impl Trouble {
             }
             _ => Self::of_read(status, at),
         }
-    }
-
-    /// Writes it to standard error.
-    pub fn say(&self, form: &Form) -> Exit {
-        if matches!(form.output, Output::Json | Output::Jsonl) {
-            let error = json!({
-                "code": self.exit as u8,
-                "endpoint": self.at,
-                "message": one_line(&self.what),
-                "next": self.next,
-            });
-            tell(&json!({ "error": error }).to_string());
-            return self.exit;
-        }
-        tell(&format!("{} {}", form.red("error:"), one_line(&self.what)));
-        if !self.at.is_empty() {
-            tell(&format!("   at: {}", clean(&self.at)));
-        }
-        if !self.next.is_empty() {
-            tell(&format!(" next: {}", one_line(&self.next)));
-        }
-        self.exit
     }
 }
 

@@ -12,6 +12,7 @@ use millet_proto::admin::{
 use crate::{
     call::Call,
     exit::{EXITS, Exit, Trouble},
+    input::{name, shown},
     output::{Answer, Column, Grid, col, fields, wide},
     session::Session,
     state,
@@ -131,21 +132,6 @@ impl Command {
             Self::Call(_) | Self::Deactivate(_) | Self::Migrate { .. } | Self::Release(_) => false,
         }
     }
-}
-
-/// `TYPE/KEY`. A key may contain slashes.
-pub fn name(text: &str) -> Result<GrainName, String> {
-    match text.split_once('/') {
-        Some((ty, key)) if !ty.is_empty() && !key.is_empty() => {
-            Ok(GrainName { r#type: ty.into(), key: key.into() })
-        }
-        _ => Err("write TYPE/KEY, as in realm.Player/42".into()),
-    }
-}
-
-/// As it is written.
-pub fn shown(name: Option<&GrainName>) -> String {
-    name.map(|n| format!("{}/{}", n.r#type, n.key)).unwrap_or_default()
 }
 
 impl Filter {

@@ -8,7 +8,7 @@ use millet_proto::admin::{
 
 use crate::{
     exit::{Exit, Trouble},
-    grain,
+    input,
     output::{Answer, Column, Grid, col},
     session::Session,
     text::{count, some, time},
@@ -21,7 +21,7 @@ pub enum Command {
     List,
     /// What a grain's lease has gone through, the oldest first.
     History {
-        #[arg(value_name = "TYPE/KEY", value_parser = grain::name)]
+        #[arg(value_name = "TYPE/KEY", value_parser = input::name)]
         grain: GrainName,
     },
     /// Compares the table with what nodes have active. Exits with 1 if a grain is active where the table does
@@ -50,7 +50,7 @@ const EVENTS: &[Column<LeaseEvent>] = &[
     col("WHY", |e| e.why.clone()),
 ];
 const FINDINGS: &[Column<LeaseFinding>] = &[
-    col("GRAIN", |f| grain::shown(f.name.as_ref())),
+    col("GRAIN", |f| input::shown(f.name.as_ref())),
     col("NODE", |f| f.node_name.clone()),
     col("FINDING", |f| f.what.clone()),
 ];
@@ -80,7 +80,7 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
         }
         Command::Check => {
             let found = check(session).await?;
-            let names = found.strangers.iter().map(|f| grain::shown(f.name.as_ref())).collect();
+            let names = found.strangers.iter().map(|f| input::shown(f.name.as_ref())).collect();
             let mut text = format!(
                 "{} checked, {}, {} without activation\n",
                 found.checked,

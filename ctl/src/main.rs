@@ -13,7 +13,9 @@ mod doctor;
 mod events;
 mod exit;
 mod explain;
+mod global;
 mod grain;
+mod input;
 mod json;
 mod label;
 mod lease;
@@ -44,9 +46,10 @@ use std::{
 use clap::{CommandFactory as _, Parser as _, error::ErrorKind as Wrong};
 use tokio::signal::unix::{SignalKind, signal};
 
-use cli::{Cli, Color, Done, Global};
+use cli::Cli;
 use exit::{Exit, Trouble};
-use output::{Form, Output};
+use global::{Color, Global};
+use output::{Done, Form, Output};
 use session::Session;
 
 fn main() -> ExitCode {

@@ -8,10 +8,10 @@ use std::{
 
 use clap::ValueEnum;
 use prost::{Message, Name};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
-    exit::{Exit, Trouble},
+    exit::{Exit, Trouble, one_line},
     json,
     text::clean,
 };
@@ -306,6 +306,43 @@ fn shielded(text: &str) -> Cow<'_, str> {
         }
     }
     Cow::Owned(out)
+}
+
+/// What a command leaves to be printed.
+pub enum Done {
+    Answer(Answer),
+    /// It printed as it went.
+    Printed,
+}
+
+impl From<Answer> for Done {
+    fn from(answer: Answer) -> Self {
+        Self::Answer(answer)
+    }
+}
+
+impl Trouble {
+    /// Writes it to standard error.
+    pub fn say(&self, form: &Form) -> Exit {
+        if matches!(form.output, Output::Json | Output::Jsonl) {
+            let error = json!({
+                "code": self.exit as u8,
+                "endpoint": self.at,
+                "message": one_line(&self.what),
+                "next": self.next,
+            });
+            tell(&json!({ "error": error }).to_string());
+            return self.exit;
+        }
+        tell(&format!("{} {}", form.red("error:"), one_line(&self.what)));
+        if !self.at.is_empty() {
+            tell(&format!("   at: {}", clean(&self.at)));
+        }
+        if !self.next.is_empty() {
+            tell(&format!(" next: {}", one_line(&self.next)));
+        }
+        self.exit
+    }
 }
 
 #[cfg(test)]

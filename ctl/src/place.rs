@@ -1,14 +1,15 @@
 //! Where a command goes, and what is shown there: flag, then environment, then context, then default. What a context has
 //! for its own cluster, authority and token, goes to its addresses only, unless it is named for the command.
 
-use std::{collections::BTreeMap, fs::File, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
-use millet_core::{Address, Secret, address, limits, text};
+use millet_core::{Secret, limits, text};
 
 use crate::{
-    cli::Global,
     context::{self, Context},
     exit::{Exit, Trouble},
+    global::Global,
+    input::{each, read},
 };
 
 const ADMIN: &str = "127.0.0.1:7402";
@@ -186,31 +187,6 @@ impl Files {
         self.0.insert(path.to_owned(), bytes.clone());
         Ok(bytes)
     }
-}
-
-/// A file that people write, of so many bytes at most.
-pub fn read(path: &Path, most: usize) -> std::io::Result<Vec<u8>> {
-    text::at_most(most, File::open(path)?)
-}
-
-/// The addresses of a list, as they are dialled.
-pub fn each(addresses: &str) -> impl Iterator<Item = &str> {
-    addresses.split(',').map(|one| address::without_scheme(one.trim())).filter(|one| !one.is_empty())
-}
-
-/// Checks a list of addresses, for flags, variables and contexts.
-pub fn addresses(text: &str) -> Result<String, String> {
-    let mut all = each(text).peekable();
-    if all.peek().is_none() {
-        return Err("there is no address; write HOST:PORT".into());
-    }
-    all.try_for_each(|one| Address::parse(one).map(drop)).map_err(|e| e.to_string())?;
-    Ok(text.to_owned())
-}
-
-/// One address, as an argument.
-pub fn address(text: &str) -> Result<String, String> {
-    Address::parse(text).map(|_| text.to_owned()).map_err(|e| e.to_string())
 }
 
 #[cfg(test)]

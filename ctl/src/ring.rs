@@ -7,7 +7,7 @@ use millet_proto::admin::{
 
 use crate::{
     exit::Trouble,
-    grain,
+    input,
     output::{Answer, Column, col, fields},
     session::Session,
 };
@@ -17,7 +17,7 @@ use crate::{
 pub enum Command {
     /// Who a call to this grain goes to.
     Owner {
-        #[arg(value_name = "TYPE/KEY", value_parser = grain::name)]
+        #[arg(value_name = "TYPE/KEY", value_parser = input::name)]
         grain: GrainName,
     },
     /// What would move if nodes came or went. Changes nothing.
@@ -50,7 +50,7 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
             let found =
                 session.read(placement.get_owner(GetOwnerRequest { name: Some(grain.clone()) })).await?;
             let names = found.owner.iter().map(|o| o.node_name.clone()).collect();
-            Ok(Answer::one(&found, owner(&grain::shown(Some(grain)), &found), names))
+            Ok(Answer::one(&found, owner(&input::shown(Some(grain)), &found), names))
         }
         Command::Plan { add, remove } => {
             let ask = PlanRingRequest { remove: remove.clone(), add: *add };

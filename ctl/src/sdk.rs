@@ -6,9 +6,8 @@ use clap::Subcommand;
 use serde_json::json;
 
 use crate::{
-    cli::Done,
     exit::{Exit, Trouble},
-    output::Answer,
+    output::{Answer, Done},
     text::{clean, count},
 };
 

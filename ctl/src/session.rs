@@ -19,10 +19,11 @@ use tonic::{
 };
 
 use crate::{
-    cli::Global,
     exit::{Exit, Trouble},
+    global::Global,
+    input,
     output::Form,
-    place::{self, Place, Places},
+    place::{Place, Places},
 };
 
 /// A node that takes longer to be connected to is passed over.
@@ -32,7 +33,7 @@ pub const READ: Duration = Duration::from_secs(10);
 /// A list of 10,000 grains takes 3 MB; the state of one grain may be 8.
 const ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
-pub use crate::place::{AUTHORITY, address};
+pub use crate::{input::address, place::AUTHORITY};
 
 /// Where to ask, and how to answer.
 pub struct Session {
@@ -92,9 +93,9 @@ impl Session {
         let tls = authority.as_deref().map(Tls::new).transpose();
         let tls = tls.map_err(|what| Trouble::usage(what, "name a file of certificates with --ca"))?;
         let show = self.show()?;
-        place::addresses(addresses).map_err(|what| Trouble::usage(what, NEXT))?;
+        input::addresses(addresses).map_err(|what| Trouble::usage(what, NEXT))?;
         let mut tried = Vec::new();
-        for addr in place::each(addresses) {
+        for addr in input::each(addresses) {
             let bad =
                 |e: &dyn std::fmt::Display| Trouble::usage(format!("{addr:?} is no address: {e}"), NEXT);
             let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|e| bad(&e))?;

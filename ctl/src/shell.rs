@@ -1,11 +1,10 @@
 //! `milletctl completion` and `milletctl man`: the tree of commands, for shells and for `man`.
 
-use clap::{Args, CommandFactory as _, ValueEnum};
+use clap::{Args, Command, ValueEnum};
 
 use crate::{
-    cli::{Cli, Done},
     exit::{Exit, Trouble},
-    output::print,
+    output::{Done, print},
 };
 
 /// For which shell.
@@ -32,20 +31,19 @@ pub struct Man {
     path: Vec<String>,
 }
 
-pub fn completion(completion: &Completion) -> Result<Done, Trouble> {
+pub fn completion(completion: &Completion, mut root: Command) -> Result<Done, Trouble> {
     let shell = match completion.shell {
         Shell::Bash => clap_complete::Shell::Bash,
         Shell::Zsh => clap_complete::Shell::Zsh,
         Shell::Fish => clap_complete::Shell::Fish,
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "milletctl", &mut script);
+    clap_complete::generate(shell, &mut root, "milletctl", &mut script);
     print(&String::from_utf8_lossy(&script))?;
     Ok(Done::Printed)
 }
 
-pub fn man(man: &Man) -> Result<Done, Trouble> {
-    let mut root = Cli::command();
+pub fn man(man: &Man, mut root: Command) -> Result<Done, Trouble> {
     root.build();
     let mut command = &root;
     for word in &man.path {

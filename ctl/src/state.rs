@@ -12,9 +12,8 @@ use millet_proto::admin::{
 };
 
 use crate::{
-    call::json,
     exit::{Exit, Trouble},
-    grain::{name, shown},
+    input::{json, name, shown},
     output::{Answer, Column, col},
     session::Session,
     text::clean,

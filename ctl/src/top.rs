@@ -12,10 +12,9 @@ use rustix::termios::{self, LocalModes, OptionalActions, Termios};
 use tokio::sync::mpsc;
 
 use crate::{
-    cli::Done,
     exit::{Exit, Trouble, one_line},
     grain::GRAINS,
-    output::{Grid, Output, print},
+    output::{Done, Grid, Output, print},
     session::Session,
     status,
     text::{clean, parse_span},

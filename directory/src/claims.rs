@@ -20,13 +20,13 @@ use tokio::sync::oneshot;
 
 use crate::{
     cache::Route,
-    directory::Directory,
+    directory::{Directory, HandBack, Receiver},
     leases::AcquireId,
-    locate::Target,
+    locate::{Target, no_session},
     owners::{Claim, HandedTo, Owner, Owners, Placement},
     placement::BACKOFF_MAX,
     shards::{ShardKey, Stage},
-    view::Standing,
+    view::Liveness,
 };
 
 /// A claim waits this long for the metadata store or for its shard to open: a metadata failover (2.5 s)
@@ -236,8 +236,8 @@ impl Directory {
                 Break(Ok(Claim { session: session.clone(), grant, shard: None }))
             }
             Ok(Acquired::Held(holder)) => match self.view().session_state(holder.session) {
-                Standing::Ended => Continue(format!("{} holds it and has just ended", holder.session)),
-                Standing::Alive(_) | Standing::Newer => {
+                Liveness::Ended => Continue(format!("{} holds it and has just ended", holder.session)),
+                Liveness::Alive(_) | Liveness::Newer => {
                     self.routes.learn(grain, Route { session: holder.session, grant: holder.grant });
                     Break(Err(moved(Some(holder))))
                 }
@@ -331,18 +331,6 @@ impl Directory {
     }
 }
 
-/// To whom a lease goes, and who hears what became of it.
-type Receiver = (SessionId, oneshot::Sender<HandedTo>);
-
-/// A lease on its way back to the metadata store.
-pub(crate) struct HandBack {
-    grain: GrainId,
-    pub(crate) session: SessionId,
-    grant: Grant,
-    /// Who is to get the lease; `None` if it is only released.
-    to: Option<Receiver>,
-}
-
 /// Registers an acquire for as long as its answer may still come, dropped futures included (R1).
 struct UnderWay<'a> {
     directory: &'a Directory,
@@ -373,10 +361,4 @@ pub(crate) fn moved(holder: Option<Holder>) -> ErrorKind {
 
 fn not_told() -> String {
     "this node's session ended before the metadata store had answered".to_owned()
-}
-
-pub(crate) fn no_session() -> String {
-    "this node has no valid session with the metadata store: most members are not reached, or the cluster was never \
-     made (millet init, or --init at one member); its /readyz says which"
-        .to_owned()
 }

@@ -15,29 +15,28 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use millet_core::map::HashMap;
 use millet_core::{
     BootTime, Clock, GrainType, NodeId, Revision, SessionId, SessionLease, limits,
     model::TypeDecl,
     store::StateStore,
     world::{Entropy, Spawner},
 };
+use millet_core::{GrainId, Grant, map::HashMap};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
     cache::RouteCache,
-    claims::HandBack,
     keeper_loop::{KeeperEvent, Vitals},
     leases::LeaseBook,
     leaving::Leaving,
-    meta::Meta,
-    owners::{Placement, Residents},
+    metadata::Meta,
+    owners::{HandedTo, Placement, Residents},
     peer::Peers,
     session_figures::{SessionCounters, SessionFigures},
     shards::{ShardBook, ShardEffect, ShardKey},
     snowflake::{NoId, Snowflakes},
-    view::{Delta, Standing, View},
+    view::{Delta, Liveness, View},
 };
 
 /// How long [`Directory::accepts_from`] waits for the watch to hear of a new session.
@@ -221,10 +220,10 @@ impl Directory {
         let mut revision = tokio::time::interval(Duration::from_millis(20));
         loop {
             match self.view().session_state(session) {
-                Standing::Alive(_) => return true,
-                Standing::Ended => return false,
-                Standing::Newer if self.deps.clock.boottime() >= limit => return false,
-                Standing::Newer => {
+                Liveness::Alive(_) => return true,
+                Liveness::Ended => return false,
+                Liveness::Newer if self.deps.clock.boottime() >= limit => return false,
+                Liveness::Newer => {
                     revision.tick().await;
                 }
             }
@@ -352,7 +351,7 @@ impl Directory {
 
     fn tell_ends(&self) {
         let view = self.view();
-        self.awaited.lock().retain(|session, _| view.session_state(*session) != Standing::Ended);
+        self.awaited.lock().retain(|session, _| view.session_state(*session) != Liveness::Ended);
     }
 
     /// Shows the shard book the rows as they are now. The view is read under the book's lock, so that the
@@ -423,4 +422,16 @@ impl Directory {
     pub(crate) fn revision(&self) -> Revision {
         self.view.load().revision()
     }
+}
+
+/// To whom a lease goes, and who hears what became of it.
+pub(crate) type Receiver = (SessionId, oneshot::Sender<HandedTo>);
+
+/// A lease on its way back to the metadata store.
+pub(crate) struct HandBack {
+    pub(crate) grain: GrainId,
+    pub(crate) session: SessionId,
+    pub(crate) grant: Grant,
+    /// Who is to get the lease; `None` if it is only released.
+    pub(crate) to: Option<Receiver>,
 }

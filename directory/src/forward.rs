@@ -13,12 +13,11 @@ use millet_core::{
 
 use crate::{
     cache::Route,
-    claims::no_session,
     directory::Directory,
-    locate::Target,
+    locate::{Target, no_session},
     peer::PeerId,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
-    view::Standing,
+    view::Liveness,
 };
 
 /// A frozen node, this one or the callee's, may thaw: calls wait for one metadata failover (G3), then
@@ -367,7 +366,7 @@ fn handing_back(grain: &GrainId, by: SessionId) -> Next {
 }
 
 fn ended(directory: &Directory, session: SessionId) -> bool {
-    directory.glance().session_state(session) == Standing::Ended
+    directory.glance().session_state(session) == Liveness::Ended
 }
 
 /// Whether somebody who looked at the call made the error: the transport's own errors name no grain.

@@ -12,7 +12,7 @@ use millet_core::{
 
 use crate::{
     directory::Directory,
-    meta::ShardAck,
+    metadata::ShardAck,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     shards::{ShardEffect, ShardKey, Stage},
 };

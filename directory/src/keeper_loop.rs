@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 
 use crate::{
     keeper::{Effect, EndReason, Keeper, Report, To},
-    meta::KeeperLink,
+    metadata::KeeperLink,
 };
 
 /// One request to a member is given up after this; a repeat under the same number is long under way.

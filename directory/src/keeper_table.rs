@@ -21,7 +21,7 @@ pub enum Phase {
 
 /// An event that moves the keeper from one phase to another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
-pub enum Happening {
+pub enum Trigger {
     /// `OpenSession` was answered.
     OpenAnswered,
     /// A keepalive was renewed, and the credit is not yet used up.
@@ -39,34 +39,34 @@ pub enum Happening {
 }
 
 /// Every legal transition: (from, what happened, to).
-pub const TABLE: &[(Phase, Happening, Phase)] = &[
-    (Phase::Opening, Happening::OpenAnswered, Phase::Opened),
-    (Phase::Opened, Happening::Renewed, Phase::Serving),
-    (Phase::Serving, Happening::Renewed, Phase::Serving),
-    (Phase::Serving, Happening::Deadline, Phase::Frozen),
-    (Phase::Frozen, Happening::Renewed, Phase::Serving),
-    (Phase::Opened, Happening::Dead, Phase::Opening),
-    (Phase::Serving, Happening::Dead, Phase::Opening),
-    (Phase::Frozen, Happening::Dead, Phase::Opening),
-    (Phase::Opened, Happening::LeftBehind, Phase::Resting),
-    (Phase::Serving, Happening::LeftBehind, Phase::Resting),
-    (Phase::Frozen, Happening::LeftBehind, Phase::Resting),
-    (Phase::Resting, Happening::Rested, Phase::Opening),
-    (Phase::Opening, Happening::Stop, Phase::Stopped),
-    (Phase::Opened, Happening::Stop, Phase::Stopped),
-    (Phase::Serving, Happening::Stop, Phase::Stopped),
-    (Phase::Frozen, Happening::Stop, Phase::Stopped),
-    (Phase::Resting, Happening::Stop, Phase::Stopped),
+pub const TABLE: &[(Phase, Trigger, Phase)] = &[
+    (Phase::Opening, Trigger::OpenAnswered, Phase::Opened),
+    (Phase::Opened, Trigger::Renewed, Phase::Serving),
+    (Phase::Serving, Trigger::Renewed, Phase::Serving),
+    (Phase::Serving, Trigger::Deadline, Phase::Frozen),
+    (Phase::Frozen, Trigger::Renewed, Phase::Serving),
+    (Phase::Opened, Trigger::Dead, Phase::Opening),
+    (Phase::Serving, Trigger::Dead, Phase::Opening),
+    (Phase::Frozen, Trigger::Dead, Phase::Opening),
+    (Phase::Opened, Trigger::LeftBehind, Phase::Resting),
+    (Phase::Serving, Trigger::LeftBehind, Phase::Resting),
+    (Phase::Frozen, Trigger::LeftBehind, Phase::Resting),
+    (Phase::Resting, Trigger::Rested, Phase::Opening),
+    (Phase::Opening, Trigger::Stop, Phase::Stopped),
+    (Phase::Opened, Trigger::Stop, Phase::Stopped),
+    (Phase::Serving, Trigger::Stop, Phase::Stopped),
+    (Phase::Frozen, Trigger::Stop, Phase::Stopped),
+    (Phase::Resting, Trigger::Stop, Phase::Stopped),
 ];
 
 impl Phase {
     /// The next phase, if the table has one.
-    pub fn try_on(self, happening: Happening) -> Option<Self> {
+    pub fn try_on(self, happening: Trigger) -> Option<Self> {
         TABLE.iter().find(|(from, what, _)| *from == self && *what == happening).map(|(_, _, to)| *to)
     }
 
     /// As [`Phase::try_on`], for the keeper, which asks only for transitions of the table.
-    pub(crate) fn on(self, happening: Happening) -> Self {
+    pub(crate) fn on(self, happening: Trigger) -> Self {
         let next = self.try_on(happening);
         debug_assert!(next.is_some(), "{happening:?} in {self:?} is not in the table");
         next.unwrap_or(self)
@@ -97,8 +97,8 @@ mod tests {
             })
             .map(|(_, what, _)| *what)
             .collect();
-        assert!(drops.iter().all(|what| matches!(what, Happening::Dead | Happening::LeftBehind)));
-        assert_eq!(Phase::Opening.try_on(Happening::Renewed), None);
+        assert!(drops.iter().all(|what| matches!(what, Trigger::Dead | Trigger::LeftBehind)));
+        assert_eq!(Phase::Opening.try_on(Trigger::Renewed), None);
     }
 
     const SNAPSHOT: &str = "OpenAnswered (Opening -> Opened)

@@ -12,7 +12,7 @@ use crate::{
     peer::PeerId,
     placement,
     shards::Stage,
-    view::{Standing, View},
+    view::{Liveness, View},
 };
 
 /// Where to try a call; `P` says how a peer is named.
@@ -139,15 +139,15 @@ impl Directory {
     ) -> Target<&'v SessionInfo> {
         if let Some(route) = self.routes.find(grain) {
             match view.session_state(route.session) {
-                Standing::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
-                Standing::Alive(s) => return Target::Peer { peer: s, grant: Some(route.grant) },
-                Standing::Newer => {
+                Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
+                Liveness::Alive(s) => return Target::Peer { peer: s, grant: Some(route.grant) },
+                Liveness::Newer => {
                     return Target::Wait(format!(
                         "waiting for news of {}, which holds {grain}",
                         route.session
                     ));
                 }
-                Standing::Ended => self.routes.forget(grain, route.grant),
+                Liveness::Ended => self.routes.forget(grain, route.grant),
             }
         }
         let local = self.types.get(&grain.ty);
@@ -199,9 +199,9 @@ impl Directory {
 fn locate_gateway(view: &View, mine: SessionId, gateway: SessionId) -> Target<&SessionInfo> {
     match view.session_state(gateway) {
         _ if gateway == mine => Target::Here { grant: None },
-        Standing::Alive(peer) => Target::Peer { peer, grant: None },
-        Standing::Newer => Target::Wait(format!("waiting for news of {gateway}")),
-        Standing::Ended => {
+        Liveness::Alive(peer) => Target::Peer { peer, grant: None },
+        Liveness::Newer => Target::Wait(format!("waiting for news of {gateway}")),
+        Liveness::Ended => {
             Target::Refuse(ErrorKind::Unavailable { what: format!("the gateway of {gateway} has ended") })
         }
     }
@@ -209,4 +209,10 @@ fn locate_gateway(view: &View, mine: SessionId, gateway: SessionId) -> Target<&S
 
 pub(crate) fn peer_id(session: &SessionInfo) -> PeerId {
     PeerId { node: session.node.id, session: session.id, addr: session.node.peer_addr.clone() }
+}
+
+pub(crate) fn no_session() -> String {
+    "this node has no valid session with the metadata store: most members are not reached, or the cluster was never \
+     made (millet init, or --init at one member); its /readyz says which"
+        .to_owned()
 }

@@ -12,7 +12,7 @@ use millet_core::{
     model::ShardState,
 };
 
-use crate::meta::ShardAck;
+use crate::metadata::ShardAck;
 
 /// Names one shard: its grain type and its number.
 pub type ShardKey = (GrainType, ShardId);

@@ -15,7 +15,7 @@ use millet_placement::Ring;
 
 /// How a session stands, as this node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Standing<'a> {
+pub enum Liveness<'a> {
     /// The session has not ended.
     Alive(&'a SessionInfo),
     /// Ended: nothing from it is accepted, nothing is sent to it (G1c).
@@ -64,11 +64,11 @@ impl View {
     }
 
     /// How a session stands.
-    pub fn session_state(&self, id: SessionId) -> Standing<'_> {
+    pub fn session_state(&self, id: SessionId) -> Liveness<'_> {
         match self.sessions.get(&id) {
-            Some(info) => Standing::Alive(info),
-            None if id.0 <= self.revision.0 || self.ended_early.contains_key(&id) => Standing::Ended,
-            None => Standing::Newer,
+            Some(info) => Liveness::Alive(info),
+            None if id.0 <= self.revision.0 || self.ended_early.contains_key(&id) => Liveness::Ended,
+            None => Liveness::Newer,
         }
     }
 
@@ -104,8 +104,8 @@ impl View {
     pub fn shard_holder(&self, ty: &GrainType, shard: ShardId) -> Option<(&SessionInfo, Grant)> {
         let (session, grant) = self.shard(ty, shard).holder()?;
         match self.session_state(session) {
-            Standing::Alive(info) => Some((info, grant)),
-            Standing::Ended | Standing::Newer => None,
+            Liveness::Alive(info) => Some((info, grant)),
+            Liveness::Ended | Liveness::Newer => None,
         }
     }
 

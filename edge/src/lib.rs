@@ -15,6 +15,7 @@
 
 pub mod bot;
 pub mod budget;
+mod connection_id;
 pub mod hub;
 pub mod limits;
 pub mod link;

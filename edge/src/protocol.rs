@@ -3,7 +3,7 @@
 //! Each request is a Rust-first call with one argument, `request`: MessagePack with named fields. A field that is added
 //! needs a default, since two builds run side by side in an upgrade.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use millet_core::{
@@ -14,7 +14,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use crate::{
     Farewell, limits,
     login::{Login, Rooms},
-    stream::{Append, Appended, Position},
+    stream::{Append, Appended},
+};
+pub use crate::{
+    connection_id::{ConnectionId, Stage},
+    login::Admit,
 };
 
 /// The room that every session is in.
@@ -30,29 +34,6 @@ pub mod context {
     pub const CONNECTION: &str = "millet.connection";
     /// The call's number on its connection, for methods that may log a user in.
     pub const CALL: &str = "millet.call";
-}
-
-/// One connection. A gateway uses each id for one login at most.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-pub struct ConnectionId {
-    /// The node session that it lives under (E6).
-    pub gateway: SessionId,
-    /// Counted by that gateway.
-    pub number: u64,
-}
-
-impl ConnectionId {
-    /// Reads what `Display` has written.
-    pub fn parse(text: &str) -> Option<Self> {
-        let (gateway, number) = text.split_once('.')?;
-        Some(Self { gateway: SessionId(gateway.parse().ok()?), number: number.parse().ok()? })
-    }
-}
-
-impl fmt::Display for ConnectionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.gateway.0, self.number)
-    }
 }
 
 /// Names a stream: that of a user or that of a room.
@@ -211,37 +192,6 @@ pub enum Order {
         /// The user's id.
         user: String,
     },
-}
-
-/// The answer to a login.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Admit {
-    /// The session's number.
-    pub session: u64,
-    /// Where the user's stream begins for this client.
-    pub since: Position,
-    /// The client hears rooms that were joined up to this version from now on: they were an earlier client's.
-    pub inherited: u64,
-    /// The session's rooms.
-    pub rooms: Rooms,
-    /// When the user was last kicked, since 1970.
-    pub revoked_ms: Option<u64>,
-}
-
-/// How a connection stands at its gateway.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize)]
-pub enum Stage {
-    /// No login has begun.
-    #[default]
-    Anonymous,
-    /// It waits for the answer to its login.
-    Waiting,
-    /// Its user is logged in.
-    Open,
-    /// Nothing is read from it, but calls may be under way.
-    Closing,
-    /// None of its calls can start any more.
-    Ended,
 }
 
 /// An append for one stream of a gateway.

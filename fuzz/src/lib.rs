@@ -13,7 +13,7 @@ mod edge;
 mod files;
 mod gateway;
 mod log;
-mod meta;
+mod machine;
 mod raft;
 mod state;
 mod wire;
@@ -43,7 +43,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "arguments", decode: arguments::run, seeds: arguments::seeds, memory: 2 * MIB },
     Target { name: "config", decode: config::run, seeds: config::seeds, memory: 4 * MIB },
     // A session may declare 65,536 shards in a few bytes, up to a million in all: 32 bytes each.
-    Target { name: "meta", decode: meta::run, seeds: meta::seeds, memory: 256 * MIB },
+    Target { name: "meta", decode: machine::run, seeds: machine::seeds, memory: 256 * MIB },
     Target { name: "state", decode: state::run, seeds: state::seeds, memory: 2 * MIB },
     Target { name: "raft", decode: raft::run, seeds: raft::seeds, memory: 2 * MIB },
     Target { name: "log", decode: log::run, seeds: log::seeds, memory: 4 * MIB },

@@ -5,14 +5,14 @@ use std::{fmt::Debug, time::Duration};
 
 use millet_core::{
     AppError, BootTime, CallError, Chain, Envelope, Epoch, ErrorKind, GrainId, GrainType, Grant, Key,
-    MethodId, NodeId, PlatformError, Refusal, RequestId, Revision, Sender, SessionId, ShardId,
+    MethodId, NodeId, PlatformError, Refusal, RequestId, Revision, Sender, SessionId, ShardId, lease,
     model::{
         Change, Keepalive, KeepaliveAnswer, NodeInfo, OpenSession, OpenedSession, SessionInfo, TypeDecl,
         TypeRow, Watched,
     },
     store::{Token, Version},
 };
-use millet_proto::{codec, common, meta, peer, state, status, wire};
+use millet_proto::{codec, common, peer, state, status, wire};
 use prost::{Message, Name};
 
 /// What the first byte chooses from.
@@ -33,8 +33,8 @@ const FORMS: &[fn(&[u8])] = &[
     same::<wire::TypeRow, TypeRow>,
     same::<wire::Change, Change>,
     same::<wire::WatchResponse, Watched>,
-    same::<wire::MetaOp, meta::Op>,
-    same::<wire::MetaOpResult, meta::OpResult>,
+    same::<wire::MetaOp, lease::Op>,
+    same::<wire::MetaOpResult, lease::OpResult>,
     same::<wire::OpenSessionRequest, OpenSession>,
     same::<wire::OpenSessionResponse, OpenedSession>,
     same::<wire::KeepaliveRequest, Keepalive>,
@@ -228,7 +228,7 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         shards: vec![shard],
     };
     let watched = |kind| wire::WatchResponse { kind: Some(kind), ..Default::default() };
-    let move_ = meta::Op::Move { grain: text.clone(), session, grant, to: SessionId(8) };
+    let move_ = lease::Op::Move { grain: text.clone(), session, grant, to: SessionId(8) };
     let write = state::Op::Write {
         grain: text,
         slot: "profile".into(),

@@ -16,7 +16,6 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
-    time::Duration,
 };
 
 use base64::Engine as _;
@@ -39,24 +38,17 @@ use tonic::{Code, Status, body::Body};
 
 use crate::{
     frame::{Answer, Unread, discard, names_encoding, read_one, read_unframed},
+    headers::{Form, KEY, KEY_BIN, REQUEST},
     interfaces::{Interfaces, Method, Types},
     json,
     post::Unframed,
-    room::{API_BYTES, API_PART, Room},
+    room::{API_BYTES, API_PART, Room, overloaded},
     timeout, validate,
 };
 
 /// Calls under way through one API listener; the next is `Overloaded`. Each costs a few KiB beside its
 /// message.
 pub const API_CALLS: usize = 16_384;
-/// What a caller is told to wait when a bound is reached.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
-
-pub(crate) const KEY: &str = "millet-key";
-pub(crate) const KEY_BIN: &str = "millet-key-bin";
-const REQUEST: &str = "millet-request-id";
-/// `json`: as the content type `application/grpc+json`, for clients whose library sets that header itself.
-pub(crate) const FORM: &str = "millet-form";
 
 /// The dynamic service. Cheap to clone.
 #[derive(Clone)]
@@ -119,42 +111,6 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let inner = Arc::clone(&self.0);
         async move { Ok(inner.respond(request).await) }.boxed()
-    }
-}
-
-/// How message and answer are written.
-#[derive(Clone, Copy, PartialEq)]
-enum Form {
-    Binary,
-    Json,
-}
-
-impl Form {
-    fn of(headers: &HeaderMap) -> Option<Self> {
-        let value = headers.get(CONTENT_TYPE)?.to_str().ok()?;
-        let json = headers.get(FORM).is_some_and(|v| v == "json");
-        match value.split(';').next()?.trim() {
-            "application/grpc" if json => Some(Self::Json),
-            "application/grpc" | "application/grpc+proto" => Some(Self::Binary),
-            "application/grpc+json" => Some(Self::Json),
-            _ => None,
-        }
-    }
-
-    /// What a plain body says: JSON may be left out, or come from a file with a byte order mark.
-    fn message_in(self, body: Bytes) -> Bytes {
-        match (self, &body[..]) {
-            (Self::Json, []) => Bytes::from_static(b"{}"),
-            (Self::Json, [0xef, 0xbb, 0xbf, ..]) => body.slice(3..),
-            _ => body,
-        }
-    }
-
-    fn content_type(self) -> HeaderValue {
-        HeaderValue::from_static(match self {
-            Self::Binary => "application/grpc",
-            Self::Json => "application/grpc+json",
-        })
     }
 }
 
@@ -330,10 +286,6 @@ impl Method {
             (Err(e), _) => Err(tell(e, late, None)),
         }
     }
-}
-
-pub(crate) fn overloaded(what: &str) -> ErrorKind {
-    ErrorKind::Overloaded { retry_after: RETRY_AFTER, what: what.to_owned() }
 }
 
 /// A refusal by gRPC's own rules: there was no call yet.

@@ -21,6 +21,7 @@ use tokio::{
 use tonic::transport::server::Connected;
 
 use crate::{
+    http2::{CONTINUATION, DATA, FLAG_1, HEADER, HEADERS, PING, SETTINGS},
     parting::Parting,
     prompt::PREFACE,
     rejects::{Reject, Rejects},
@@ -57,16 +58,6 @@ struct Allowance {
     asked: bool,
     parting: Parting,
 }
-
-/// Length (3), type, flags, stream (4).
-pub(crate) const HEADER: usize = 9;
-const DATA: u8 = 0;
-pub(crate) const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
-pub(crate) const PING: u8 = 6;
-const CONTINUATION: u8 = 9;
-/// END_STREAM on DATA, ACK on SETTINGS and PING.
-pub(crate) const FLAG_1: u8 = 1;
 
 impl Allowance {
     fn new() -> Self {

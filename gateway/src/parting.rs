@@ -4,9 +4,8 @@
 //! error of the whole connection, and every call on it fails. So `calm` makes that frame one of a kind that nobody knows,
 //! which is ignored.
 
-use crate::calm::{FLAG_1, HEADER, HEADERS, PING};
+use crate::http2::{FLAG_1, HEADER, HEADERS, PING, WINDOW_UPDATE};
 
-const WINDOW_UPDATE: u8 = 8;
 /// No frame is of this kind.
 const UNKNOWN: u8 = 0xff;
 /// Where the kind is in a frame's header.

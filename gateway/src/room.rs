@@ -1,9 +1,9 @@
 //! Memory for what callers send: bounded while it arrives, so before anybody knows whether it is a call.
 
+use std::time::Duration;
+
 use millet_core::ErrorKind;
 use tokio::sync::{Semaphore, SemaphorePermit};
-
-use crate::api::overloaded;
 
 /// Bytes of large messages (over `SMALL_BYTES`) under way through one API listener; the next is
 /// `Overloaded`. A part of the process's memory, where that is limited: `API_PART`.
@@ -40,6 +40,13 @@ impl<'a> Room<'a> {
         }
         Ok(())
     }
+}
+
+/// What a caller is told to wait when a bound is reached.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+pub(crate) fn overloaded(what: &str) -> ErrorKind {
+    ErrorKind::Overloaded { retry_after: RETRY_AFTER, what: what.to_owned() }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ pub mod call;
 pub mod codec;
 pub mod common;
 pub mod frame;
-pub mod meta;
+pub mod leases;
 pub mod peer;
 pub mod permission;
 pub mod state;

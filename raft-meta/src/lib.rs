@@ -17,11 +17,15 @@ pub mod client;
 #[doc(hidden)]
 pub mod fuzzing;
 #[cfg(feature = "member")]
+mod headers;
+#[cfg(feature = "member")]
 mod member;
 #[cfg(feature = "member")]
 mod raft;
 #[cfg(feature = "member")]
 mod service;
+#[cfg(feature = "member")]
+mod status;
 mod timing;
 
 use std::{net::SocketAddr, sync::Arc};
@@ -31,9 +35,12 @@ use tonic::transport::Channel;
 pub use addresses::{AddressBook, Process};
 #[cfg(feature = "member")]
 pub use member::{
-    Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, PinnedShards, Standing,
+    Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, MemberSummary, PinnedShards,
 };
-pub use millet_store::{engine, engine::EngineKind, group, history, identity, leader, log, machine, state};
+pub use millet_store::{
+    engine::{self, EngineKind},
+    group, history, identity, leader, log, machine, meta_group, state,
+};
 #[cfg(feature = "member")]
 pub use service::Services;
 pub use timing::Timing;

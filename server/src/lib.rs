@@ -33,9 +33,9 @@ pub mod logs;
 pub mod metrics;
 #[cfg(feature = "node")]
 pub mod node;
-#[cfg(feature = "node")]
-mod ports;
 pub mod prelude;
+#[cfg(feature = "node")]
+mod rights;
 pub mod rt;
 #[cfg(feature = "node")]
 pub mod security;

@@ -17,7 +17,7 @@ use millet_raft_meta::{
 use prost::Message;
 
 use crate::{
-    meta::{self, Replica},
+    replica::{self, Replica},
     row::{Figures, Size},
     sweep::{SMALL, Sweep},
 };
@@ -129,7 +129,7 @@ impl Cluster {
             clock,
             renewals: Renewals::new(),
             planner: Planner::new(),
-            types: vec![meta::declares(TYPE, Ownership::Sharded { shards: SHARDS })?],
+            types: vec![replica::declares(TYPE, Ownership::Sharded { shards: SHARDS })?],
             now: BootTime(0),
             ticks: 0,
             nodes: Vec::new(),
@@ -206,7 +206,7 @@ impl Cluster {
             reserve_ms: 0,
         };
         let offered = self.renewals.offer(&self.replica.machine, &keepalive, n);
-        let request = KeepaliveRequest { cluster: meta::CLUSTER.into(), ..keepalive.into() };
+        let request = KeepaliveRequest { cluster: replica::CLUSTER.into(), ..keepalive.into() };
         self.spent.keepalive_bytes += request.encoded_len() as u64;
         match offered {
             Offered::Queued { dropped: None } => Ok(()),
@@ -244,7 +244,7 @@ impl Cluster {
 
     /// The planner decides, owners give up what they are asked for, until nothing is left to do.
     fn settle(&mut self) -> Result<()> {
-        let ty = meta::type_id(TYPE)?;
+        let ty = replica::type_id(TYPE)?;
         for _ in 0..ROUNDS {
             let start = Instant::now();
             let decisions = self.planner.plan(&self.replica.machine, self.now);

@@ -12,7 +12,7 @@ use millet_raft_meta::machine::{Command, LeaseKey, Machine, Op, OpResult, Reply}
 
 use crate::{
     memory::resident_bytes,
-    meta::{self, Replica},
+    replica::{self, Replica},
     row::{Figures, Size},
     sweep::Sweep,
 };
@@ -44,7 +44,7 @@ const LOADED: u64 = 2_000_000;
 fn run(leases: u64, size: Size) -> Result<Figures> {
     let leases = size.of(leases, 2_000);
     let mut replica = Replica::new()?;
-    let session = replica.join(1, &[meta::declares(TYPE, Ownership::Leased)?])?;
+    let session = replica.join(1, &[replica::declares(TYPE, Ownership::Leased)?])?;
     let (first, mut figures) = (leases.min(FIRST), Figures::new());
     let start = Instant::now();
     grant(&mut replica, session, 0..first)?;
@@ -61,7 +61,7 @@ fn run(leases: u64, size: Size) -> Result<Figures> {
 }
 
 fn grant(replica: &mut Replica, session: SessionId, leases: std::ops::Range<u64>) -> Result<()> {
-    let ty = meta::type_id(TYPE)?;
+    let ty = replica::type_id(TYPE)?;
     for first in leases.clone().step_by(limits::BATCH_OPS) {
         let keys = first..leases.end.min(first + limits::BATCH_OPS as u64);
         let ops = keys.map(|n| Op::Acquire { key: key(n), ty, session }).collect();

@@ -7,7 +7,7 @@ use millet_core::{
         WatchEvent, Watched,
     },
 };
-use millet_directory::view::{Delta, Standing, View};
+use millet_directory::view::{Delta, Liveness, View};
 use proptest::prelude::*;
 
 fn session(id: u64) -> SessionInfo {
@@ -53,11 +53,11 @@ fn r8_the_view_never_goes_back() {
 fn r17_unknown_means_ended_only_up_to_the_revision() {
     let mut view = View::default();
     view.apply(&event(7, vec![Change::Session(session(7))]));
-    assert!(matches!(view.session_state(SessionId(7)), Standing::Alive(_)));
-    assert_eq!(view.session_state(SessionId(6)), Standing::Ended);
-    assert_eq!(view.session_state(SessionId(8)), Standing::Newer);
+    assert!(matches!(view.session_state(SessionId(7)), Liveness::Alive(_)));
+    assert_eq!(view.session_state(SessionId(6)), Liveness::Ended);
+    assert_eq!(view.session_state(SessionId(8)), Liveness::Newer);
     view.apply(&Watched::Progress(Revision(8)));
-    assert_eq!(view.session_state(SessionId(8)), Standing::Ended);
+    assert_eq!(view.session_state(SessionId(8)), Liveness::Ended);
 }
 
 /// A resync reports everyone who is missing, once, and their shards have no owner any more.
@@ -97,12 +97,12 @@ fn r17_an_end_heard_early_is_not_undone_by_the_watch() {
     view.apply(&event(3, vec![Change::Session(session(3))]));
     let delta = view.apply_ended(&[SessionId(3), SessionId(9)], Revision(20));
     assert_eq!(delta.ended, [SessionId(3)]);
-    assert_eq!(view.session_state(SessionId(9)), Standing::Ended, "newer, but known to have ended");
+    assert_eq!(view.session_state(SessionId(9)), Liveness::Ended, "newer, but known to have ended");
     let delta = view.apply(&event(10, vec![Change::Session(session(3)), Change::Session(session(9))]));
     assert_eq!(delta.ended, []);
-    assert_eq!(view.session_state(SessionId(3)), Standing::Ended);
+    assert_eq!(view.session_state(SessionId(3)), Liveness::Ended);
     view.apply(&event(20, vec![Change::Ended(SessionId(3)), Change::Ended(SessionId(9))]));
-    assert_eq!(view.session_state(SessionId(9)), Standing::Ended);
+    assert_eq!(view.session_state(SessionId(9)), Liveness::Ended);
 }
 
 /// An owner whose session has ended is no owner, though the row still names it.
@@ -136,7 +136,7 @@ proptest! {
             prop_assert!(view.revision() >= top);
             top = view.revision();
             for id in &reported {
-                prop_assert_eq!(view.session_state(*id), Standing::Ended);
+                prop_assert_eq!(view.session_state(*id), Liveness::Ended);
             }
         }
     }
@@ -176,7 +176,7 @@ fn r17_an_end_ahead_of_the_watch_is_remembered_just_until_the_watch_gets_there()
     view.apply_ended(&[SessionId(2)], Revision(5));
     view.apply_ended(&[SessionId(7)], Revision(9));
     view.apply(&Watched::Progress(Revision(5)));
-    assert_eq!(view.session_state(SessionId(7)), Standing::Ended);
+    assert_eq!(view.session_state(SessionId(7)), Liveness::Ended);
     view.apply(&Watched::Progress(Revision(9)));
     view.apply_ended(&[SessionId(8)], Revision(9));
     plain.apply(&Watched::Progress(Revision(9)));

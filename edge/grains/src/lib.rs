@@ -9,7 +9,6 @@
 
 mod handles;
 mod hooks;
-mod jobs;
 mod orphans;
 mod outlet;
 mod room;

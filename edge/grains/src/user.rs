@@ -2,6 +2,8 @@
 //!
 //! A turn only decides and saves. Everything that waits for a gateway or a player is a job off the turn (E23).
 
+mod jobs;
+
 use std::{sync::Arc, time::Duration};
 
 use futures::{
@@ -22,7 +24,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     SHARDS, Shared,
     hooks::News,
-    jobs,
     outlet::{HasOutlet, Outlet, Published, now},
 };
 

@@ -2,7 +2,7 @@
 
 use millet_core::control::{Rule, off};
 
-use crate::protocol::Stage;
+use crate::connection_id::Stage;
 
 /// How far a connection is with its one login.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]

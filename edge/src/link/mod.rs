@@ -24,8 +24,9 @@ pub use self::{
 use self::{calls::Calls, policy::Rate, session::Pending, streams::Streams};
 pub(crate) use self::{calls::Outgoing, policy::Policy};
 use crate::{
-    Farewell, Reason, limits,
-    protocol::{ConnectionId, Stage},
+    Farewell, Reason,
+    connection_id::{ConnectionId, Stage},
+    limits,
     wire::{self, Data, Id, Kind},
 };
 

@@ -12,9 +12,11 @@ use serde_json::{Value, json};
 
 use super::{Handshake, Link, Now, Token};
 use crate::{
-    Farewell, Reason, limits,
+    Farewell, Reason,
+    connection_id::Stage,
+    limits,
     login::{Login, SecretHash},
-    protocol::{Order, Stage},
+    protocol::Order,
     stream::Position,
     wire::{self, Id, Kind},
 };

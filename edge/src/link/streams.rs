@@ -12,8 +12,8 @@ use crate::{
     Reason,
     hub::{Gap, Place},
     limits,
-    login::{Membership, Rooms},
-    protocol::{Admit, EVERYBODY, StreamName},
+    login::{Membership, Rooms, record::Admit},
+    protocol::{EVERYBODY, StreamName},
     stream::{Position, Tail},
     wire::{self, Data, Kind},
 };

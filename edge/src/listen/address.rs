@@ -12,9 +12,11 @@ use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
 
 use super::{Gateway, hub::Hub, inbox::Input};
-use crate::protocol::{
-    ClientRow, Count, ListClients, ListRooms, Page, Request, Stage, StreamName, ToConnection, ToStream,
-    encode,
+use crate::{
+    connection_id::Stage,
+    protocol::{
+        ClientRow, Count, ListClients, ListRooms, Page, Request, StreamName, ToConnection, ToStream, encode,
+    },
 };
 
 /// A node's grains, and its gateway beside them.

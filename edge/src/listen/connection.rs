@@ -26,8 +26,9 @@ use super::{
 use crate::{
     Farewell, Reason, Socket,
     budget::Share,
+    connection_id::Stage,
     link::{Link, Now},
-    protocol::{Closed, Order, Stage, StreamName},
+    protocol::{Closed, Order, StreamName},
 };
 
 /// Rounds before the task lets others run.

@@ -26,10 +26,12 @@ use super::{
     inbox::{Inbox, Input},
 };
 use crate::{
-    Farewell, limits,
+    Farewell,
+    connection_id::ConnectionId,
+    limits,
     link::{Now, Outgoing, Policy},
     login::Login,
-    protocol::{Closed, ConnectionId, Request},
+    protocol::{Closed, Request},
 };
 
 /// Logins, and resumes, that the cluster works on at a time. The others wait, so a storm is let in as fast as the

@@ -13,10 +13,7 @@ use millet_core::BootTime;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::{
-    Reason,
-    protocol::{Order, Stage},
-};
+use crate::{Reason, connection_id::Stage, protocol::Order};
 
 /// Orders that wait for one connection, whose task never waits for anything else. Senders of more repeat them.
 const ORDERS: usize = 1024;

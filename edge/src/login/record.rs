@@ -9,7 +9,7 @@ use millet_core::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::{Farewell, Reason, protocol::ConnectionId, stream::Position};
+use crate::{Farewell, Reason, connection_id::ConnectionId, stream::Position};
 
 /// The first half of a secret's SHA-256. Only the client and its gateway ever see the secret itself (E31).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
@@ -164,4 +164,19 @@ impl Record {
         };
         reason.map(Farewell::from)
     }
+}
+
+/// The answer to a login.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Admit {
+    /// The session's number.
+    pub session: u64,
+    /// Where the user's stream begins for this client.
+    pub since: Position,
+    /// The client hears rooms that were joined up to this version from now on: they were an earlier client's.
+    pub inherited: u64,
+    /// The session's rooms.
+    pub rooms: Rooms,
+    /// When the user was last kicked, since 1970.
+    pub revoked_ms: Option<u64>,
 }

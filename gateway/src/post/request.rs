@@ -7,19 +7,11 @@ use percent_encoding::percent_decode_str;
 use tonic::Code;
 
 use super::{Unframed, answer::Failure};
-use crate::api::{FORM, KEY, KEY_BIN};
+use crate::headers::{FORM, Form, KEY, KEY_BIN};
 
 /// Connect's deadline, in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";
 pub(super) const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
-
-/// How the message and its result are written.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Form {
-    Json,
-    /// As in gRPC: protobuf, or MessagePack for an interface that is written in Rust.
-    Binary,
-}
 
 pub(super) fn rewrite(head: &mut Parts) -> Result<Form, Failure> {
     let Some(form) = form(&head.headers).filter(|_| !head.uri.path().starts_with("/grpc.")) else {

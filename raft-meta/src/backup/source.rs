@@ -22,8 +22,9 @@ use crate::{
     group::GroupMachine,
     identity::Identity,
     log::{Wal, WalOptions},
-    machine::{Machine, MetaGroup},
+    machine::Machine,
     member::{META, STATE},
+    meta_group::MetaGroup,
     raft::{SnapshotFile, SnapshotFiles, replay},
     state::{StateGroup, StateSurvey, survey},
 };

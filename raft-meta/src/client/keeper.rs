@@ -8,7 +8,7 @@ use millet_proto::wire::{self, meta_client::MetaClient as Wire};
 
 use super::{
     MetaError,
-    road::{Failure, Road},
+    channels::{Channels, Failure},
 };
 use crate::Dial;
 
@@ -19,18 +19,18 @@ const OPEN: Duration = Duration::from_millis(1500);
 
 /// The session keeper's client of the members. Its connections live on the runtime that first uses them.
 pub struct KeeperClient {
-    road: Road,
+    channels: Channels,
 }
 
 impl KeeperClient {
     /// Nothing is connected yet.
     pub fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
-        Self { road: Road::new(cluster, members, dial) }
+        Self { channels: Channels::new(cluster, members, dial) }
     }
 
     /// How many members can be addressed.
     pub fn members(&self) -> usize {
-        self.road.len()
+        self.channels.len()
     }
 
     /// Opens a session through whichever member leads; asks each member once. Repeating with the same
@@ -39,26 +39,26 @@ impl KeeperClient {
     /// Cancel safety: dropped, the session may have been opened; it expires by itself.
     pub async fn open(&self, open: OpenSession) -> Result<OpenedSession, MetaError> {
         let mut request = wire::OpenSessionRequest::from(open);
-        request.cluster = self.road.cluster.to_string();
-        request.at = self.road.dial.book().own();
+        request.cluster = self.channels.cluster.to_string();
+        request.at = self.channels.dial.book().own();
         let mut why = Failure::NotDone("no metadata members are configured".into());
-        for _ in 0..self.road.len() {
-            let member = self.road.leader();
-            let mut client = Wire::new(self.road.channel(member)?);
+        for _ in 0..self.channels.len() {
+            let member = self.channels.leader();
+            let mut client = Wire::new(self.channels.channel(member)?);
             match tokio::time::timeout(OPEN, client.open(request.clone())).await {
                 Ok(Ok(answer)) => {
-                    self.road.hint(member, answer.metadata());
+                    self.channels.hint(member, answer.metadata());
                     return answer.into_inner().try_into().map_err(|e| Failure::unreadable(e).into());
                 }
                 Ok(Err(status)) => {
-                    self.road.failed(member, Some(&status));
+                    self.channels.failed(member, Some(&status));
                     why = Failure::of(&status);
                     if matches!(why, Failure::Refused(_)) {
                         break;
                     }
                 }
                 Err(_) => {
-                    self.road.failed(member, None);
+                    self.channels.failed(member, None);
                     why = Failure::late();
                 }
             }
@@ -71,9 +71,9 @@ impl KeeperClient {
     /// Cancel safety: dropped, the keepalive may still renew; the answer is lost.
     pub async fn keepalive(&self, member: usize, keepalive: Keepalive) -> Result<KeepaliveAnswer, MetaError> {
         let mut request = wire::KeepaliveRequest::from(keepalive);
-        request.cluster = self.road.cluster.to_string();
-        request.at = self.road.dial.book().own();
-        let mut client = Wire::new(self.road.channel(member)?);
+        request.cluster = self.channels.cluster.to_string();
+        request.at = self.channels.dial.book().own();
+        let mut client = Wire::new(self.channels.channel(member)?);
         let answer =
             tokio::time::timeout(ANSWER, client.keepalive(request)).await.map_err(|_| Failure::late())?;
         let answer = answer.map_err(|status| Failure::of(&status))?;

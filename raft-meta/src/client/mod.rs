@@ -2,9 +2,9 @@
 //! finds the leader by itself and repeats what may be repeated; what it cannot know it says.
 
 mod batch;
+mod channels;
 mod keeper;
-mod meta;
-mod road;
+mod leases;
 mod state;
 mod steer;
 
@@ -12,14 +12,15 @@ use std::sync::Arc;
 
 use millet_core::world::Spawner;
 
+pub(crate) use channels::never_connected;
 pub use keeper::KeeperClient;
-pub use meta::{ClusterStatus, GroupStatus, MemberRow, MetaClient, Watch};
+pub use leases::{MetaClient, Watch};
 pub use millet_core::lease::{Acquired, MetaError};
-pub(crate) use road::never_connected;
 pub use state::StateClient;
 pub use steer::{Moving, SteerClient};
 
 use crate::Dial;
+pub use crate::status::{ClusterStatus, GroupStatus, MemberRow};
 
 /// What a client needs.
 #[derive(Clone)]

@@ -15,8 +15,8 @@ use millet_proto::{
 use super::{
     ClientOptions,
     batch::{Batcher, Request},
-    meta::answered,
-    road::{Failure, Road},
+    channels::{Channels, Failure},
+    leases::answered,
 };
 use crate::raft::MESSAGE_BYTES;
 
@@ -34,9 +34,9 @@ pub struct StateClient {
 impl StateClient {
     /// Starts the client's tasks; connects when first used.
     pub fn new(options: &ClientOptions) -> Self {
-        let road = Arc::new(Road::new(&options.cluster, &options.members, options.dial.clone()));
-        let loads = Arc::new(Batcher::start(Ops(Arc::clone(&road)), "state-load", &options.spawner));
-        Self { ops: Arc::new(Batcher::start(Ops(road), "state-batch", &options.spawner)), loads }
+        let channels = Arc::new(Channels::new(&options.cluster, &options.members, options.dial.clone()));
+        let loads = Arc::new(Batcher::start(Ops(Arc::clone(&channels)), "state-load", &options.spawner));
+        Self { ops: Arc::new(Batcher::start(Ops(channels), "state-batch", &options.spawner)), loads }
     }
 
     async fn stored(&self, by: &Batcher<Ops>, op: Op) -> Result<Stored, StoreError> {
@@ -114,7 +114,7 @@ impl StateStore for StateClient {
 }
 
 /// Operations that are sent together through `State.Batch`.
-struct Ops(Arc<Road>);
+struct Ops(Arc<Channels>);
 
 impl Request for Ops {
     type Op = Op;

@@ -9,7 +9,7 @@ use tonic::{Response, Status, transport::Channel};
 
 use super::{
     MetaError,
-    road::{Failure, Road, backoff, patience},
+    channels::{Channels, Failure, backoff, patience},
 };
 use crate::Dial;
 
@@ -33,13 +33,13 @@ type Sent<T> = BoxFuture<'static, Result<Response<T>, Status>>;
 
 /// Asks any member, which passes on to the leader.
 pub struct SteerClient {
-    road: Road,
+    channels: Channels,
 }
 
 impl SteerClient {
     /// Connects when first used. `members`: addresses of metadata members, at least one.
     pub fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
-        Self { road: Road::new(cluster, members, dial) }
+        Self { channels: Channels::new(cluster, members, dial) }
     }
 
     /// Has a session renewed no more, or only asks whether it could be; its time to live in milliseconds.
@@ -47,7 +47,7 @@ impl SteerClient {
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown; repeating is safe.
     pub async fn evict(&self, session: SessionId, only_check: bool) -> Result<u64, MetaError> {
-        let cluster = self.road.cluster.to_string();
+        let cluster = self.channels.cluster.to_string();
         let message = wire::EvictSessionRequest { cluster, forwarded: false, session: session.0, only_check };
         let send = move |channel| -> Sent<wire::EvictedSession> {
             let message = message.clone();
@@ -67,7 +67,7 @@ impl SteerClient {
         only_check: bool,
     ) -> Result<(), MetaError> {
         let message = wire::SteerShardRequest {
-            cluster: self.road.cluster.to_string(),
+            cluster: self.channels.cluster.to_string(),
             forwarded: false,
             r#type: ty.to_string(),
             shard: shard.0,
@@ -93,7 +93,7 @@ impl SteerClient {
         only_check: bool,
     ) -> Result<(), MetaError> {
         let message = wire::SteerPinRequest {
-            cluster: self.road.cluster.to_string(),
+            cluster: self.channels.cluster.to_string(),
             forwarded: false,
             r#type: ty.to_string(),
             shard: shard.0,
@@ -116,7 +116,7 @@ impl SteerClient {
         changes: Vec<LabelChange>,
         only_check: bool,
     ) -> Result<(), MetaError> {
-        let cluster = self.road.cluster.to_string();
+        let cluster = self.channels.cluster.to_string();
         let message = wire::SteerLabelRequest { cluster, forwarded: false, node, changes, only_check };
         let send = move |channel| -> Sent<wire::SteeredLabel> {
             let message = message.clone();
@@ -130,7 +130,7 @@ impl SteerClient {
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown; a repetition evens out what is left.
     pub async fn rebalance(&self, max_moves: u32, only_check: bool) -> Result<Vec<Moving>, MetaError> {
-        let cluster = self.road.cluster.to_string();
+        let cluster = self.channels.cluster.to_string();
         let message = wire::SteerRebalanceRequest { cluster, forwarded: false, max_moves, only_check };
         let send = move |channel| -> Sent<wire::SteeredRebalance> {
             let message = message.clone();
@@ -151,14 +151,14 @@ impl SteerClient {
     ) -> Result<T, MetaError> {
         let mut last = Failure::late();
         for n in 1..=ATTEMPTS {
-            let member = self.road.leader();
-            let answer = match self.road.channel(member) {
+            let member = self.channels.leader();
+            let answer = match self.channels.channel(member) {
                 Ok(channel) => tokio::time::timeout(patience(n), send(channel)).await,
                 Err(failure) => return Err(failure.into()),
             };
             match answer {
                 Ok(Ok(answer)) => {
-                    self.road.hint(member, answer.metadata());
+                    self.channels.hint(member, answer.metadata());
                     return Ok(answer.into_inner());
                 }
                 Ok(Err(status)) => {
@@ -166,11 +166,11 @@ impl SteerClient {
                     if let Failure::Refused(_) = last {
                         break;
                     }
-                    self.road.failed(member, Some(&status));
+                    self.channels.failed(member, Some(&status));
                 }
                 Err(_) => {
                     last = Failure::late();
-                    self.road.failed(member, None);
+                    self.channels.failed(member, None);
                 }
             }
             if !may_repeat && matches!(last, Failure::Maybe(_)) {

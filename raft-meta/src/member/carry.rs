@@ -14,8 +14,8 @@ use super::{
     Running,
     change::ANSWER,
     farewell::{Goes, farewell},
+    groups::{GROUPS, group_name},
     quorum,
-    running::{GROUPS, group_name},
     steps::Step,
 };
 use crate::{

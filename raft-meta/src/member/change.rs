@@ -13,8 +13,8 @@ use tonic::Status;
 
 use super::{
     MemberError, Running,
+    groups::group_name,
     quorum::{Refusal, removal},
-    running::group_name,
 };
 use crate::{
     identity::{Membership, UNNOTED_LEVEL, is_named},
@@ -258,14 +258,14 @@ impl Running {
     /// Waits until a change has ended, as applied here: whether it was given up, or `None` at the limit, or when this
     /// member has stopped and applies nothing any more.
     pub(crate) async fn change_ended(&self, id: u64, limit: Duration) -> Option<bool> {
-        let mut tide = self.tide.clone();
+        let mut progress = self.progress.clone();
         let ended = async {
             loop {
                 let applied = self.machine.read().revision().0 >= id;
                 if let Some(given_up) = self.machine.read().member_change_ended(id).filter(|_| applied) {
                     return given_up;
                 }
-                if tide.changed().await.is_err() {
+                if progress.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }

@@ -22,7 +22,7 @@ use tokio::{
 use steer::Steered;
 pub(crate) use steer::{NotSteered, Steer};
 
-use super::running::Tide;
+use super::progress::Progress;
 use crate::{
     leader::{LeaderClock, Offered, Planner, Proposal, Renewals, Turn},
     machine::{Command, Init, Machine, Reply},
@@ -58,7 +58,7 @@ pub(super) struct Driver {
     pub(super) init: Init,
     pub(super) keepalives: mpsc::Receiver<KeepaliveIn>,
     pub(super) steers: mpsc::Receiver<Steer>,
-    pub(super) tide: watch::Receiver<Tide>,
+    pub(super) progress: watch::Receiver<Progress>,
     pub(super) fail: watch::Sender<Option<String>>,
 }
 
@@ -78,8 +78,8 @@ type Proposed = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 type InFlight = FuturesUnordered<Proposed>;
 
 /// What the driver keeps during one term as leader.
-struct Duty {
-    term: u64,
+struct Term {
+    number: u64,
     clock: LeaderClock,
     renewals: Renewals<Answer>,
     planner: Planner,
@@ -145,93 +145,93 @@ impl Driver {
     }
 
     /// False when Raft itself has ended.
-    async fn lead(&mut self, term: u64) -> bool {
+    async fn lead(&mut self, number: u64) -> bool {
         let mut leadership = self.meta.leadership();
-        let mut duty = Duty::new(term, self.tick);
+        let mut term = Term::new(number, self.tick);
         // The base: what is applied once the first entry of this leadership is, then the clock (R21).
         let applied_ms = self.machine.read().time_ms();
-        duty.clock.start(applied_ms, self.clock.boottime());
+        term.clock.start(applied_ms, self.clock.boottime());
         let mut in_flight = InFlight::new();
         let mut timer = tokio::time::interval(self.tick);
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
-                over = leadership.wait_for(|l| !l.own || l.term != term) => return over.is_ok(),
-                Some(outcome) = in_flight.next() => self.finished(&mut duty, outcome),
-                _ = timer.tick() => self.tick(&mut duty, &in_flight),
+                over = leadership.wait_for(|l| !l.own || l.term != number) => return over.is_ok(),
+                Some(outcome) = in_flight.next() => self.finished(&mut term, outcome),
+                _ = timer.tick() => self.tick(&mut term, &in_flight),
                 keepalive = self.keepalives.recv() => match keepalive {
-                    Some(keepalive) => self.offer(&mut duty, keepalive),
+                    Some(keepalive) => self.offer(&mut term, keepalive),
                     None => return false,
                 },
                 steer = self.steers.recv() => match steer {
-                    Some(steer) => self.steer(&mut duty, steer, &in_flight),
+                    Some(steer) => self.steer(&mut term, steer, &in_flight),
                     None => return false,
                 },
             }
-            self.plan(&mut duty, &in_flight);
+            self.plan(&mut term, &in_flight);
         }
     }
 
-    fn offer(&self, duty: &mut Duty, KeepaliveIn { keepalive, to }: KeepaliveIn) {
-        match duty.renewals.offer(&self.machine.read(), &keepalive, to) {
+    fn offer(&self, term: &mut Term, KeepaliveIn { keepalive, to }: KeepaliveIn) {
+        match term.renewals.offer(&self.machine.read(), &keepalive, to) {
             Offered::Queued { dropped } => drop(dropped),
             Offered::Answer(to, answer) => drop(to.send(answer)),
         }
     }
 
     /// Every 100 ms: keepalives first, then the clock, then one Tick (R6).
-    fn tick(&mut self, duty: &mut Duty, in_flight: &InFlight) {
-        duty.ticks = duty.ticks.saturating_add(1);
+    fn tick(&mut self, term: &mut Term, in_flight: &InFlight) {
+        term.ticks = term.ticks.saturating_add(1);
         while let Ok(keepalive) = self.keepalives.try_recv() {
-            self.offer(duty, keepalive);
+            self.offer(term, keepalive);
         }
         let (made, sessions, dead_rows) = {
             let machine = self.machine.read();
             (machine.cluster().is_some(), machine.sessions().next().is_some(), machine.dead_rows())
         };
         if !made {
-            if !std::mem::replace(&mut duty.initializing, true) {
+            if !std::mem::replace(&mut term.initializing, true) {
                 let command = Command::Init(self.init.clone());
-                in_flight.push(self.propose(duty.term, command, Outcome::Initialized));
+                in_flight.push(self.propose(term.number, command, Outcome::Initialized));
             }
             return;
         }
-        if dead_rows > 0 && duty.ticks.is_multiple_of(SWEEP) && !std::mem::replace(&mut duty.sweeping, true) {
-            in_flight.push(self.propose(duty.term, Command::Sweep { rows: SWEEP_ROWS }, Outcome::Swept));
+        if dead_rows > 0 && term.ticks.is_multiple_of(SWEEP) && !std::mem::replace(&mut term.sweeping, true) {
+            in_flight.push(self.propose(term.number, Command::Sweep { rows: SWEEP_ROWS }, Outcome::Swept));
         }
         // Asked also while a Tick is under way: a slow commit is no gap of this thread.
-        let turn = duty.clock.turn(self.clock.boottime());
-        if turn != Turn::Propose || duty.ticking || (!sessions && duty.renewals.is_empty()) {
+        let turn = term.clock.turn(self.clock.boottime());
+        if turn != Turn::Propose || term.ticking || (!sessions && term.renewals.is_empty()) {
             return;
         }
-        let (clock, closed) = (Arc::clone(&self.clock), duty.renewals.close());
+        let (clock, closed) = (Arc::clone(&self.clock), term.renewals.close());
         reached(Point::KeepalivesClosed);
-        match closed.stamp(&mut duty.clock, || clock.boottime(), clock.wall_ms()) {
-            Err(closed) => duty.renewals.reopen(closed),
+        match closed.stamp(&mut term.clock, || clock.boottime(), clock.wall_ms()) {
+            Err(closed) => term.renewals.reopen(closed),
             Ok(proposal) => {
                 reached(Point::TickStamped);
-                duty.ticking = true;
+                term.ticking = true;
                 let command = proposal.command().clone();
-                in_flight.push(self.propose(duty.term, command, move |applied| {
+                in_flight.push(self.propose(term.number, command, move |applied| {
                     Outcome::Ticked(Box::new(proposal), applied)
                 }));
             }
         }
     }
 
-    fn plan(&self, duty: &mut Duty, in_flight: &InFlight) {
-        let events = self.tide.borrow().events;
-        let due = events != duty.planned || duty.ticks >= duty.plan_at;
-        if duty.deciding || !due || self.machine.read().is_quiet() {
+    fn plan(&self, term: &mut Term, in_flight: &InFlight) {
+        let events = self.progress.borrow().events;
+        let due = events != term.planned || term.ticks >= term.plan_at;
+        if term.deciding || !due || self.machine.read().is_quiet() {
             return;
         }
-        duty.planned = events;
-        duty.plan_at = duty.ticks + PLAN;
-        let decisions = duty.planner.plan(&self.machine.read(), self.clock.boottime());
+        term.planned = events;
+        term.plan_at = term.ticks + PLAN;
+        let decisions = term.planner.plan(&self.machine.read(), self.clock.boottime());
         if !decisions.is_empty() {
-            duty.deciding = true;
-            in_flight.push(self.propose(duty.term, Command::ShardDecisions(decisions), Outcome::Decided));
+            term.deciding = true;
+            in_flight.push(self.propose(term.number, Command::ShardDecisions(decisions), Outcome::Decided));
         }
     }
 
@@ -253,41 +253,41 @@ impl Driver {
         })
     }
 
-    fn finished(&self, duty: &mut Duty, outcome: Outcome) {
+    fn finished(&self, term: &mut Term, outcome: Outcome) {
         match outcome {
             Outcome::Ticked(proposal, Ok(Reply::Ticked(ticked))) => {
-                duty.ticking = false;
-                duty.clock.applied(ticked.time_ms, self.clock.boottime());
+                term.ticking = false;
+                term.clock.applied(ticked.time_ms, self.clock.boottime());
                 for (to, answer) in proposal.applied(&self.machine.read(), &ticked) {
                     drop(to.send(answer));
                 }
             }
             Outcome::Ticked(proposal, applied) => {
-                duty.ticking = false;
+                term.ticking = false;
                 tracing::debug!(?applied, "a tick was not applied");
-                proposal.failed(&mut duty.renewals);
+                proposal.failed(&mut term.renewals);
             }
             Outcome::Initialized(applied) => {
-                duty.initializing = false;
+                term.initializing = false;
                 tracing::info!(?applied, "made the cluster");
             }
             Outcome::Decided(applied) => {
-                duty.deciding = false;
+                term.deciding = false;
                 tracing::debug!(?applied, "shard decisions");
             }
-            Outcome::Steered(steered, applied) => steered.finished(duty, applied, self.clock.boottime()),
+            Outcome::Steered(steered, applied) => steered.finished(term, applied, self.clock.boottime()),
             Outcome::Swept(applied) => {
-                duty.sweeping = false;
+                term.sweeping = false;
                 tracing::debug!(?applied, "sweep");
             }
         }
     }
 }
 
-impl Duty {
-    fn new(term: u64, tick: Duration) -> Self {
+impl Term {
+    fn new(number: u64, tick: Duration) -> Self {
         Self {
-            term,
+            number,
             clock: LeaderClock::new(tick),
             renewals: Renewals::new(),
             planner: Planner::new(),

@@ -6,7 +6,7 @@ use millet_proto::wire::{self, member_steps_client::MemberStepsClient};
 use tonic::Code;
 
 use super::{Running, change::ANSWER};
-use crate::service::NOT_DONE_HEADER;
+use crate::headers::NOT_DONE_HEADER;
 
 /// Times that a member is told that it has left: with the pauses between, about two minutes, a restart of
 /// its machine. Who was away longer is told when it asks for votes.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use millet_proto::wire;
 
-use super::running::group_name;
+use super::groups::group_name;
 use crate::{
     identity::{Met, Start},
     log::GroupId,

@@ -8,16 +8,20 @@ mod drive;
 mod farewell;
 mod forward;
 mod greet;
+mod greetings;
+mod groups;
 mod init;
 mod level;
 mod look;
 mod meet;
 mod met;
 mod plan;
+mod progress;
 mod quorum;
 mod rewrite;
 mod running;
 mod shared;
+mod start;
 mod steps;
 mod touch;
 
@@ -32,18 +36,19 @@ pub(crate) use change::{Begun, Wish};
 pub(crate) use drive::{KeepaliveIn, NotSteered, Steer};
 pub use look::{Holders, LeaseCount, LeaseCounts, PinnedShards};
 #[cfg(test)]
-pub(crate) use running::meta_group;
-pub(crate) use running::{GROUPS, IN_FLIGHT, META, Running, STATE, Tide, group_name};
+pub(crate) use progress::meta_group;
+pub(crate) use running::{IN_FLIGHT, Running};
 pub(crate) use shared::Shared;
 pub(crate) use steps::{Step, look_to_wire};
 
 use crate::{
     Dial, Timing,
-    client::ClusterStatus,
     engine::EngineKind,
     identity::{IdentityError, Membership},
-    service::Services,
+    status::ClusterStatus,
 };
+pub(crate) use groups::{GROUPS, META, STATE, group_name};
+pub(crate) use progress::Progress;
 
 /// What a member needs from the world, and how it is kept.
 #[derive(Clone)]
@@ -117,7 +122,7 @@ pub enum MemberError {
 
 /// Where a member stands. Members at the same revision have the same hash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Standing {
+pub struct MemberSummary {
     /// Whether it leads the `meta` group.
     pub leads: bool,
     /// The last command it has applied.
@@ -130,7 +135,7 @@ pub struct Standing {
 
 /// One metadata member. Dropping it without [`Member::stop`] leaves its threads to end with the process.
 pub struct Member {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 // What reaches into Raft returns a boxed future. The body of an `async fn` is compiled again in every crate that awaits
@@ -179,11 +184,6 @@ impl Member {
         Box::pin(self.shared.init(members))
     }
 
-    /// The tonic services to serve.
-    pub fn services(&self) -> Services {
-        Services { shared: Arc::clone(&self.shared) }
-    }
-
     /// How the cluster stands, as this member knows.
     pub fn status(&self) -> Option<ClusterStatus> {
         self.shared.running().map(|r| r.status())
@@ -201,14 +201,14 @@ impl Member {
 
     /// Where this member stands, for comparing members with each other. Hashes the whole applied state, some
     /// 0.1 s a million leases, during which the member goes on.
-    pub fn standing(&self) -> Option<Standing> {
+    pub fn standing(&self) -> Option<MemberSummary> {
         let running = self.shared.running()?;
         let (revision, dead_rows, picture) = {
             let machine = running.machine.read();
             (machine.revision(), machine.dead_rows(), machine.picture())
         };
         let leads = running.leadership().established;
-        Some(Standing { leads, revision, state_hash: picture.state_hash(), dead_rows })
+        Some(MemberSummary { leads, revision, state_hash: picture.state_hash(), dead_rows })
     }
 
     /// How far the `state` group is here, and a hash over every row that it has: for comparing members while nothing

@@ -5,8 +5,8 @@ use super::{
     MemberError, Running,
     carry::voters,
     change::{Course, Wish, refused},
+    groups::group_name,
     quorum,
-    running::group_name,
 };
 use crate::{
     identity::Membership,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use bytes::Bytes;
-use millet_core::{Clock, Histogram, NodeId, Revision, limits};
+use millet_core::{Clock, Histogram, NodeId, limits};
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -12,36 +12,22 @@ use super::{
     distance::Distances,
     drive::{self, Driver, KeepaliveIn, Steer},
     forward::Forward,
-    greet::Greetings,
+    greetings::Greetings,
+    groups::{META, STATE, group_name},
+    progress::{Progress, meta_group},
     rewrite::write_anew,
 };
 use crate::{
     Dial, Process,
-    client::{ClusterStatus, GroupStatus, MemberRow},
     engine::{self, Memtable},
     history::Record,
     identity::{Membership, Start, Starts},
     log::{GroupId, LogStore, SyncTimes, Wal, WalOptions},
-    machine::{Init, Machine, MetaGroup, Published},
+    machine::{Init, Machine},
     raft::{Contact, Core, Group, GroupOptions, Leadership, Place, Port, Roster, SnapshotFiles, Speakers},
     state::{StateGroup, StateReader},
+    status::{ClusterStatus, GroupStatus, MemberRow},
 };
-
-/// The `meta` group.
-pub(crate) const META: GroupId = GroupId(0);
-/// The `state` group.
-pub(crate) const STATE: GroupId = GroupId(1);
-/// Every group that a member takes part in.
-pub(crate) const GROUPS: [GroupId; 2] = [META, STATE];
-
-/// A group's name, for people.
-pub(crate) fn group_name(group: GroupId) -> &'static str {
-    match group {
-        META => "meta",
-        STATE => "state",
-        GroupId(_) => "another",
-    }
-}
 
 /// Entries of nodes' batches proposed and not yet applied: a Tick behind them waits at most 100 ms at
 /// the slowest rate we measured (R21).
@@ -62,17 +48,6 @@ const STEERS: usize = 64;
 /// Segments from this size on are prepared ahead of need: smaller ones are filled within a sync's time.
 const PREPARE_BYTES: u64 = 4 << 20;
 
-/// How far the applied `meta` state is, for watchers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Tide {
-    /// The last applied entry.
-    pub(crate) revision: Revision,
-    /// Entries that told watchers something.
-    pub(crate) events: u64,
-    /// How many snapshots have been installed.
-    pub(crate) restores: u64,
-}
-
 /// The log and the Raft groups of a member that belongs to a cluster.
 pub(crate) struct Running {
     pub(crate) cluster: Arc<str>,
@@ -90,7 +65,7 @@ pub(crate) struct Running {
     pub(crate) meta: Group,
     pub(crate) state: Group,
     pub(crate) machine: Arc<RwLock<Machine>>,
-    pub(crate) tide: watch::Receiver<Tide>,
+    pub(crate) progress: watch::Receiver<Progress>,
     pub(crate) record: Arc<Record>,
     pub(crate) keepalives: mpsc::Sender<KeepaliveIn>,
     /// What administrators ask of the leader.
@@ -139,7 +114,7 @@ impl Running {
         let syncs = Arc::<Histogram>::default();
         let log = open_log(options, &fail, &syncs)?;
         let core = Core::start(&*options.threads).await?;
-        let (meta, tide) = meta_group();
+        let (meta, progress) = meta_group();
         let replayed = log.state(META).last.map_or(0, |entry| entry.index);
         let record = Arc::new(Record::new(Arc::clone(&options.clock), replayed));
         let meta = meta.recording(Arc::clone(&record));
@@ -199,7 +174,7 @@ impl Running {
             init,
             keepalives: incoming,
             steers: steered,
-            tide: tide.clone(),
+            progress: progress.clone(),
             fail: fail.clone(),
         };
         driver.start(&*options.threads, stopped)?;
@@ -230,7 +205,7 @@ impl Running {
             meta,
             state,
             machine,
-            tide,
+            progress,
             record,
             keepalives,
             steers,
@@ -308,9 +283,9 @@ impl Running {
                 std::future::pending::<()>().await;
             }
         }
-        let mut tide = self.tide.clone();
+        let mut progress = self.progress.clone();
         while self.machine.read().cluster().is_none() {
-            if tide.changed().await.is_err() {
+            if progress.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         }
@@ -428,27 +403,6 @@ async fn record_leaders(record: Arc<Record>, group: GroupId, mut leadership: wat
         }
         if leadership.changed().await.is_err() {
             return;
-        }
-    }
-}
-
-/// An empty `meta` group, and how far it is.
-pub(crate) fn meta_group() -> (MetaGroup, watch::Receiver<Tide>) {
-    let (tx, tide) = watch::channel(Tide::default());
-    (MetaGroup::new(move |published| tx.send_modify(|tide| flow(tide, &published))), tide)
-}
-
-/// Notes what was applied; called on the applying thread.
-fn flow(tide: &mut Tide, published: &Published) {
-    match published {
-        Published::Applied { revision, events } => {
-            tide.revision = *revision;
-            tide.events += events.len() as u64;
-        }
-        Published::Restored { revision } => {
-            tide.revision = *revision;
-            tide.events += 1;
-            tide.restores += 1;
         }
     }
 }

@@ -7,7 +7,7 @@ use millet_proto::wire::{self, group_step_request::Step as Wire, member_steps_cl
 
 use super::{
     Running,
-    running::{GROUPS, META},
+    groups::{GROUPS, META},
 };
 use crate::{
     log::GroupId,

@@ -2,7 +2,7 @@
 
 use super::{
     Member,
-    running::{GROUPS, group_name},
+    groups::{GROUPS, group_name},
 };
 use crate::raft::Contact;
 

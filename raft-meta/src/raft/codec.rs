@@ -9,8 +9,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::entry::RaftEntry;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::types::{Blob, Entry, LeaderId, LogId, Payload, Vote};
-use crate::log::LogEntry;
+use super::types::{Blob, Entry, LeaderId, LogId, Payload, SnapshotMeta, Vote};
+use crate::{group::Applied, log::LogEntry};
 
 /// Version of every form in this file.
 const VERSION: u8 = 1;
@@ -186,7 +186,7 @@ pub(crate) fn any_bytes(bytes: &[u8], index: u64) {
     again::<TransferLeaderRequest<Cfg>>(bytes);
     again::<(Vote, SnapshotMeta)>(bytes);
     if let Ok((_, meta)) = read::<(Vote, SnapshotMeta)>(bytes) {
-        super::machine::applied_of(&meta).expect("what was read is written");
+        applied_of(&meta).expect("what was read is written");
     }
     again::<SnapshotResponse<Cfg>>(bytes);
     again::<StoredMembership>(bytes);
@@ -198,6 +198,15 @@ fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     let written = put(&value).expect("what was read is written");
     let value = read::<T>(&written).expect("what was written is read");
     assert_eq!(put(&value).expect("written before"), written);
+}
+
+/// The reverse of [`meta_of`].
+pub(super) fn applied_of(meta: &SnapshotMeta) -> io::Result<Applied> {
+    Ok(Applied {
+        index: meta.last_log_id.map_or(0, |id| ours(id.index)),
+        log_id: meta.last_log_id.as_ref().map(put_log_id).unwrap_or_default(),
+        membership: put(&meta.last_membership)?,
+    })
 }
 
 #[cfg(test)]

@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use openraft::{
     Instant as _,
-    async_runtime::WatchReceiver as _,
     type_config::{TypeConfigExt as _, alias::InstantOf},
 };
 use parking_lot::Mutex;
 
 use super::{
     codec::ours,
-    handle::Group,
     types::{Cfg, LogId},
 };
 
@@ -65,23 +63,8 @@ impl Contacts {
     }
 
     /// What was committed when the leader was heard first; `None`: it is silent.
-    fn goal(&self) -> Option<u64> {
+    pub(super) fn goal(&self) -> Option<u64> {
         self.last.lock().as_ref().filter(|last| last.at.elapsed() < self.silence).map(|last| last.goal)
-    }
-}
-
-impl Group {
-    pub(super) fn contact(&self) -> Contact {
-        let leadership = self.leadership().borrow().clone();
-        let applied = self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| ours(id.index));
-        match (leadership.leader, self.port.contacts.goal()) {
-            _ if leadership.established => Contact::Good,
-            _ if leadership.own => Contact::Beginning,
-            (None, _) => Contact::Leaderless,
-            (Some((id, addr)), None) => Contact::Silent(id, addr),
-            (Some(_), Some(goal)) if applied < goal => Contact::Behind(applied, goal),
-            (Some(_), Some(_)) => Contact::Good,
-        }
     }
 }
 

@@ -18,13 +18,14 @@ use tokio::{
 
 use super::{
     codec::ours,
-    contact::Contacts,
+    contact::{Contact, Contacts},
     files::SnapshotFiles,
-    length::{Length, Shortening},
+    length::Length,
     log::Log,
     machine::{Machine, Place, settle},
     network::{Factory, Left, Origin},
     port::{GroupPort, Port},
+    shortening::Shortening,
     speakers::Speakers,
     types::{Blob, Cfg, LeaderId},
 };
@@ -429,4 +430,19 @@ fn watch_leadership(
         }
     });
     rx
+}
+
+impl Group {
+    pub(super) fn contact(&self) -> Contact {
+        let leadership = self.leadership().borrow().clone();
+        let applied = self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| ours(id.index));
+        match (leadership.leader, self.port.contacts.goal()) {
+            _ if leadership.established => Contact::Good,
+            _ if leadership.own => Contact::Beginning,
+            (None, _) => Contact::Leaderless,
+            (Some((id, addr)), None) => Contact::Silent(id, addr),
+            (Some(_), Some(goal)) if applied < goal => Contact::Behind(applied, goal),
+            (Some(_), Some(_)) => Contact::Good,
+        }
+    }
 }

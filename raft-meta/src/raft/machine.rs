@@ -17,7 +17,7 @@ use tokio::sync::{
 };
 
 use super::{
-    codec,
+    codec::{self, applied_of},
     files::{SnapshotFile, SnapshotFiles},
     length::Length,
     types::{Blob, Cfg, Entry, LogId, Payload, SnapshotMeta, StoredMembership},
@@ -154,15 +154,6 @@ pub(super) fn meta_of(applied: &Applied) -> io::Result<SnapshotMeta> {
         codec::read(&applied.membership)?
     };
     Ok(SnapshotMeta { last_log_id: codec::log_id(&applied.log_id)?, last_membership })
-}
-
-/// The reverse of [`meta_of`].
-pub(super) fn applied_of(meta: &SnapshotMeta) -> io::Result<Applied> {
-    Ok(Applied {
-        index: meta.last_log_id.map_or(0, |id| codec::ours(id.index)),
-        log_id: meta.last_log_id.as_ref().map(codec::put_log_id).unwrap_or_default(),
-        membership: codec::put(&meta.last_membership)?,
-    })
 }
 
 fn to_snapshot(file: SnapshotFile) -> io::Result<OurSnapshot> {

@@ -317,7 +317,7 @@ mod tests {
         Timing,
         identity::Start,
         log::{GroupId, Wal, WalOptions},
-        machine::MetaGroup,
+        meta_group::MetaGroup,
         raft::{Core, GroupOptions, SnapshotFiles, Speakers},
     };
 

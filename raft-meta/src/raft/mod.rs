@@ -12,6 +12,7 @@ mod members;
 mod network;
 mod offline;
 mod port;
+mod shortening;
 mod speakers;
 #[cfg(test)]
 mod suite;

@@ -29,7 +29,7 @@ use crate::{
     engine::{self, EngineKind},
     group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
     log::{GroupId, Wal, WalOptions},
-    machine::MetaGroup,
+    meta_group::MetaGroup,
     state::StateGroup,
 };
 

@@ -4,9 +4,10 @@ use std::future::Future;
 
 use tonic::{Request, Response, Status, transport::Channel};
 
-use super::{LEADER_HEADER, not_done};
+use super::not_done;
 use crate::{
     client::never_connected,
+    headers::LEADER_HEADER,
     member::Running,
     raft::{Leadership, is_somebody_else},
 };
@@ -55,7 +56,8 @@ where
 
 #[cfg(test)]
 mod tests {
-    use super::{super::NOT_DONE_HEADER, *};
+    use super::*;
+    use crate::headers::NOT_DONE_HEADER;
 
     #[tokio::test]
     async fn only_a_request_that_never_reached_the_leader_is_marked_not_done() {

@@ -11,41 +11,21 @@ use millet_proto::wire::{
 use tonic::{Request, Response, Status, transport::Channel};
 
 use super::{
-    not_done,
+    leaders::{any, ask_leader, failed, other_leader, place},
     plan::{Wished as _, plan, weigh},
     running,
     transfer::{Move, transfer},
 };
-use crate::{
-    identity::Membership,
-    member::{Begun, GROUPS, META, MemberError, Running, Shared, Step, Wish, look_to_wire},
-};
+use crate::member::{Begun, GROUPS, META, Running, Shared, Step, Wish, look_to_wire};
 
 /// How long a request waits for the end of a change unless it says otherwise: a large state takes minutes
 /// to copy.
 const LIMIT: Duration = Duration::from_secs(600);
-/// The leader of `meta` notes a change within this.
-const BEGIN: Duration = Duration::from_secs(20);
 
 /// Serves `Members`, which administrators call.
 pub(super) struct Service(pub(super) Arc<Shared>);
 /// Serves `MemberSteps`, which other members call.
 pub(super) struct Steps(pub(super) Arc<Shared>);
-
-pub(super) fn failed(e: &MemberError) -> Status {
-    match e {
-        MemberError::Unavailable(_) => Status::unavailable(e.to_string()),
-        _ => Status::failed_precondition(e.to_string()),
-    }
-}
-
-/// The running member; an empty name means whichever cluster this is.
-pub(super) fn any(shared: &Shared, cluster: &str) -> Result<Arc<Running>, Status> {
-    if !cluster.is_empty() {
-        return running(shared, cluster);
-    }
-    shared.running().ok_or_else(|| not_done("this member belongs to no cluster: run init, or add it", None))
-}
 
 fn meant(running: &Running, to: u64) -> Result<(), Status> {
     if running.member == to {
@@ -59,52 +39,6 @@ fn meant(running: &Running, to: u64) -> Result<(), Status> {
 
 fn limit(ms: u64) -> Duration {
     if ms == 0 { LIMIT } else { Duration::from_millis(ms) }
-}
-
-/// The leader of `meta`, where that is another member.
-pub(super) fn other_leader(running: &Running) -> Result<Option<(u64, String)>, Status> {
-    let leadership = running.leadership();
-    let unknown = "no leader is known: an election is under way, or most members are down; repeat";
-    match leadership.leader {
-        _ if leadership.own => Ok(None),
-        Some(leader) => Ok(Some(leader)),
-        None => Err(Status::unavailable(unknown)),
-    }
-}
-
-pub(super) fn place(shared: &Shared) -> Result<Membership, Status> {
-    shared.membership().ok_or_else(|| not_done("this member has left its cluster", None))
-}
-
-/// Asks the leader of `meta`, another member, what is worth asking.
-pub(super) async fn ask_leader<T, F>(
-    running: &Running,
-    (to, addr): (u64, String),
-    wish: Wish,
-    ask: impl FnOnce(MemberStepsClient<Channel>, wire::BeginChangeRequest) -> F,
-) -> Result<T, Status>
-where
-    F: Future<Output = Result<Response<T>, Status>>,
-{
-    wish.check_address().map_err(|e| failed(&e))?;
-    let request = wire::BeginChangeRequest {
-        cluster: running.cluster.to_string(),
-        to,
-        add: wish.add.unwrap_or_default(),
-        remove: wish.remove.unwrap_or(0),
-        cancel: wish.cancel,
-        confirm: wish.confirm,
-        change: wish.change,
-        if_revision: wish.if_revision,
-    };
-    let client = MemberStepsClient::new(running.forward.channel(&addr));
-    match tokio::time::timeout(BEGIN, ask(client, request)).await {
-        Ok(answer) => Ok(answer?.into_inner()),
-        Err(_) => {
-            let late = format!("the leader, member {to} at {addr}, did not answer; repeat");
-            Err(Status::unavailable(late))
-        }
-    }
 }
 
 async fn begin(shared: &Shared, running: &Running, wish: Wish) -> Result<Begun, Status> {

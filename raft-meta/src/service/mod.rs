@@ -4,8 +4,9 @@
 mod backup;
 mod bootstrap;
 mod forward;
+mod leaders;
+mod leases;
 mod members;
-mod meta;
 mod plan;
 mod raft;
 mod state;
@@ -30,16 +31,10 @@ pub(crate) use steer::not_steered;
 use tonic::{Status, metadata::MetadataValue, service::Routes};
 
 use crate::{
-    member::{Running, Shared},
+    headers::{LEADER_HEADER, NOT_DONE_HEADER},
+    member::{Member, Running, Shared},
     raft::{MESSAGE_BYTES, ProposeError, somebody_else},
 };
-
-/// Answers and refusals of members that do not lead name the leader's address in this header.
-pub(crate) const LEADER_HEADER: &str = "millet-leader";
-/// On a refusal: nothing was done, for sure.
-pub(crate) const NOT_DONE_HEADER: &str = "millet-not-done";
-/// On a watch: the member has not caught up with a leader, so another one may know more.
-pub(crate) const BEHIND_HEADER: &str = "millet-behind";
 
 /// The tonic services of a member; all of them on one port.
 #[derive(Clone)]
@@ -54,7 +49,7 @@ impl Services {
         let state = StateServer::new(state::Service(shared()));
         let raft = RaftServer::new(raft::Service(shared()));
         routes
-            .add_service(MetaServer::new(meta::Service(shared())))
+            .add_service(MetaServer::new(leases::Service(shared())))
             .add_service(
                 state.max_decoding_message_size(MESSAGE_BYTES).max_encoding_message_size(MESSAGE_BYTES),
             )
@@ -109,4 +104,11 @@ pub(crate) fn running(shared: &Shared, cluster: &str) -> Result<Arc<Running>, St
         beginning(cluster, 64)
     );
     Err(somebody_else(text))
+}
+
+impl Member {
+    /// The tonic services to serve.
+    pub fn services(&self) -> Services {
+        Services { shared: Arc::clone(&self.shared) }
+    }
 }

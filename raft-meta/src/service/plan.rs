@@ -4,7 +4,7 @@ use millet_proto::wire::{self, member_steps_client::MemberStepsClient, plan_requ
 use tonic::{Code, Status, transport::Channel};
 
 use super::{
-    members::{any, ask_leader, failed, other_leader, place},
+    leaders::{any, ask_leader, failed, other_leader, place},
     transfer::{Move, transfer},
 };
 use crate::member::{Running, Shared, Wish, group_name};

@@ -11,12 +11,12 @@ use millet_core::{
     Revision,
     model::{WatchEvent, Watched},
 };
-use millet_proto::wire::{self, WatchResponse, watch_response};
+use millet_proto::wire::{WatchResponse, watch_response};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tonic::Status;
 
-use crate::{AddressBook, client::MemberRow, machine::Machine, member::Tide};
+use crate::{AddressBook, machine::Machine, member::Progress, status::MemberRow};
 
 /// A silent watch says how far it is this often; clients take thrice that for the loss of the member.
 const PROGRESS: Duration = Duration::from_secs(1);
@@ -47,14 +47,13 @@ impl News {
             return WatchResponse { places, ..message };
         }
         self.told_members.clone_from(&members);
-        let row = |m: MemberRow| wire::MemberRow { id: m.id, addr: m.addr, voter: m.voter };
-        WatchResponse { places, members: members.into_iter().map(row).collect(), ..message }
+        WatchResponse { places, members, ..message }
     }
 }
 
 struct Watcher {
     machine: Arc<RwLock<Machine>>,
-    tide: watch::Receiver<Tide>,
+    progress: watch::Receiver<Progress>,
     at: Revision,
     queue: VecDeque<Arc<WatchEvent>>,
     /// Nothing was sent yet: a resync is allowed.
@@ -66,12 +65,12 @@ struct Watcher {
 /// A stream of everything after `from`.
 pub(super) fn watch(
     machine: Arc<RwLock<Machine>>,
-    tide: watch::Receiver<Tide>,
+    progress: watch::Receiver<Progress>,
     from: Revision,
     news: News,
 ) -> BoxStream<'static, Result<WatchResponse, Status>> {
-    let restores = tide.borrow().restores;
-    let watcher = Watcher { machine, tide, at: from, queue: VecDeque::new(), fresh: true, restores };
+    let restores = progress.borrow().restores;
+    let watcher = Watcher { machine, progress, at: from, queue: VecDeque::new(), fresh: true, restores };
     stream::unfold(Some((watcher, news)), |state| async move {
         let (mut watcher, mut news) = state?;
         match watcher.next().await {
@@ -89,21 +88,21 @@ impl Watcher {
                 self.at = event.revision;
                 return Ok(Watched::Event((*event).clone()));
             }
-            let tide = *self.tide.borrow_and_update();
+            let progress = *self.progress.borrow_and_update();
             // What was skipped by a snapshot is not in the ring: whoever is below it starts anew (R17).
-            if tide.restores != self.restores && !self.fresh {
+            if progress.restores != self.restores && !self.fresh {
                 return Err(Status::aborted(
                     "compacted: this member has installed a snapshot; watch again from the revision you hold",
                 ));
             }
-            self.restores = tide.restores;
-            if tide.revision > self.at || (self.fresh && tide.revision == self.at) {
+            self.restores = progress.restores;
+            if progress.revision > self.at || (self.fresh && progress.revision == self.at) {
                 if let Some(first) = self.look()? {
                     return Ok(first);
                 }
                 continue;
             }
-            match tokio::time::timeout(PROGRESS, self.tide.changed()).await {
+            match tokio::time::timeout(PROGRESS, self.progress.changed()).await {
                 // A member that lags behind the watcher says nothing: revisions never go back.
                 Err(_) if self.fresh => {}
                 Err(_) => return Ok(Watched::Progress(self.at)),
@@ -148,8 +147,9 @@ mod tests {
     use super::*;
     use crate::{
         group::{ApplyEntry, GroupMachine},
-        machine::{Command, Init, MetaGroup, Open, Secret},
+        machine::{Command, Init, Open, Secret},
         member::meta_group,
+        meta_group::MetaGroup,
     };
 
     fn apply(meta: &mut MetaGroup, index: u64, command: &Command) {
@@ -164,11 +164,11 @@ mod tests {
         Command::OpenSession(Open { incarnation: node.into(), attempt: 1, node: node_info, ttl_ms: 4_000 })
     }
 
-    fn made() -> (MetaGroup, watch::Receiver<Tide>) {
-        let (mut meta, tide) = meta_group();
+    fn made() -> (MetaGroup, watch::Receiver<Progress>) {
+        let (mut meta, progress) = meta_group();
         let init = Init { cluster: "c".into(), secret: Secret([1; 16]), generation: 1 };
         apply(&mut meta, 1, &Command::Init(init));
-        (meta, tide)
+        (meta, progress)
     }
 
     fn news() -> News {
@@ -184,9 +184,9 @@ mod tests {
     /// streams; whoever comes back gets the whole view, in which the ended are missing.
     #[tokio::test]
     async fn r17_an_installed_snapshot_ends_older_streams_and_a_new_one_starts_with_the_view() {
-        let (mut behind, tide) = made();
+        let (mut behind, progress) = made();
         apply(&mut behind, 2, &open(7));
-        let mut stream = watch(behind.machine(), tide.clone(), Revision(1), news());
+        let mut stream = watch(behind.machine(), progress.clone(), Revision(1), news());
         let Ok(Watched::Event(e)) = next(&mut stream).await else { panic!("the session that opened") };
         assert!(matches!(&e.changes[..], [Change::Session(s)] if s.id.0 == 2), "{e:?}");
         let (mut ahead, _) = made();
@@ -196,7 +196,7 @@ mod tests {
         behind.restore(source.applied(), Box::new(std::io::Cursor::new(content))).unwrap();
         let ended = next(&mut stream).await.unwrap_err();
         assert!(ended.message().starts_with("compacted"), "{ended}");
-        let mut again = watch(behind.machine(), tide, Revision(2), news());
+        let mut again = watch(behind.machine(), progress, Revision(2), news());
         let Ok(Watched::Resync(view)) = next(&mut again).await else { panic!("the whole view") };
         assert_eq!((view.revision, view.sessions.len(), view.sessions[0].id.0), (Revision(5), 1, 5));
     }
@@ -204,8 +204,8 @@ mod tests {
     /// R8: a member that lags behind the watcher says nothing until it has caught up.
     #[tokio::test]
     async fn r8_a_lagging_member_never_takes_a_watcher_back() {
-        let (mut meta, tide) = made();
-        let mut stream = watch(meta.machine(), tide, Revision(3), news());
+        let (mut meta, progress) = made();
+        let mut stream = watch(meta.machine(), progress, Revision(3), news());
         apply(&mut meta, 2, &open(7));
         assert!(stream.next().now_or_never().is_none(), "revision 2 is behind the watcher");
         apply(&mut meta, 4, &open(8));

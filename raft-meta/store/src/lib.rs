@@ -2,7 +2,7 @@
 //! so its rules are tested, and changed on purpose by `cargo mutants`, without building either.
 //!
 //! - `group`: what a Raft group replicates: a deterministic machine.
-//! - `machine`: the `meta` group's machine (sessions, leases, shards, workers); pure.
+//! - `machine`: the `meta` group's machine (sessions, leases, shards, workers); pure. `meta_group` drives it for Raft.
 //! - `state`: the `state` group's machine (grain state) over an `engine`.
 //! - `engine`: sled and redb as caches of snapshot and log.
 //! - `log`: the Raft log on `core::world::Disk`.
@@ -17,4 +17,5 @@ pub mod identity;
 pub mod leader;
 pub mod log;
 pub mod machine;
+pub mod meta_group;
 pub mod state;

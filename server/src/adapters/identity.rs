@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use millet_core::{BoxFuture, SessionId, SessionLease};
-use millet_directory::{Directory, Standing};
+use millet_directory::{Directory, Liveness};
 
 use super::peer::Identity;
 
@@ -17,13 +17,13 @@ impl Identity for DirectoryIdentity {
 
     fn has_ended(&self, session: SessionId) -> bool {
         let Some(directory) = self.0.upgrade() else { return true };
-        matches!(directory.glance().session_state(session), Standing::Ended)
+        matches!(directory.glance().session_state(session), Liveness::Ended)
     }
 
     fn sends_to(&self, peer: SessionId) -> Option<SessionId> {
         let directory = self.0.upgrade()?;
         let mine = directory.living_session()?;
-        let has_ended = matches!(directory.glance().session_state(peer), Standing::Ended);
+        let has_ended = matches!(directory.glance().session_state(peer), Liveness::Ended);
         (!has_ended).then_some(mine)
     }
 

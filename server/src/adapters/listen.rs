@@ -33,9 +33,9 @@ use super::{
     admin::{Guard, Guarded},
     http::{HttpLayer, WithPages},
 };
-pub use crate::ports::Speaks;
+pub use crate::config::ports::Speaks;
 use crate::{
-    ports::{Connections, PortId},
+    config::ports::{Connections, PortId},
     world::{Accepted, Listener, Net},
 };
 

@@ -1,6 +1,6 @@
 //! What the settings for clients may be, each by itself and together.
 
-use super::{ConfigError, NodeSettings, SecuritySettings, refuse, values::Wrong};
+use super::{ConfigError, NodeSettings, SecuritySettings, parse::Wrong, refuse};
 
 /// The longest heartbeat and the longest grace period: ten minutes.
 const LONGEST_MS: u64 = 600_000;

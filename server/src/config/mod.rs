@@ -5,7 +5,9 @@
 //! with the rule and the numbers. Units are in the names.
 
 mod clients;
+mod names;
 mod parse;
+pub(crate) mod ports;
 mod reached;
 mod settings;
 mod strays;
@@ -15,8 +17,9 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 
 use millet_core::limits;
 use millet_directory::SessionTiming;
+use ports::PortId;
 
-use crate::{ports::PortId, security::Level};
+use crate::rights::Level;
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
 
@@ -286,8 +289,8 @@ fn refuse<T>(rule: String) -> Result<T, ConfigError> {
     Err(ConfigError::Contradiction { rule })
 }
 
-impl From<values::Wrong> for ConfigError {
-    fn from(values::Wrong { key, why }: values::Wrong) -> Self {
+impl From<parse::Wrong> for ConfigError {
+    fn from(parse::Wrong { key, why }: parse::Wrong) -> Self {
         Self::Contradiction { rule: format!("{key} {why}") }
     }
 }

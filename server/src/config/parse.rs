@@ -4,7 +4,12 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use toml::de::{DeTable, DeValue};
 
-use super::{ClusterSettings, Config, NodeSettings, SecuritySettings, settings::Section, strays};
+use super::{
+    ClusterSettings, Config, SecuritySettings,
+    names::{POD_IP, PREFIX, SECTIONS, distance, section},
+    settings::Section,
+    strays,
+};
 
 /// Why settings were refused.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -56,12 +61,6 @@ pub enum ConfigError {
 
 /// Where each setting was set last: `file:line`, or the environment variable.
 pub(super) type Places = BTreeMap<String, String>;
-
-pub(super) const PREFIX: &str = "MILLET_";
-/// The pod's address, which counts where `node.peer_address` is empty. In no section: builds that do not know that
-/// setting refuse its own variable, and pass this one over, so that one chart serves both.
-const POD_IP: &str = "MILLET_POD_IP";
-const SECTIONS: [&str; 3] = [ClusterSettings::SECTION, NodeSettings::SECTION, SecuritySettings::SECTION];
 
 pub(super) fn file(
     config: &mut Config,
@@ -145,11 +144,6 @@ pub(super) fn is_setting(variable: &str) -> bool {
         || variable.strip_prefix(PREFIX).is_some_and(|rest| section(&rest.to_ascii_lowercase()).is_some())
 }
 
-/// Section and key that a variable names, lower case and without [`PREFIX`].
-pub(super) fn section(rest: &str) -> Option<(&'static str, &str)> {
-    SECTIONS.iter().find_map(|section| Some((*section, rest.strip_prefix(section)?.strip_prefix('_')?)))
-}
-
 fn set(
     config: &mut Config,
     section: &str,
@@ -174,18 +168,12 @@ fn unknown(at: String, key: String, known: impl Iterator<Item = String>) -> Conf
     ConfigError::UnknownKey { at, key, nearest }
 }
 
-/// How many characters must be added, removed or changed to turn `a` into `b` (Levenshtein distance).
-pub(super) fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let changed = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = changed.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
+/// A setting that cannot be meant.
+pub(super) struct Wrong {
+    /// As in `node.members`.
+    pub(super) key: &'static str,
+    /// To be read after the key.
+    pub(super) why: String,
 }
+
+pub(crate) type Checked = Result<(), Wrong>;

@@ -1,7 +1,7 @@
 //! Variables that begin with `MILLET_` and are no settings: some were meant to be, some are the tools', some are made by
 //! Kubernetes for a service with such a name.
 
-use super::{Config, parse};
+use super::{Config, names};
 
 /// Variables without a section that say something by themselves, though a setting has the same key.
 const OTHERS: [&str; 2] = ["ca_file", "log"];
@@ -12,16 +12,16 @@ const TYPING_ERRORS: usize = 2;
 pub(super) fn find(names: impl Iterator<Item = String>) -> Vec<String> {
     let keys = Config::reference();
     let said = |name: String| {
-        let rest = name.strip_prefix(parse::PREFIX)?.to_ascii_lowercase();
-        if parse::section(&rest).is_some() || OTHERS.contains(&rest.as_str()) {
+        let rest = name.strip_prefix(names::PREFIX)?.to_ascii_lowercase();
+        if names::section(&rest).is_some() || OTHERS.contains(&rest.as_str()) {
             return None;
         }
         let meant = keys.iter().find(|known| known.key == rest).or_else(|| {
-            let far = |key: &&super::KeyDoc| parse::distance(&rest, &format!("{}_{}", key.section, key.key));
+            let far = |key: &&super::KeyDoc| names::distance(&rest, &format!("{}_{}", key.section, key.key));
             keys.iter().min_by_key(far).filter(|key| far(key) <= TYPING_ERRORS)
         })?;
         let (section, key) = (meant.section.to_uppercase(), meant.key.to_uppercase());
-        Some(format!("{name} sets nothing; did you mean {}{section}_{key}?", parse::PREFIX))
+        Some(format!("{name} sets nothing; did you mean {}{section}_{key}?", names::PREFIX))
     };
     names.filter_map(said).collect()
 }

@@ -4,18 +4,12 @@ use std::path::Path;
 
 use millet_core::Address;
 
-use super::Config;
-use crate::{ports::PortId, security::Level, world};
-
-/// A setting that cannot be meant.
-pub(super) struct Wrong {
-    /// As in `node.members`.
-    pub(super) key: &'static str,
-    /// To be read after the key.
-    pub(super) why: String,
-}
-
-type Checked = Result<(), Wrong>;
+use super::{
+    Config,
+    parse::{Checked, Wrong},
+    ports::PortId,
+};
+use crate::{rights::Level, world};
 
 /// Looks at every setting whose type says less than what it may be.
 pub(super) fn check(config: &Config) -> Checked {

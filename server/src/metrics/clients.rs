@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use millet_edge::{budget::Budget, listen::Gateway};
 
 use super::{Exposition, Metric, collect::certificate};
-use crate::{adapters::listen::Port, ports::label, security::Expiry};
+use crate::{adapters::listen::Port, config::ports::label, security::Expiry};
 
 /// What a node holds for clients.
 pub(crate) struct ClientSources {

@@ -13,8 +13,8 @@ use crate::{
         listen::Port,
         peer::{Refusal, Transport},
     },
+    config::ports::label,
     node::Addresses,
-    ports::label,
     security::{Expiry, Refusals},
     world::os,
 };

@@ -2,37 +2,28 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use millet_core::{BoxFuture, Caller, SessionLease, model::NodeInfo};
-use millet_directory::{Deps, Directory, DirectoryConfig, KeeperSettings, Owners, Residents, TypeConfig};
-use millet_edge::budget::Budget;
-use millet_gateway::Interfaces;
+use millet_core::{BoxFuture, SessionLease, model::NodeInfo};
+use millet_directory::{Directory, KeeperSettings, Residents};
 use millet_raft_meta::AddressBook;
-use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::{
-    Node, Outside, Plan, Replicated, StartError,
-    clients::{self, Clients},
-    health,
-    hosting::Hosting,
+    Node, Outside, Plan, StartError, health,
     listeners::Listeners,
-    plane::{MakeLink, Plane},
+    parts::{ApiListener, Assembly, Parts},
     reminders,
+    stores::{MakeLink, Replicated, Stores},
 };
 use crate::{
     adapters::{
-        caller::NodeCaller,
         identity::DirectoryIdentity,
-        json::JsonCaller,
         keeper,
         launcher::{Launcher, Reports},
         listen::{self, Port},
         peer::{Transport, TransportConfig},
-        shard_stores::ShardStores,
     },
-    config::{Config, SecuritySettings},
-    ports::PortId,
+    config::{Config, SecuritySettings, ports::PortId},
     security::Security,
     world::{Listener, Placed, World},
 };
@@ -73,19 +64,19 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     let net = Placed::new(security.net_at(PortId::Peer, &world), book);
     let world = World { net: Arc::new(net), ..world };
     let own = advertised(&config.node.peer_advertise, addresses.peer);
-    let plane = match in_memory {
-        true => Plane::in_memory(&world, &config, memory),
+    let stores = match in_memory {
+        true => Stores::in_memory(&world, &config, memory),
         false => Replicated::open(&world, &config, &own).await?,
     };
-    let transport = Transport::new(world.clone(), TransportConfig::new(plane.node, world.threads.cores()));
+    let transport = Transport::new(world.clone(), TransportConfig::new(stores.node, world.threads.cores()));
     let own_api = advertised(&config.node.api_advertise, addresses.api);
-    let parts = Parts::build(&world, &config, &security, hosting, &plane, &transport, (own, own_api))?;
+    let parts = Parts::build(&world, &config, &security, hosting, &stores, &transport, (own, own_api))?;
 
     let assembly = Assembly {
         world: &world,
         config: &config,
         security: &security,
-        plane: &plane,
+        stores: &stores,
         transport: &transport,
         parts: &parts,
         api: &api,
@@ -93,19 +84,19 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     };
     let outside = Outside::new(&assembly);
     if let Some((port, listener)) = ports.take(PortId::Peer) {
-        let routes = plane.serve(outside.for_peers(Routes::new(transport.service())));
+        let routes = stores.serve(outside.for_peers(Routes::new(transport.service())));
         serve_peers(&world, port, routes, &transport, listener, &stop);
     }
     let health = outside.serve(&assembly, &mut ports)?;
     if let Some((clients, (port, listener))) = parts.clients.as_ref().zip(ports.take(PortId::Client)) {
         clients.serve(&world, port, listener);
     }
-    let watching = health::report(parts.health(&plane), world.clock.clone(), health, leaving.clone());
+    let watching = health::report(parts.health(&stores), world.clock.clone(), health, leaving.clone());
     world.io.spawn("health", Box::pin(watching));
 
     security.keep_up(&world, stop.clone());
 
-    let joining = plane.join(&world, &config);
+    let joining = stores.join(&world, &config);
     let finish = Finish {
         world: world.clone(),
         ttl: config.ttl(),
@@ -113,11 +104,11 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         residents: parts.residents,
         transport: transport.clone(),
         info: parts.info,
-        launcher: launcher.clone().map(|launcher| (launcher, plane.members().to_vec())),
+        launcher: launcher.clone().map(|launcher| (launcher, stores.members().to_vec())),
         papers: config.security.clone(),
         outside,
     };
-    if plane.replicated().is_none_or(|replicated| replicated.knows_its_cluster(&config)) {
+    if stores.replicated().is_none_or(|replicated| replicated.knows_its_cluster(&config)) {
         let (cluster, link) = joining.await?;
         finish.go(cluster, link)?;
     } else {
@@ -136,7 +127,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         );
     }
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
-    tracing::info!(node = %plane.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
+    tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
         config,
         world,
@@ -144,7 +135,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         directory: parts.directory,
         runtime: parts.runtime,
         transport,
-        plane,
+        stores,
         caller: parts.caller,
         json: parts.json,
         api,
@@ -155,114 +146,6 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         launcher,
         threads: Vec::new(),
     })
-}
-
-/// The listener for callers outside: it closes before the node's session does, and calls that are under
-/// way may end.
-#[derive(Clone, Default)]
-pub(super) struct ApiListener {
-    pub(super) closing: CancellationToken,
-    pub(super) closed: CancellationToken,
-}
-
-impl ApiListener {
-    /// Takes no more calls, and waits for those under way.
-    pub(super) async fn close(&self) {
-        self.closing.cancel();
-        self.closed.cancelled().await;
-    }
-}
-
-/// A node whose ports are not served yet.
-pub(super) struct Assembly<'a> {
-    pub(super) world: &'a World,
-    pub(super) config: &'a Config,
-    pub(super) security: &'a Security,
-    pub(super) plane: &'a Plane,
-    pub(super) transport: &'a Arc<Transport>,
-    pub(super) parts: &'a Parts,
-    pub(super) api: &'a ApiListener,
-    pub(super) stop: &'a CancellationToken,
-}
-
-/// What runs grains and finds them.
-pub(super) struct Parts {
-    pub(super) directory: Arc<Directory>,
-    pub(super) runtime: Arc<Runtime>,
-    /// The runtime, behind the gateway if there is one (E26).
-    residents: Arc<dyn Residents>,
-    pub(super) clients: Option<Clients>,
-    pub(super) streams: Arc<Budget>,
-    pub(super) caller: Arc<dyn Caller>,
-    pub(super) interfaces: Arc<Interfaces>,
-    json: JsonCaller,
-    pub(super) info: NodeInfo,
-}
-
-impl Parts {
-    fn build(
-        world: &World,
-        config: &Config,
-        security: &Security,
-        hosting: Hosting,
-        plane: &Plane,
-        transport: &Arc<Transport>,
-        (peer_addr, api_addr): (String, String),
-    ) -> Result<Self, StartError> {
-        let deps = RuntimeDeps {
-            clock: world.clock.clone(),
-            spawner: world.spawner.clone(),
-            entropy: world.entropy.clone(),
-        };
-        let builder = RuntimeBuilder::new(deps).store("default", plane.store.clone());
-        let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
-        let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
-        let builder = hosting.install(builder, &config.node, &streams);
-        let stores = builder.stores().into_iter().map(|(_, store)| store);
-        let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
-        let types: Vec<_> = types.collect();
-        let name = &config.node.name;
-        let info = NodeInfo {
-            id: plane.node,
-            name: if name.is_empty() { plane.node.to_string() } else { name.clone() },
-            peer_addr,
-            api_addr,
-            types: types.iter().map(|t| t.decl.clone()).collect(),
-        };
-        let directory = Directory::new(
-            Deps {
-                meta: plane.meta.clone(),
-                peers: transport.clone(),
-                shard_store: Arc::new(ShardStores::new(plane.store.clone(), stores)),
-                clock: world.clock.clone(),
-                spawner: world.spawner.clone(),
-                entropy: world.entropy.clone(),
-            },
-            DirectoryConfig { node: plane.node, types },
-        );
-        let owners: Arc<dyn Owners> = directory.clone();
-        let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));
-        let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
-        let json =
-            JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
-        let runtime = builder.resource(json.clone()).build(owners)?;
-        let clients =
-            routes.map(|routes| Clients::new(world, &config.node, security, &directory, &streams, routes));
-        let residents: Arc<dyn Residents> = match &clients {
-            Some(clients) => clients.gateway.in_front_of(runtime.clone()),
-            None => runtime.clone(),
-        };
-        directory.attach(residents.clone());
-        Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info })
-    }
-
-    /// What readiness depends on.
-    fn health(&self, plane: &Plane) -> health::Organs {
-        health::Organs {
-            directory: Arc::downgrade(&self.directory),
-            member: plane.member().map(Arc::downgrade),
-        }
-    }
 }
 
 /// The last steps, once the cluster is known.

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use millet_core::{Service, store::StateStore};
 use millet_runtime::{Grain, RuntimeBuilder};
 
-use super::{Departure, Node, StartError, assemble, hosting::Hosting, plane::Memory};
+use super::{Departure, Node, StartError, assemble, plan::Plan, stores::Memory};
 use crate::{
     adapters::launcher::Launcher,
     config::Config,
@@ -14,17 +14,6 @@ use crate::{
         signals::{Ending, Endings},
     },
 };
-
-/// What a node hosts: grains, resources, stores.
-#[derive(Default)]
-pub struct Plan {
-    pub(super) hosting: Hosting,
-    /// Metadata and state in memory, where they are.
-    pub(super) memory: Option<Memory>,
-    pub(super) in_memory: bool,
-    /// Who is told of this node's sessions.
-    pub(super) launcher: Option<Arc<Launcher>>,
-}
 
 /// Describes a node; see [`Node::builder`].
 #[derive(Default)]

@@ -14,8 +14,7 @@ use tonic::transport::server::Connected as _;
 
 use crate::{
     adapters::listen::Port,
-    config::NodeSettings,
-    ports::PortId,
+    config::{NodeSettings, ports::PortId},
     security::Security,
     world::{Incoming, Listener, World},
 };

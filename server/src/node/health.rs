@@ -14,11 +14,11 @@ use std::{
 };
 
 use millet_core::{clock::Clock, limits};
-use millet_directory::{Directory, Standing};
+use millet_directory::{Directory, Liveness};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::Member;
+use super::stores::Member;
 
 /// How long a frozen node still counts as ready.
 const FROZEN_READY: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ pub fn waits_for(directory: &Directory, member: Option<&Member>) -> Option<Strin
     let Some(session) = directory.valid_session() else {
         return Some("it has no valid session: no leader of the metadata store renews one".into());
     };
-    let is_known = matches!(directory.view().session_state(session.id()), Standing::Alive(_));
+    let is_known = matches!(directory.view().session_state(session.id()), Liveness::Alive(_));
     (!is_known).then(|| "its view of the cluster has not got as far as its own session".into())
 }
 

@@ -70,7 +70,7 @@ impl Node {
         let session = directory.session().map(|s| s.id());
         let leave = async {
             // Now, not at the end: it holds up the store for a moment, and shards that move need the store.
-            if let Some(member) = self.plane.member() {
+            if let Some(member) = self.stores.member() {
                 let _again_at_the_end = tokio::time::timeout(limit / 10, member.step_down()).await;
             }
             // Clients that move still need this node's session and its links to other nodes (E25).
@@ -113,7 +113,7 @@ impl Node {
     }
 
     async fn end(self, left: Left) -> Departure {
-        if let Some(replicated) = self.plane.replicated() {
+        if let Some(replicated) = self.stores.replicated() {
             replicated.leave().await;
         }
         self.stop.cancel();

@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use super::{Addresses, StartError};
 use crate::{
     adapters::listen::{self, Port},
-    config::NodeSettings,
-    ports::{ByPort, Opens, PortId},
+    config::{
+        NodeSettings,
+        ports::{ByPort, Opens, PortId},
+    },
     security::Security,
     world::{Listener, World},
 };

@@ -1,11 +1,11 @@
 //! A running node: what is inside, how it starts, how it leaves.
 //!
-//! - `builder`: what users say.
-//! - `assemble`: how the parts are put together, on any World.
+//! - `builder`, `plan`: what users say.
+//! - `assemble`: how the `parts` are put together, on any World.
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active.
-//! - `plane`, `replicated`: where its metadata and state live. `outside`: the ports `api` and `admin`.
-//! - `absent`: stands in for the last two in a build without the feature `cluster`.
+//! - `stores`: where its metadata and state live.
+//! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready.
 //! - `leave`: the graceful way out.
 
@@ -21,11 +21,11 @@ mod leave;
 mod listeners;
 #[cfg(feature = "cluster")]
 mod outside;
-mod plane;
+mod parts;
+mod plan;
 mod reminders;
-#[cfg(feature = "cluster")]
-mod replicated;
 mod stats;
+mod stores;
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -36,14 +36,15 @@ use millet_runtime::{Hosted, Runtime};
 use tokio_util::sync::CancellationToken;
 
 pub use assemble::assemble;
-pub use builder::{NodeBuilder, Plan};
+pub use builder::NodeBuilder;
 pub use error::StartError;
 pub use health::{Signs, waits_for};
 pub use leave::Departure;
-pub use plane::Memory;
-#[cfg(feature = "cluster")]
-pub use replicated::{ensure_cluster, init_cluster};
+pub use plan::Plan;
 pub use stats::{Figures, Stats};
+pub use stores::Memory;
+#[cfg(feature = "cluster")]
+pub use stores::{ensure_cluster, init_cluster};
 
 use crate::{
     adapters::{json::JsonCaller, launcher::Launcher, peer::Transport},
@@ -51,10 +52,10 @@ use crate::{
     world::World,
 };
 #[cfg(not(feature = "cluster"))]
-use absent::{Member, Outside, Replicated};
-use plane::Plane;
+use absent::Outside;
 #[cfg(feature = "cluster")]
-use {millet_raft_meta::Member, outside::Outside, replicated::Replicated};
+use outside::Outside;
+use stores::{Member, Stores};
 
 /// Where a node listens; for clients, see [`Node::client_address`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -78,10 +79,10 @@ pub struct Node {
     directory: Arc<Directory>,
     runtime: Arc<Runtime>,
     transport: Arc<Transport>,
-    plane: Plane,
+    stores: Stores,
     caller: Arc<dyn Caller>,
     json: JsonCaller,
-    api: assemble::ApiListener,
+    api: parts::ApiListener,
     clients: Option<clients::Clients>,
     client_address: Option<SocketAddr>,
     /// Listeners stop taking connections.
@@ -132,17 +133,17 @@ impl Node {
     ///
     /// Cancel safety: safe to repeat.
     pub async fn form_cluster(&self) -> Result<(), StartError> {
-        self.plane.replicated().ok_or(StartError::NoMember)?.form().await
+        self.stores.replicated().ok_or(StartError::NoMember)?.form().await
     }
 
     /// The node's figures.
     pub fn stats(&self) -> Stats {
-        Stats { runtime: self.runtime.clone(), member: self.plane.member().cloned() }
+        Stats { runtime: self.runtime.clone(), member: self.stores.member().cloned() }
     }
 
     /// This node's id, kept in its data directory.
     pub fn id(&self) -> NodeId {
-        self.plane.node
+        self.stores.node
     }
 
     /// The settings in force.
@@ -172,7 +173,7 @@ impl Node {
 
     /// This node's metadata member, if it is one.
     pub fn member(&self) -> Option<&Arc<Member>> {
-        self.plane.member()
+        self.stores.member()
     }
 
     /// Whether the node has a valid session and its view has reached it: calls are answered. Of a metadata member also
@@ -212,7 +213,7 @@ impl Drop for Node {
         self.directory.stop();
         self.transport.close();
         drop(self.clients.take());
-        if let Some(replicated) = self.plane.replicated() {
+        if let Some(replicated) = self.stores.replicated() {
             replicated.abandon(&self.world);
         }
         // May be dropped within an async context: never block here.

@@ -9,9 +9,10 @@ use tower::Layer as _;
 
 use super::{
     StartError,
-    assemble::{Assembly, LISTENER_GRACE},
+    assemble::LISTENER_GRACE,
     health::{self, Reporter},
     listeners::Listeners,
+    parts::Assembly,
 };
 use crate::{
     adapters::{
@@ -20,8 +21,8 @@ use crate::{
         http::Pages,
         listen::{self, Port},
     },
+    config::ports::{Door, PortId},
     metrics::{ClientSources, Front, GatewaySources, Sources},
-    ports::{Door, PortId},
     security,
     world::Listener,
 };
@@ -37,14 +38,14 @@ type Bound = (Port, Box<dyn Listener>);
 pub(super) struct Outside(Arc<Admin>);
 
 impl Outside {
-    pub(super) fn new(&Assembly { world, security, plane, parts, .. }: &Assembly<'_>) -> Self {
+    pub(super) fn new(&Assembly { world, security, stores, parts, .. }: &Assembly<'_>) -> Self {
         Self(Admin::new(
             world,
-            plane.node,
+            stores.node,
             &parts.directory,
             &parts.runtime,
-            plane.member().cloned(),
-            plane.members().to_vec(),
+            stores.member().cloned(),
+            stores.members().to_vec(),
             security.expiry(&world.clock),
         ))
     }
@@ -133,7 +134,7 @@ fn is_outside(advertised: &str, bound: Option<SocketAddr>) -> bool {
 
 /// What metrics are read from.
 fn sources(
-    &Assembly { world, security, plane, transport, parts, .. }: &Assembly<'_>,
+    &Assembly { world, security, stores, transport, parts, .. }: &Assembly<'_>,
     ports: &Listeners,
 ) -> Sources {
     Sources {
@@ -142,7 +143,7 @@ fn sources(
         runtime: Arc::downgrade(&parts.runtime),
         directory: Arc::downgrade(&parts.directory),
         transport: Arc::downgrade(transport),
-        member: plane.member().map(Arc::downgrade),
+        member: stores.member().map(Arc::downgrade),
         front: Front {
             ports: Door::ALL.map(|door| ports.port(door.port())).into(),
             addresses: ports.addresses(),

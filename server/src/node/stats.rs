@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millet_runtime::Runtime;
 
-use super::Member;
+use super::stores::Member;
 
 /// Reads a node's figures; may be kept and handed around. Does not keep grains running.
 #[derive(Clone)]

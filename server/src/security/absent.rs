@@ -8,8 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Bearer, Denied, SecurityError, host};
 use crate::{
-    config::{Config, NodeSettings, SecuritySettings},
-    ports::PortId,
+    config::{Config, NodeSettings, SecuritySettings, ports::PortId},
     world::{Net, World},
 };
 

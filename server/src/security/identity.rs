@@ -22,8 +22,8 @@ use rustls::{
     version::TLS13,
 };
 
-use super::{SecurityError, expiry::Validity, reasons, watched::Part};
-use crate::ports::{ByPort, PortId, Trust};
+use super::{SecurityError, reasons, validity::Validity, watched::Part};
+use crate::config::ports::{ByPort, PortId, Trust};
 
 /// One reading of authority, certificate and key.
 pub struct Identity {

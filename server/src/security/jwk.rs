@@ -5,11 +5,10 @@ use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde::Deserialize;
 use webpki::aws_lc_rs::{ECDSA_P256_SHA256, ED25519, RSA_PKCS1_2048_8192_SHA256};
 
-use super::keys::Kind;
-
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
-const SEQUENCE: u8 = 0x30;
+use super::{
+    der::{BIT_STRING, SEQUENCE, der, number},
+    key_kind::Kind,
+};
 
 #[derive(Deserialize)]
 struct Set {
@@ -79,29 +78,4 @@ impl Jwk {
 fn part(text: &Option<String>) -> Result<Vec<u8>, String> {
     let bytes = text.as_ref().and_then(|text| BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok());
     bytes.ok_or_else(|| "a part of it is missing or none".into())
-}
-
-/// An ECDSA signature as certificates have it, from the two plain numbers that tokens have (RFC 7518, section 3.4).
-pub fn signature(plain: &[u8]) -> Option<Vec<u8>> {
-    let (r, s) = plain.split_at_checked(32).filter(|(_, s)| s.len() == 32)?;
-    Some(der(SEQUENCE, &[number(r), number(s)].concat()))
-}
-
-/// A number that is not negative.
-fn number(digits: &[u8]) -> Vec<u8> {
-    let zeros = digits.iter().take_while(|byte| **byte == 0).count();
-    let digits = &digits[zeros..];
-    let is_signed = digits.first().is_none_or(|first| first & 0x80 != 0);
-    let sign: &[u8] = if is_signed { &[0] } else { &[] };
-    der(INTEGER, &[sign, digits].concat())
-}
-
-/// One value with its kind and length.
-fn der(tag: u8, value: &[u8]) -> Vec<u8> {
-    let length = value.len().to_be_bytes();
-    let digits = &length[length.iter().take_while(|byte| **byte == 0).count()..];
-    match value.len() {
-        short @ 0..0x80 => [&[tag, short as u8][..], value].concat(),
-        _ => [&[tag, 0x80 | digits.len() as u8][..], digits, value].concat(),
-    }
 }

@@ -4,28 +4,17 @@
 //!
 //! Signatures are checked by what checks certificates, so that there is one cryptography in the build.
 
-use aws_lc_rs::hmac;
 use millet_core::text;
-use rustls::pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, pem::PemObject as _};
+use rustls::pki_types::{SubjectPublicKeyInfoDer, pem::PemObject as _};
 use serde::Deserialize;
-use webpki::{RawPublicKeyEntity, aws_lc_rs as algorithms};
 
-use super::{SecurityError, jwk, watched::Part};
+use super::{SecurityError, jwk, key_kind::Kind, watched::Part};
 
 /// How a secret begins. Whatever else is no public key is refused: taken for a secret, a key that everybody may know
 /// would let everybody sign.
 const SECRET: &[u8] = b"hs256:";
-/// A secret that is shorter is guessed from one token (RFC 7518, section 3.2).
-const SHORTEST_SECRET: usize = 32;
 /// An unknown token is held against all of them; issuers have two or three.
 const MOST_KEYS: usize = 16;
-
-const ES256: &str = "ES256";
-const KINDS: [(&str, &dyn SignatureVerificationAlgorithm); 3] = [
-    ("RS256", algorithms::RSA_PKCS1_2048_8192_SHA256),
-    (ES256, algorithms::ECDSA_P256_SHA256),
-    ("EdDSA", algorithms::ED25519),
-];
 
 /// What a token's header says of its signature.
 #[derive(Deserialize)]
@@ -48,16 +37,6 @@ struct Key {
     /// As its issuer calls it.
     id: Option<String>,
     kind: Kind,
-}
-
-pub(super) enum Kind {
-    /// The readings of one secret: where it ends is not certain.
-    Hs256(Vec<hmac::Key>),
-    Public {
-        name: &'static str,
-        algorithm: &'static dyn SignatureVerificationAlgorithm,
-        spki: Vec<u8>,
-    },
 }
 
 impl Keys {
@@ -183,78 +162,14 @@ fn split(file: &[u8]) -> (Vec<u8>, Vec<&[u8]>) {
     (public, secrets.into_iter().map(|(from, to)| &file[from..to]).collect())
 }
 
-impl Kind {
-    /// From a file: an editor ends it with a line end, people write a blank behind the colon, and a secret may be any
-    /// bytes. So each reading of it counts.
-    fn secret(bytes: &[u8]) -> Result<Self, String> {
-        let text = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
-        let meant = if std::str::from_utf8(bytes).is_ok() { text } else { bytes };
-        let mut readings = vec![bytes.trim_ascii(), text, bytes];
-        readings.dedup();
-        readings.retain(|reading| reading.len() >= SHORTEST_SECRET);
-        Self::secrets(meant, &readings)
-    }
-
-    /// From a key set, which says exactly what the secret is.
-    pub(super) fn exact_secret(bytes: &[u8]) -> Result<Self, String> {
-        Self::secrets(bytes, &[bytes])
-    }
-
-    fn secrets(meant: &[u8], readings: &[&[u8]]) -> Result<Self, String> {
-        match meant.len() {
-            0..SHORTEST_SECRET => {
-                Err(format!("has a secret of fewer than {SHORTEST_SECRET} bytes; draw a longer one"))
-            }
-            _ => Ok(Self::Hs256(
-                readings.iter().map(|bytes| hmac::Key::new(hmac::HMAC_SHA256, bytes)).collect(),
-            )),
-        }
-    }
-
-    /// From a public key as PEM sections hold it.
-    pub(super) fn public(spki: &[u8]) -> Result<Self, String> {
-        let kind = KINDS.into_iter().find(|(_, algorithm)| {
-            // It stands within the first header: two lengths of at most four bytes, and itself.
-            let id = algorithm.public_key_alg_id();
-            spki.iter().take(id.len() + 8).copied().collect::<Vec<u8>>().windows(id.len()).any(|w| w == &*id)
-        });
-        let (name, algorithm) = kind.ok_or("a key of another kind than RSA, P-256 and Ed25519")?;
-        Ok(Self::Public { name, algorithm, spki: spki.to_vec() })
-    }
-
-    fn is_same(&self, other: &Self) -> bool {
-        match self {
-            Self::Hs256(readings) => {
-                readings.iter().any(|key| other.has_signed("HS256", &[], hmac::sign(key, &[]).as_ref()))
-            }
-            Self::Public { spki: own, .. } => matches!(other, Self::Public { spki, .. } if spki == own),
-        }
-    }
-
-    fn has_signed(&self, alg: &str, signed: &[u8], signature: &[u8]) -> bool {
-        match self {
-            Self::Hs256(readings) => {
-                alg == "HS256" && readings.iter().any(|key| hmac::verify(key, signed, signature).is_ok())
-            }
-            Self::Public { name, algorithm, spki } => {
-                let spki = SubjectPublicKeyInfoDer::from(spki.as_slice());
-                let signature =
-                    if *name == ES256 { jwk::signature(signature) } else { Some(signature.to_vec()) };
-                let (Ok(key), Some(signature)) = (RawPublicKeyEntity::try_from(&spki), signature) else {
-                    return false;
-                };
-                alg == *name && key.verify_signature(*algorithm, signed, &signature).is_ok()
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rcgen::{KeyPair, PublicKeyData as _};
 
+    use aws_lc_rs::hmac;
+
     use super::*;
+    use webpki::RawPublicKeyEntity;
 
     const SECRET_TEXT: &str = "0123456789abcdef0123456789abcdef";
 

@@ -11,8 +11,15 @@
 //! - `tokens`, `jwt`: what callers show, and the role it gives them; `keys`, `jwk`: who signs it.
 //! - `client_tokens`: what clients of a gateway log in with.
 //! - `watched`: files that are read again when they change.
-//!
-//! `rights` is in every build: roles and levels.
+
+#[cfg(feature = "tls")]
+mod der;
+
+#[cfg(feature = "tls")]
+mod key_kind;
+
+#[cfg(feature = "tls")]
+mod validity;
 
 #[cfg(not(feature = "tls"))]
 mod absent;
@@ -32,7 +39,6 @@ mod jwt;
 mod keys;
 #[cfg(feature = "tls")]
 mod reasons;
-mod rights;
 #[cfg(feature = "tls")]
 mod setup;
 #[cfg(feature = "tls")]
@@ -50,10 +56,12 @@ use std::{fmt, net::SocketAddr, time::Duration};
 
 #[cfg(not(feature = "tls"))]
 pub use self::absent::{Current, Expiry, Refusals, Security, Tokens};
-pub use self::rights::{Bearer, Denied, Level, Role};
 #[cfg(feature = "tls")]
 pub use self::{expiry::Expiry, reasons::Refusals, setup::Security, tokens::Tokens, watched::Current};
-pub use crate::ports::Door;
+pub use crate::{
+    config::ports::Door,
+    rights::{Bearer, Denied, Level, Role},
+};
 
 /// In seconds.
 const DAY: u64 = 24 * 3600;

@@ -22,8 +22,10 @@ use super::{
     watched::{self, Part, Watched},
 };
 use crate::{
-    config::{Config, NodeSettings, SecuritySettings},
-    ports::{ByPort, PortId, Trust},
+    config::{
+        Config, NodeSettings, SecuritySettings,
+        ports::{ByPort, PortId, Trust},
+    },
     world::{Net, World},
 };
 

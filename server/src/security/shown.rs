@@ -6,10 +6,10 @@ use rustls::ServerConfig;
 
 use super::{
     Current,
-    expiry::Validity,
     identity::{Identity, Public},
+    validity::Validity,
 };
-use crate::ports::PortId;
+use crate::config::ports::PortId;
 
 /// A port's certificate; it follows its files.
 #[derive(Clone)]

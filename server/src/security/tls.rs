@@ -31,8 +31,10 @@ use super::{
     shown::Shown,
     silent::{Listened, Silent, Visitor},
 };
-use crate::ports::PortId;
-use crate::world::{Listener, Net, Stream, os, writes_to_stream};
+use crate::{
+    config::ports::PortId,
+    world::{Listener, Net, Stream, os, writes_to_stream},
+};
 
 /// Handshakes under way at one listener. The next connection takes the place of the one that has been silent for the
 /// longest time, or waits with the system until one has ended. Each costs a socket, a task and up to some 20 KiB: so

@@ -18,7 +18,7 @@ use tokio::{
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::{
-    net::{Net, Reading, Stream, Writing, halves},
+    sockets::{Net, Reading, Stream, Writing, halves},
     writes::writes_to_stream,
 };
 

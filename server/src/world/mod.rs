@@ -17,6 +17,7 @@ pub mod os;
 mod places;
 pub mod private;
 pub mod signals;
+mod sockets;
 mod tasks;
 mod writes;
 
@@ -32,8 +33,9 @@ pub use clock::{OsClock, OsEntropy};
 pub use dial::Dial;
 pub use disk::RealDisk;
 pub use fatal::Fatal;
-pub use net::{Accepted, Incoming, Listener, Net, OsNet, Reading, Stream, Writing};
+pub use net::{Accepted, Incoming, OsNet};
 pub use places::{Placed, UnknownName};
+pub use sockets::{Listener, Net, Reading, Stream, Writing};
 pub use tasks::{Marked, OsThreads, Tasks, network_pool};
 pub(crate) use writes::writes_to_stream;
 

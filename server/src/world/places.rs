@@ -7,7 +7,7 @@ use futures::{StreamExt as _, stream::FuturesUnordered};
 use millet_core::BoxFuture;
 use millet_raft_meta::AddressBook;
 
-use super::net::{Listener, Net, Stream};
+use super::sockets::{Listener, Net, Stream};
 
 /// A place that has not answered by then is not waited for: the next one is tried beside it (RFC 8305, section 5).
 const HEAD_START: Duration = Duration::from_millis(250);

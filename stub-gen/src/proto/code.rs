@@ -15,9 +15,9 @@ use prost_reflect::{
 use super::{
     Builder, Error,
     names::{Names, module_path},
+    opened::OPTIONS,
     packages::descriptors_file,
     services::Service,
-    sources::OPTIONS,
 };
 use crate::ir::{Args, Details, Encoding, Host, Interface, Method};
 

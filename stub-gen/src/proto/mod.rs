@@ -15,6 +15,7 @@
 mod code;
 mod comments;
 mod names;
+mod opened;
 mod packages;
 mod refusal;
 pub(crate) mod services;

@@ -7,7 +7,7 @@ use prost_reflect::DescriptorPool;
 
 use super::{
     Error,
-    sources::{OPTIONS, Opened},
+    opened::{OPTIONS, Opened},
 };
 
 /// Errors that are told of one file: the first ones, since later ones often follow from them.

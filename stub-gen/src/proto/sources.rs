@@ -3,7 +3,7 @@
 
 use std::{
     cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     io::ErrorKind,
     path::{Path, PathBuf},
     rc::Rc,
@@ -12,11 +12,11 @@ use std::{
 use prost_reflect::{DescriptorPool, prost_types::FileDescriptorSet};
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, IncludeFileResolver};
 
-use super::{Error, refusal};
-
-/// The file that services import for `option (millet.key) = INT;` and `option (millet.outside) = true;`.
-pub(crate) const OPTIONS: (&str, &str) =
-    ("millet/options.proto", include_str!("../../proto/millet/options.proto"));
+use super::{
+    Error,
+    opened::{OPTIONS, Opened},
+    refusal,
+};
 
 /// What a call of `compile` is about: its files and everything that they import.
 pub(crate) struct Contract {
@@ -28,29 +28,6 @@ pub(crate) struct Contract {
     /// Names of the files that `compile` was given, as imports have them.
     pub(crate) named: BTreeSet<String>,
     pub(crate) opened: Opened,
-}
-
-/// The files that were read, by the name that imports have for them.
-#[derive(Default)]
-pub(crate) struct Opened(BTreeMap<String, (PathBuf, String)>);
-
-impl Opened {
-    /// The file as the reader of an error finds it.
-    pub(crate) fn shown(&self, name: &str) -> String {
-        self.path(name).map_or_else(|| name.to_owned(), |path| path.display().to_string())
-    }
-
-    pub(crate) fn path(&self, name: &str) -> Option<&Path> {
-        self.0.get(name).map(|(path, _)| path.as_path())
-    }
-
-    pub(crate) fn text(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", |(_, text)| text)
-    }
-
-    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
-        self.0.values().map(|(path, _)| path.as_path())
-    }
 }
 
 /// Reads `files` and what they import.

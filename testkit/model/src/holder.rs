@@ -10,7 +10,7 @@ use millet_core::{BootTime, SessionId, SessionLease};
 
 /// Whether outputs may leave, as `runtime::fence` tells it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Standing {
+pub enum LeaseStatus {
     /// Outputs may leave.
     Valid,
     /// Past the local deadline: they wait (R4).
@@ -35,13 +35,13 @@ impl Holder {
     }
 
     /// As `Activation::standing_at` computes it from the session an activation was born under.
-    pub fn standing(&self, now: BootTime) -> Standing {
+    pub fn status(&self, now: BootTime) -> LeaseStatus {
         if self.0.is_dead() {
-            Standing::Ended
+            LeaseStatus::Ended
         } else if self.0.valid_at(now) {
-            Standing::Valid
+            LeaseStatus::Valid
         } else {
-            Standing::Frozen
+            LeaseStatus::Frozen
         }
     }
 

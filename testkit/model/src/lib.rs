@@ -10,7 +10,7 @@ pub mod check;
 pub mod edge;
 pub mod grain;
 pub mod holder;
-pub mod meta;
+pub mod replica;
 pub mod shard;
 pub mod store;
 mod tables;

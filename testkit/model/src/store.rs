@@ -10,7 +10,7 @@ use millet_core::{
 };
 use stateright::{Model, Property};
 
-use crate::{meta::grain, tables::Tables};
+use crate::{replica::grain, tables::Tables};
 
 const SLOT: &str = "s";
 const SESSION: SessionId = SessionId(1);

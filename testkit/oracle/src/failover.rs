@@ -2,9 +2,10 @@
 
 use crate::{
     checks::session_of,
-    history::{Fault, Micros},
+    history::Fault,
     run::{Op, Run},
     spread::Spread,
+    time::Micros,
 };
 
 /// From the fault to the first answer, per grain that was last served by the session that was hit and

@@ -46,7 +46,7 @@ pub struct Tally {
 /// How an invariant fared.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum Standing {
+pub enum Grade {
     /// Nothing was there to check, and nothing had to be.
     Idle,
     /// All items hold.
@@ -59,12 +59,12 @@ pub enum Standing {
 
 impl Tally {
     /// How it fared. A violation outweighs everything.
-    pub fn standing(&self) -> Standing {
+    pub fn grade(&self) -> Grade {
         match self {
-            Self { violations: 1.., .. } => Standing::Fail,
-            Self { invalid, .. } if !invalid.is_empty() => Standing::Invalid,
-            Self { checked: 0, .. } => Standing::Idle,
-            _ => Standing::Pass,
+            Self { violations: 1.., .. } => Grade::Fail,
+            Self { invalid, .. } if !invalid.is_empty() => Grade::Invalid,
+            Self { checked: 0, .. } => Grade::Idle,
+            _ => Grade::Pass,
         }
     }
 }

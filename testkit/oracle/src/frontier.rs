@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use crate::wgl::{Answer, Interval};
+use crate::register::{Answer, Interval};
 
 /// Operations under way at a time, those that never return included.
 const OPEN: usize = 128;

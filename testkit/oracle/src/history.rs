@@ -11,13 +11,11 @@ use serde::{Deserialize, Serialize};
 pub use crate::{
     invariant::Invariant,
     play::{Play, PlayerLimits, Step, Turn},
+    time::Micros,
 };
 
 /// The version of the format, in every header.
 pub const FORMAT: u32 = 1;
-
-/// Microseconds since the driver began.
-pub type Micros = u64;
 
 /// Numbers the operations of one history; never used twice.
 pub type OpId = u64;

@@ -19,9 +19,11 @@ pub mod history;
 mod invariant;
 mod play;
 mod reader;
+mod register;
 mod report;
 mod run;
 mod spread;
+mod time;
 mod timeline;
 mod verdict;
 pub mod wgl;
@@ -29,12 +31,13 @@ mod writer;
 
 use std::io::BufRead;
 
-pub use findings::{KEPT, Standing, Tally, Violation};
+pub use checks::surroundings::Effects;
+pub use findings::{Grade, KEPT, Tally, Violation};
 pub use history::{Header, Invariant, Limits, Line};
 pub use reader::{HistoryError, LINE_BYTES, Reader};
 pub use run::{GrainNo, Lease, Op, Outcome, Run, Settled, Write};
 pub use spread::Spread;
-pub use verdict::{Effects, Outcomes, Verdict, check};
+pub use verdict::{Outcomes, Verdict, check};
 pub use writer::Writer;
 
 /// Reads a history and judges it.

@@ -3,7 +3,7 @@
 
 use std::{env, fs::File, io::BufReader, process::ExitCode};
 
-use millet_oracle::{Standing, Verdict, check_history};
+use millet_oracle::{Grade, Verdict, check_history};
 
 fn main() -> ExitCode {
     let mut all = Verdict::default();
@@ -27,9 +27,9 @@ fn main() -> ExitCode {
     }
     print!("{}", all.screen());
     println!("{}", all.summary());
-    match all.standing() {
-        Standing::Pass => ExitCode::SUCCESS,
-        Standing::Fail => ExitCode::from(1),
-        Standing::Invalid | Standing::Idle => ExitCode::from(3),
+    match all.grade() {
+        Grade::Pass => ExitCode::SUCCESS,
+        Grade::Fail => ExitCode::from(1),
+        Grade::Invalid | Grade::Idle => ExitCode::from(3),
     }
 }

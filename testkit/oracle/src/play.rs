@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::Micros;
+use crate::time::Micros;
 
 /// What a player did or saw.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

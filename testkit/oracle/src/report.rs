@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 use serde_json::json;
 
 use crate::{
-    findings::{Standing, Violation},
+    findings::{Grade, Violation},
     history::Invariant,
     verdict::Verdict,
 };
@@ -68,7 +68,7 @@ impl Verdict {
         writeln!(
             to,
             "{:?}: {} runs, {:.2} h, ops {} ok, {} failed, {} unknown; {} violations",
-            self.standing(),
+            self.grade(),
             self.seeds,
             self.hours(),
             self.ops.ok,
@@ -78,13 +78,13 @@ impl Verdict {
         )?;
         for invariant in Invariant::ALL {
             let Some(tally) = self.invariants.get(&invariant) else { continue };
-            let standing = match tally.standing() {
-                Standing::Idle => "–",
-                Standing::Pass => "PASS",
-                Standing::Invalid => "INVALID",
-                Standing::Fail => "FAIL",
+            let grade = match tally.grade() {
+                Grade::Idle => "–",
+                Grade::Pass => "PASS",
+                Grade::Invalid => "INVALID",
+                Grade::Fail => "FAIL",
             };
-            write!(to, "  {:<32} {standing:<8} {:>10} checked", invariant.title(), tally.checked)?;
+            write!(to, "  {:<32} {grade:<8} {:>10} checked", invariant.title(), tally.checked)?;
             if tally.violations > 0 {
                 write!(to, ", {} broken", tally.violations)?;
             }

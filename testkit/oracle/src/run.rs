@@ -4,10 +4,9 @@
 use std::{collections::HashMap, io::BufRead};
 
 use crate::{
-    history::{
-        Call, Epoch, Fault, Header, Line, Micros, Observed, OpId, Phase, Play, Served, Value, Workload,
-    },
+    history::{Call, Epoch, Fault, Header, Line, Observed, OpId, Phase, Play, Served, Value, Workload},
     reader::{HistoryError, Reader},
+    time::Micros,
 };
 
 /// Numbers the grains of one run.

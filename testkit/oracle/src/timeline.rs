@@ -2,8 +2,9 @@
 //! and the faults that fell into that time.
 
 use crate::{
-    history::{Micros, OpId, Value},
+    history::{OpId, Value},
     run::{GrainNo, Op, Outcome, Run},
+    time::Micros,
 };
 
 /// Lines of a timeline.

@@ -6,22 +6,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    checks::{self, effects, overlaps, short_of},
+    checks::{self, effects, overlaps, short_of, surroundings::Effects},
     failover::failovers,
-    findings::{Findings, KEPT, Standing, Tally, Violation},
-    history::{Invariant, Micros},
+    findings::{Findings, Grade, KEPT, Tally, Violation},
+    history::Invariant,
     run::{Outcome, Run},
     spread::Spread,
+    time::Micros,
 };
-
-/// A kind of fault: how often it was scheduled, and did what it is for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Effects {
-    /// How many faults of this kind were scheduled.
-    pub scheduled: u64,
-    /// How many of them took effect.
-    pub effective: u64,
-}
 
 /// Operations by outcome.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -134,14 +126,14 @@ impl Verdict {
     }
 
     /// How the whole fared: the worst of the invariants.
-    pub fn standing(&self) -> Standing {
-        let worst = |worst: Standing, tally: &Tally| match (worst, tally.standing()) {
-            (Standing::Fail, _) | (_, Standing::Fail) => Standing::Fail,
-            (Standing::Invalid, _) | (_, Standing::Invalid) => Standing::Invalid,
-            (Standing::Idle, Standing::Idle) => Standing::Idle,
-            _ => Standing::Pass,
+    pub fn grade(&self) -> Grade {
+        let worst = |worst: Grade, tally: &Tally| match (worst, tally.grade()) {
+            (Grade::Fail, _) | (_, Grade::Fail) => Grade::Fail,
+            (Grade::Invalid, _) | (_, Grade::Invalid) => Grade::Invalid,
+            (Grade::Idle, Grade::Idle) => Grade::Idle,
+            _ => Grade::Pass,
         };
-        self.invariants.values().fold(Standing::Idle, worst)
+        self.invariants.values().fold(Grade::Idle, worst)
     }
 
     /// Broken promises in all.

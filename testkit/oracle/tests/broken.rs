@@ -7,7 +7,7 @@ mod players;
 
 use common::{History, accepted, account, by, entry, epoch, invalid, refused};
 use millet_oracle::{
-    Invariant, Standing,
+    Grade, Invariant,
     history::{Call, Observed, Phase, Received, Sent, Served, Value, Workload},
 };
 
@@ -192,7 +192,7 @@ fn i3_an_answer_of_an_epoch_that_was_over_is_refused() {
     accepted(&good, Invariant::MonotoneEpochs);
     // Where clocks break the promise's bound, stores must hold and answers need not.
     bad.header.limits.clocks_within_bound = false;
-    assert_eq!(bad.verdict().standing(), Standing::Pass);
+    assert_eq!(bad.verdict().grade(), Grade::Pass);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use common::{History, accepted, by, entry, invalid, refused};
 use millet_oracle::{
-    Invariant, Standing, Verdict,
+    Grade, Invariant, Verdict,
     history::{Call, Observed, Phase, Value, Workload},
 };
 
@@ -88,7 +88,7 @@ fn a_violation_outweighs_an_invalid_run() {
     let mut h = History::new();
     h.header.limits.requires = vec![Invariant::Ids];
     h.append(10, 1, 5, 1).ledger(20, 9, 5, vec![]);
-    assert_eq!(h.verdict().standing(), Standing::Fail);
+    assert_eq!(h.verdict().grade(), Grade::Fail);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_run_that_did_not_finish_is_invalid() {
     run.push(History::new().invoke(1, 1, Workload::Register, "R/1", Call::Read).lines[0].clone())
         .expect("fits");
     let verdict = millet_oracle::check(&run);
-    assert_eq!(verdict.standing(), Standing::Invalid);
+    assert_eq!(verdict.grade(), Grade::Invalid);
     assert_eq!(verdict.ops.unknown, 1, "an op without an end may have run");
 }
 

@@ -4,7 +4,7 @@ mod common;
 
 use common::{History, valid};
 use millet_oracle::{
-    Invariant, Line, Standing, Writer, check_history,
+    Grade, Invariant, Line, Writer, check_history,
     history::{Call, OpId, Value, Workload},
 };
 use proptest::prelude::*;
@@ -33,7 +33,7 @@ proptest! {
     #[test]
     fn a_valid_history_is_accepted(seed: u64, ops in 1u64..600) {
         let verdict = valid::history(seed, ops).verdict();
-        prop_assert_eq!(verdict.standing(), Standing::Pass, "{}", verdict.screen());
+        prop_assert_eq!(verdict.grade(), Grade::Pass, "{}", verdict.screen());
     }
 
     #[test]

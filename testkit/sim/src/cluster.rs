@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 use millet_core::SessionId;
 use millet_directory::View;
 use millet_oracle::history::Observed;
-use millet_raft_meta::Standing;
+use millet_raft_meta::MemberSummary;
 use millet_testkit::Cut;
 use millet_workload::{Leases, Recorder};
 use parking_lot::Mutex;
@@ -225,11 +225,11 @@ impl Cluster {
     /// so, it is written down what they hold.
     pub fn settled(&self, recorder: &Recorder) -> bool {
         let members = || self.nodes.iter().filter(|n| n.member);
-        let standing = |n: &NodeHost| n.probe.lock().member.upgrade()?.standing();
-        let Some(standings) = members().map(standing).collect::<Option<Vec<_>>>() else { return false };
-        let leaders = standings.iter().filter(|s| s.leads).count();
-        let dead_rows = standings.iter().map(|s| s.dead_rows).max().unwrap_or(0);
-        let together = standings.windows(2).all(|pair| pair[0].revision == pair[1].revision);
+        let summary = |n: &NodeHost| n.probe.lock().member.upgrade()?.standing();
+        let Some(summaries) = members().map(summary).collect::<Option<Vec<_>>>() else { return false };
+        let leaders = summaries.iter().filter(|s| s.leads).count();
+        let dead_rows = summaries.iter().map(|s| s.dead_rows).max().unwrap_or(0);
+        let together = summaries.windows(2).all(|pair| pair[0].revision == pair[1].revision);
         if !together || leaders != 1 || dead_rows > 0 {
             return false;
         }
@@ -238,10 +238,11 @@ impl Cluster {
         if rows.windows(2).any(|pair| pair[0].0 != pair[1].0) {
             return false;
         }
-        let hash = |(of, (_, rows)): (&Standing, &(u64, u64))| format!("{:016x} {rows:016x}", of.state_hash);
+        let hash =
+            |(of, (_, rows)): (&MemberSummary, &(u64, u64))| format!("{:016x} {rows:016x}", of.state_hash);
         recorder.observe(Observed::Settled {
             leaders: u32::try_from(leaders).unwrap_or(u32::MAX),
-            state_hashes: standings.iter().zip(&rows).map(hash).collect(),
+            state_hashes: summaries.iter().zip(&rows).map(hash).collect(),
             orphan_leases: dead_rows,
         });
         true

@@ -17,7 +17,7 @@ mod trace;
 mod world;
 
 use anyhow::{Context, Result, anyhow, bail};
-use millet_oracle::Standing;
+use millet_oracle::Grade;
 
 /// Every host's tasks run on one stack, deep in tonic and h2.
 const STACK: usize = 16 << 20;
@@ -71,7 +71,7 @@ fn main() -> Result<()> {
     if let Some(filter) = &log {
         let filter = tracing_subscriber::EnvFilter::try_new(filter).context("--log")?;
         let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-        lines.with_ansi(false).with_timer(trace::SimTime).init();
+        lines.with_ansi(false).with_timer(SimTime).init();
     }
     // For sled's files. Their paths are relative, and so the same in every run.
     let folder = tempfile::Builder::new().prefix(&format!("millet-sim-{}-", std::process::id())).tempdir()?;
@@ -82,6 +82,16 @@ fn main() -> Result<()> {
     drop(folder);
     println!("{}", serde_json::to_string(&outcome)?);
     // A run that shows nothing has not passed.
-    let shows = matches!(outcome.verdict.standing(), Standing::Pass | Standing::Idle);
+    let shows = matches!(outcome.verdict.grade(), Grade::Pass | Grade::Idle);
     std::process::exit(i32::from(!shows || !outcome.broken.is_empty()))
+}
+
+/// Simulated time in log lines.
+pub struct SimTime;
+
+impl tracing_subscriber::fmt::time::FormatTime for SimTime {
+    fn format_time(&self, to: &mut tracing_subscriber::fmt::format::Writer<'_>) -> std::fmt::Result {
+        let (ns, host) = (crate::world::sim_ns(), crate::world::running());
+        write!(to, "{:>9.3} #{host}", std::time::Duration::from_nanos(ns).as_secs_f64())
+    }
 }

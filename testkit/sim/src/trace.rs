@@ -40,13 +40,3 @@ pub fn note(at_ns: u64, host: usize, what: &[u8]) {
 pub fn hash() -> (u64, u64) {
     (HASH.lock().finish(), NOTES.load(Ordering::Relaxed))
 }
-
-/// Simulated time in log lines.
-pub struct SimTime;
-
-impl tracing_subscriber::fmt::time::FormatTime for SimTime {
-    fn format_time(&self, to: &mut tracing_subscriber::fmt::format::Writer<'_>) -> std::fmt::Result {
-        let (ns, host) = (crate::world::sim_ns(), crate::world::running());
-        write!(to, "{:>9.3} #{host}", std::time::Duration::from_nanos(ns).as_secs_f64())
-    }
-}

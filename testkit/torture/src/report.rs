@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use millet_oracle::{Standing, Verdict};
+use millet_oracle::{Grade, Verdict};
 
 use crate::{
     nemesis::{Failovers, Record},
@@ -107,7 +107,7 @@ impl Report {
 
     /// Whether nothing was violated and everything was exercised.
     pub fn is_good(&self) -> bool {
-        self.violations.is_empty() && self.verdict.standing() == Standing::Pass
+        self.violations.is_empty() && self.verdict.grade() == Grade::Pass
     }
 
     /// Prints it all; `removed`: its files are gone.

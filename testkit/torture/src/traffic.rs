@@ -17,7 +17,7 @@ use millet::{
 };
 use millet_oracle::{
     Header, Verdict, check_history,
-    history::{Invariant, Limits, Observed, Workload},
+    history::{Invariant, Limits, Workload},
 };
 use millet_raft_meta::client::ClientOptions;
 use millet_workload::{
@@ -118,11 +118,6 @@ impl Traffic {
         let read = move || -> Result<Verdict> { Ok(check_history(BufReader::new(File::open(&file)?))?) };
         Ok((unread, tokio::task::spawn_blocking(read).await??))
     }
-}
-
-/// Memory of a process, for the history.
-pub fn rss(process: String, bytes: u64) -> Observed {
-    Observed::Rss { process, bytes }
 }
 
 /// The cluster's state store as a client of ours reaches it: through the proxies, too.

@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use millet_oracle::history::Observed;
 use millet_workload::Recorder;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -109,7 +110,7 @@ async fn memory(cluster: Shared, recorder: Arc<Recorder>, seen: Arc<Mutex<Seen>>
     loop {
         for i in cluster.all() {
             if let Some(bytes) = cluster.node(i).rss_bytes() {
-                recorder.observe(crate::traffic::rss(name(i), bytes));
+                recorder.observe(rss(name(i), bytes));
                 let mut seen = seen.lock();
                 let most = seen.rss_bytes.entry(name(i)).or_default();
                 *most = bytes.max(*most);
@@ -117,4 +118,9 @@ async fn memory(cluster: Shared, recorder: Arc<Recorder>, seen: Arc<Mutex<Seen>>
         }
         tokio::time::sleep(SAMPLE).await;
     }
+}
+
+/// Memory of a process, for the history.
+pub fn rss(process: String, bytes: u64) -> Observed {
+    Observed::Rss { process, bytes }
 }

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use millet::Ran;
 use millet_oracle::history::{Call, Served, Value, Workload};
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
 use crate::{
     ask::{Failed, ask, perform, record, tell, type_name},
@@ -12,11 +12,9 @@ use crate::{
     grains::sleeper,
     recorder::Recorder,
     settings::{Role, Settings},
+    stop::Stop,
     way::Way,
 };
-
-/// Becomes true when the load is over: clients end after the operation that is under way.
-pub type Stop = watch::Receiver<bool>;
 
 /// How often a transfer is asked for again under its number.
 const TRIES: u32 = 3;

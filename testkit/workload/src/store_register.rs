@@ -16,9 +16,9 @@ use millet_oracle::history::{Call, OpId, Value, Workload};
 
 use crate::{
     dice::Dice,
-    load::Stop,
     recorder::Recorder,
     settings::{Role, Settings},
+    stop::Stop,
 };
 
 /// Rows under this type belong to no grain.

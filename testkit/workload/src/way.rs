@@ -68,9 +68,9 @@ fn refused<E>(kind: ErrorKind) -> CallError<E> {
 /// A way through a node of this process that comes and goes: while nobody is behind it, calls surely do
 /// not run.
 #[derive(Clone, Default)]
-pub struct Door(Arc<RwLock<Option<InProcess>>>);
+pub struct Switchable(Arc<RwLock<Option<InProcess>>>);
 
-impl Door {
+impl Switchable {
     /// A node is there.
     pub fn open(&self, behind: InProcess) {
         *self.0.write() = Some(behind);
@@ -82,7 +82,7 @@ impl Door {
     }
 }
 
-impl Way for Door {
+impl Way for Switchable {
     async fn call<M: Method>(&self, key: Key, args: M::Args, deadline: Duration) -> Answer<M> {
         let behind = self.0.read().clone();
         match behind {

@@ -15,14 +15,14 @@ use millet::{
     world::{Dial, OsClock, OsEntropy, Tasks, World},
 };
 use millet_oracle::{
-    Header, Invariant, Standing, check_history,
+    Grade, Header, Invariant, check_history,
     history::{Fault, Workload},
 };
 use millet_raft_meta::client::ClientOptions;
 use millet_testkit::until_some;
 use millet_workload::{
-    Buffer, Door, Host, InProcess, Recorder, Settings, StoreRegisters, client, converge, install, read_back,
-    store_client,
+    Buffer, Host, InProcess, Recorder, Settings, StoreRegisters, Switchable, client, converge, install,
+    read_back, store_client,
 };
 use tokio::{sync::watch, task::JoinSet};
 
@@ -44,7 +44,7 @@ fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
 /// Three members, each a worker behind a door.
 struct Cluster {
     nodes: Vec<Option<Node>>,
-    doors: Arc<[Door]>,
+    doors: Arc<[Switchable]>,
     dirs: Vec<tempfile::TempDir>,
     members: Vec<String>,
     cluster: String,
@@ -65,7 +65,7 @@ impl Cluster {
             held.iter().map(|port| port.local_addr().expect("bound").to_string()).collect();
         drop(held);
         let dirs: Vec<_> = members.iter().map(|_| tempfile::tempdir().expect("a folder")).collect();
-        let doors: Arc<[Door]> = members.iter().map(|_| Door::default()).collect();
+        let doors: Arc<[Switchable]> = members.iter().map(|_| Switchable::default()).collect();
         let mut me =
             Self { nodes: vec![None, None, None], doors, dirs, members, cluster: String::new(), hosts: 0 };
         for n in 0..3 {
@@ -199,6 +199,6 @@ async fn g1_g2_g3_the_workload_passes_while_nodes_are_killed_and_come_back() {
     let verdict = check_history(buffer.bytes().as_slice()).expect("a history");
     println!("{}{}", verdict.screen(), verdict.summary());
     assert_eq!((silent, unread), (0, 0), "{}", verdict.screen());
-    assert_eq!(verdict.standing(), Standing::Pass, "{}", verdict.screen());
+    assert_eq!(verdict.grade(), Grade::Pass, "{}", verdict.screen());
     assert!(verdict.failover_ms.count() > 0, "{}", verdict.screen());
 }

@@ -7,18 +7,18 @@ use millet::{
     core::MemoryStore,
     world::{OsClock, OsEntropy},
 };
-use millet_oracle::{Header, Invariant, Standing, Verdict, check_history, history::Workload};
+use millet_oracle::{Grade, Header, Invariant, Verdict, check_history, history::Workload};
 use millet_testkit::until_async;
 use millet_workload::{
-    Buffer, Door, Host, InProcess, Recorder, Settings, StoreRegisters, client, converge, install, read_back,
-    store_client,
+    Buffer, Host, InProcess, Recorder, Settings, StoreRegisters, Switchable, client, converge, install,
+    read_back, store_client,
 };
 use tokio::{sync::watch, task::JoinSet};
 
 const BOUND: Duration = Duration::from_secs(13);
 
 /// A node in memory, the `nth` of its test, behind the door.
-async fn start(nth: u32, door: &Door) -> Node {
+async fn start(nth: u32, door: &Switchable) -> Node {
     let host = Host::new(nth);
     let node = install(Node::builder().in_memory(), &host).start().await.expect("starts");
     host.started(&node);
@@ -54,7 +54,7 @@ fn header() -> Header {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_workload_on_one_node_passes_and_every_checker_has_work() {
-    let ways: Arc<[Door]> = Arc::new([Door::default()]);
+    let ways: Arc<[Switchable]> = Arc::new([Switchable::default()]);
     let node = start(1, &ways[0]).await;
     let (settings, buffer) = (Arc::new(settings()), Buffer::default());
     let recorder = Recorder::new(Arc::new(OsClock), buffer.clone(), &header()).expect("memory");
@@ -83,7 +83,7 @@ async fn the_workload_on_one_node_passes_and_every_checker_has_work() {
 
     let verdict = check_history(buffer.bytes().as_slice()).expect("a history");
     println!("{}{}", verdict.screen(), verdict.summary());
-    assert_eq!(verdict.standing(), Standing::Pass, "{}", verdict.screen());
+    assert_eq!(verdict.grade(), Grade::Pass, "{}", verdict.screen());
     assert!(verdict.ops.ok > 1_000, "{:?}", verdict.ops);
     // Interleaved opens of the store's registers fence one another; nothing else is without an answer.
     assert!(verdict.ops.unknown < verdict.ops.ok / 10, "{:?}", verdict.ops);
@@ -92,7 +92,7 @@ async fn the_workload_on_one_node_passes_and_every_checker_has_work() {
 /// One client that goes on to fresh accounts after every other transfer: many are paid and never asked.
 #[tokio::test(flavor = "multi_thread")]
 async fn accounts_that_were_only_paid_are_read_back() {
-    let ways: Arc<[Door]> = Arc::new([Door::default()]);
+    let ways: Arc<[Switchable]> = Arc::new([Switchable::default()]);
     let node = start(1, &ways[0]).await;
     let pause = Duration::from_millis(1);
     let settings =
@@ -113,14 +113,14 @@ async fn accounts_that_were_only_paid_are_read_back() {
     node.shutdown().await;
 
     let verdict = check_history(buffer.bytes().as_slice()).expect("a history");
-    assert_eq!(verdict.standing(), Standing::Pass, "{}", verdict.screen());
+    assert_eq!(verdict.grade(), Grade::Pass, "{}", verdict.screen());
 }
 
 /// Drops the node in the middle of the load: whatever was under way is unknown or did not run, and
 /// memory being all there was, the read-back must show the loss.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_forgets_everything_is_caught() {
-    let ways: Arc<[Door]> = Arc::new([Door::default()]);
+    let ways: Arc<[Switchable]> = Arc::new([Switchable::default()]);
     let node = start(1, &ways[0]).await;
     let mut settings = settings();
     settings.clients = vec![(Workload::Counter, 2), (Workload::Account, 2)];
@@ -147,7 +147,7 @@ async fn a_cluster_that_forgets_everything_is_caught() {
     node.shutdown().await;
 
     let verdict: Verdict = check_history(buffer.bytes().as_slice()).expect("a history");
-    assert_eq!(verdict.standing(), Standing::Fail);
+    assert_eq!(verdict.grade(), Grade::Fail);
     assert!(verdict.invariants[&Invariant::NoLostWrite].violations > 100, "{}", verdict.screen());
     assert_eq!(verdict.violations[0].invariant, Invariant::NoLostWrite);
     assert!(!verdict.violations[0].timeline.is_empty());

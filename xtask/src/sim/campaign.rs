@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use millet_oracle::{Invariant, Standing, Verdict};
+use millet_oracle::{Invariant, Grade, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::SEED_LIMIT;
@@ -105,7 +105,7 @@ impl Sums {
             for (invariant, tally) in &mut verdict.invariants {
                 // A seed with players fails by itself if their checks have nothing.
                 let may_idle = *invariant == Invariant::Memory || Invariant::OF_PLAYERS.contains(invariant);
-                if !narrowed && !may_idle && tally.standing() == Standing::Idle {
+                if !narrowed && !may_idle && tally.grade() == Grade::Idle {
                     tally.invalid.push("no seed had anything to check".into());
                 }
             }
@@ -197,7 +197,7 @@ impl Campaign {
             sums.failed
         );
         println!("{}", judged.summary());
-        Ok(sums.failed.is_empty() && !matches!(judged.standing(), Standing::Fail | Standing::Invalid))
+        Ok(sums.failed.is_empty() && !matches!(judged.grade(), Grade::Fail | Grade::Invalid))
     }
 
     /// Runs every seed twice; whether both were the same run.
@@ -347,7 +347,7 @@ mod tests {
         let mut sums = Sums::default();
         sums.done.extend(1..=20);
         sums.verdict.invariants.entry(Invariant::LateAnswers).or_default();
-        assert_eq!(sums.judged(false).invariants[&Invariant::LateAnswers].standing(), Standing::Invalid);
+        assert_eq!(sums.judged(false).invariants[&Invariant::LateAnswers].grade(), Grade::Invalid);
     }
 
     /// A kind of fault that never took effect is known to nobody, however well the rest went.
@@ -356,11 +356,11 @@ mod tests {
         let mut sums = Sums::default();
         sums.kinds.insert("partition".into());
         sums.done.extend(1..20);
-        assert_eq!(sums.judged(true).standing(), Standing::Idle, "too few to say");
+        assert_eq!(sums.judged(true).grade(), Grade::Idle, "too few to say");
         sums.done.insert(20);
-        assert_eq!(sums.judged(true).standing(), Standing::Invalid);
+        assert_eq!(sums.judged(true).grade(), Grade::Invalid);
         let effects = millet_oracle::Effects { scheduled: 2, effective: 1 };
         sums.verdict.faults.insert("partition".into(), effects);
-        assert_eq!(sums.judged(true).standing(), Standing::Idle);
+        assert_eq!(sums.judged(true).grade(), Grade::Idle);
     }
 }

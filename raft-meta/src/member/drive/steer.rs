@@ -5,7 +5,7 @@
 use millet_core::{BootTime, GrainType, SessionId, ShardId};
 use tokio::sync::oneshot;
 
-use super::{Applied, Driver, Duty, InFlight, Outcome, Proposed};
+use super::{Applied, Driver, InFlight, Outcome, Proposed, Term};
 use crate::{
     leader::Steering,
     machine::{Command, Decision, Labelling, PINS_LEVEL, Pinning, Reply},
@@ -47,7 +47,7 @@ pub(super) enum Steered {
 }
 
 impl Driver {
-    pub(super) fn steer(&self, duty: &mut Duty, steer: Steer, in_flight: &InFlight) {
+    pub(super) fn steer(&self, term: &mut Term, steer: Steer, in_flight: &InFlight) {
         match steer {
             Steer::Evict { session, only_check, to } => {
                 let machine = self.machine.read();
@@ -57,17 +57,17 @@ impl Driver {
                 let answer = answer.map_err(NotSteered::Refused);
                 if answer.is_ok() && !only_check {
                     tracing::warn!(%session, "an administrator has it renewed no more");
-                    duty.renewals.evict(&machine, session);
+                    term.renewals.evict(&machine, session);
                 }
                 drop(to.send(answer));
             }
             Steer::Shard { wish, to } => {
-                let decision = duty.planner.steer(&self.machine.read(), &wish, self.clock.boottime());
+                let decision = term.planner.steer(&self.machine.read(), &wish, self.clock.boottime());
                 match decision {
                     Ok(Some(decision)) if !wish.only_check => {
                         tracing::info!(ty = %wish.ty, shard = wish.shard.0, to = %wish.to, "an administrator moves a shard");
                         let command = Command::ShardDecisions(vec![decision]);
-                        in_flight.push(self.carry_out(duty, command, Steered::Moved(Box::new(wish), to)));
+                        in_flight.push(self.carry_out(term, command, Steered::Moved(Box::new(wish), to)));
                     }
                     checked => drop(to.send(checked.map(|_| ()).map_err(NotSteered::Refused))),
                 }
@@ -79,12 +79,12 @@ impl Driver {
                     let why = "pins count once every metadata member runs a build that knows them: upgrade the others";
                     return drop(to.send(Err(NotSteered::Refused(why.to_owned()))));
                 }
-                let pinning = duty.planner.pin(&self.machine.read(), (&ty, shard), node);
+                let pinning = term.planner.pin(&self.machine.read(), (&ty, shard), node);
                 match pinning {
                     Ok(pinning) if !only_check && are_known => {
                         tracing::info!(%ty, shard = shard.0, node = pinning.node, "an administrator pins a shard");
                         let command = Command::Pin(pinning.clone());
-                        in_flight.push(self.carry_out(duty, command, Steered::Pinned(pinning, to)));
+                        in_flight.push(self.carry_out(term, command, Steered::Pinned(pinning, to)));
                     }
                     checked => drop(to.send(checked.map(|_| ()).map_err(NotSteered::Refused))),
                 }
@@ -95,47 +95,47 @@ impl Driver {
                     return drop(to.send(checked.map_err(NotSteered::Refused)));
                 }
                 tracing::info!(node = labelling.node, "an administrator labels a node");
-                in_flight.push(self.carry_out(duty, Command::Label(labelling), Steered::Labelled(to)));
+                in_flight.push(self.carry_out(term, Command::Label(labelling), Steered::Labelled(to)));
             }
             Steer::Rebalance { to, .. } if self.machine.read().is_quiet() => {
                 let why = "after a recovery nothing is granted for one time to live; repeat in a moment";
                 drop(to.send(Err(NotSteered::Refused(why.to_owned()))));
             }
             Steer::Rebalance { bound, only_check, to } => {
-                let plan = duty.planner.rebalance(&self.machine.read(), bound, self.clock.boottime());
+                let plan = term.planner.rebalance(&self.machine.read(), bound, self.clock.boottime());
                 if only_check || plan.is_empty() {
                     drop(to.send(Ok(plan)));
                     return;
                 }
                 tracing::info!(shards = plan.len(), "an administrator evens out shards");
                 let command = Command::ShardDecisions(plan.clone());
-                in_flight.push(self.carry_out(duty, command, Steered::Rebalanced(plan, to)));
+                in_flight.push(self.carry_out(term, command, Steered::Rebalanced(plan, to)));
             }
         }
     }
 
-    fn carry_out(&self, duty: &Duty, command: Command, steered: Steered) -> Proposed {
-        self.propose(duty.term, command, |applied| Outcome::Steered(steered, applied))
+    fn carry_out(&self, term: &Term, command: Command, steered: Steered) -> Proposed {
+        self.propose(term.number, command, |applied| Outcome::Steered(steered, applied))
     }
 }
 
 impl Steered {
     /// Tells who waits what became of it.
-    pub(super) fn finished(self, duty: &mut Duty, applied: Applied, now: BootTime) {
+    pub(super) fn finished(self, term: &mut Term, applied: Applied, now: BootTime) {
         match self {
             Self::Moved(wish, to) => {
                 let answer = moved(applied);
                 if answer.is_ok() {
-                    duty.planner.steered(&wish, now);
+                    term.planner.steered(&wish, now);
                 }
                 drop(to.send(answer));
             }
             Self::Pinned(pinning, to) => {
                 let answer = done(applied);
                 if answer.is_ok() {
-                    duty.planner.pinned(&pinning);
+                    term.planner.pinned(&pinning);
                     // Watchers are told nothing of it, so no event asks for a plan.
-                    duty.plan_at = duty.ticks;
+                    term.plan_at = term.ticks;
                 }
                 drop(to.send(answer));
             }

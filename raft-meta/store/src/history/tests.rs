@@ -14,9 +14,10 @@ use super::*;
 use crate::{
     group::{ApplyEntry, GroupMachine},
     machine::{
-        Command, Init, MemberStep, MetaGroup, Op, OpResult, Reply, Secret, ShardSet, Transition,
+        Command, Init, MemberStep, Op, OpResult, Reply, Secret, ShardSet, Transition,
         tests::{Rig, acquire, decl, key, move_to, node, realm, release, ty},
     },
+    meta_group::MetaGroup,
 };
 
 const ALL: &[Kind] = &[];
@@ -389,7 +390,7 @@ fn entries_replayed_at_start_have_no_time_and_the_state_is_the_same() {
         Command::Tick(crate::machine::Tick { time_ms: 1, wall_ms: 0, renewed: vec![renewed] }),
         Command::Batch(vec![acquire(1)]),
         Command::Batch(vec![acquire(2), acquire(3)]),
-        Command::FeatureLevel(crate::machine::FEATURE_LEVEL),
+        Command::FeatureLevel(crate::machine::levels::FEATURE_LEVEL),
         Command::Members(begin.clone()),
         Command::Members(begin),
     ];

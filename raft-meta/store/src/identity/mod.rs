@@ -19,7 +19,7 @@ pub use self::starts::{LogEnd, Met, Start, Starts};
 use self::text::{parse, write};
 use crate::{
     log::has_segments,
-    machine::{FEATURE_LEVEL, Secret},
+    machine::{Secret, levels::FEATURE_LEVEL},
 };
 
 /// The identity file's format: 2 has a feature level, 1 has none.

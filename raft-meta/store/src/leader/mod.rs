@@ -6,6 +6,7 @@
 //! propose `Proposal::command`; answer from the reply with `Proposal::applied`, or put the renewals back
 //! with `Proposal::failed`.
 
+mod chosen;
 mod clock;
 mod planner;
 mod renewals;

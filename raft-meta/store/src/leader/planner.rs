@@ -14,7 +14,10 @@ use std::{
 use millet_core::{BootTime, GrainType, Grant, NodeId, SessionId, ShardId, limits, model::ShardState};
 use millet_placement::{Move, Ring, join, place, rebalance};
 
-use super::steer::{self, Steering};
+use super::{
+    chosen::{Chosen, headed_for},
+    steer::{self, Steering},
+};
 use crate::machine::{Decision, Machine, Pinning, Session, ShardSet, TypeEntry};
 
 /// How long after the revoke bound a revoke counts as stuck: its owner answers within the bound, and its
@@ -57,66 +60,6 @@ pub struct Planner {
     joining: BTreeSet<(u64, SessionId)>,
     /// The ring last used: most types have the same nodes, and nodes change rarely.
     ring: Arc<Ring>,
-}
-
-/// The sessions that may be chosen for a type: one per node, the newest.
-pub(super) struct Chosen {
-    ring: Arc<Ring>,
-    pub(super) sessions: BTreeMap<NodeId, SessionId>,
-}
-
-impl Chosen {
-    /// A node that must wait is passed over while others are there: where all of them crashed again and
-    /// again, waiting would only leave shards without an owner. What it holds by then, it keeps.
-    pub(super) fn of(machine: &Machine, ty: u64, entry: &TypeEntry, last: &mut Arc<Ring>) -> Self {
-        let fits = |s: &&Session| s.may_be_chosen() && machine.is_eligible(s, ty);
-        let all: BTreeMap<_, _> = machine.sessions().filter(fits).map(|s| (s.node.id, s.id)).collect();
-        let holds = |session| {
-            entry.shards().iter().any(|row| row.holder().is_some_and(|(holder, _)| holder == session))
-        };
-        let mut sessions = all.clone();
-        sessions.retain(|node, session| !machine.must_wait(*node) || holds(*session));
-        if sessions.is_empty() {
-            sessions = all;
-        }
-        let nodes: Vec<_> = sessions.keys().copied().collect();
-        if last.nodes() != nodes {
-            *last = Arc::new(Ring::new(&nodes));
-        }
-        Self { ring: last.clone(), sessions }
-    }
-    fn is(&self, session: SessionId) -> bool {
-        self.sessions.values().any(|s| *s == session)
-    }
-
-    /// The nodes of pinned shards, where they may be chosen now. Shards whose node is away are missing: they go
-    /// where the plan puts them, and come back later.
-    pub(super) fn pins(&self, machine: &Machine, ty: u64) -> BTreeMap<ShardId, NodeId> {
-        let mut pins = machine.pins_of(ty).peekable();
-        if pins.peek().is_none() {
-            return BTreeMap::new();
-        }
-        // Of two nodes of one name the newer one is meant: it has taken the place of the other.
-        let mut named: BTreeMap<&str, (SessionId, NodeId)> = BTreeMap::new();
-        for session in self.sessions.values().filter_map(|session| machine.session(*session)) {
-            let newest = named.entry(session.node.name.as_str()).or_default();
-            *newest = (*newest).max((session.id, session.node.id));
-        }
-        pins.filter_map(|(shard, pin)| Some((shard, named.get(pin.node.as_str())?.1))).collect()
-    }
-}
-
-/// Where a shard is going to be, as far as decided: by it the plans count.
-fn headed_for(machine: &Machine, chosen: &Chosen, state: ShardState) -> Option<NodeId> {
-    let living = |session| machine.session(session);
-    let (session, _) = state.holder()?;
-    let owner = living(session)?;
-    let towards = match state {
-        ShardState::Revoking { to, .. } if chosen.is(to) => living(to)?,
-        ShardState::Revoking { .. } | ShardState::Assigned { .. } | ShardState::Free => owner,
-    };
-    // Not with a node's older session, a draining or a waiting one: it has to go elsewhere.
-    chosen.is(towards.id).then_some(towards.node.id)
 }
 
 impl Planner {

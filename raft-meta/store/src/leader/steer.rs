@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millet_core::{GrainType, SessionId, ShardId, limits, model::ShardState};
 use millet_placement::Ring;
 
-use super::planner::Chosen;
+use super::chosen::Chosen;
 use crate::machine::{Decision, Machine, Pinning, ShardSet, TypeEntry};
 
 /// What an administrator wants.

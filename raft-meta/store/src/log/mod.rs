@@ -3,6 +3,7 @@
 
 mod error;
 mod index;
+mod options;
 mod queue;
 mod record;
 mod recover;
@@ -15,11 +16,8 @@ use std::{io, ops::Range};
 use bytes::Bytes;
 
 pub(crate) use self::segment::has_segments;
-pub use self::{
-    error::LogError,
-    recover::TornTail,
-    wal::{OnFatal, SyncTimes, Wal, WalOptions},
-};
+pub use self::{error::LogError, recover::TornTail, wal::Wal};
+pub use options::{OnFatal, SyncTimes, WalOptions};
 
 /// A Raft group on this member: 0 `meta`, 1 `state`; more when leases and state are split.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -16,9 +16,9 @@ use parking_lot::{Condvar, Mutex};
 use super::{
     Done, GroupId, LogEntry,
     index::{Freed, Index},
+    options::OnFatal,
     record,
     segment::Segment,
-    wal::OnFatal,
 };
 
 /// Committed positions that wait for something to be written with, before the writer is woken for them.

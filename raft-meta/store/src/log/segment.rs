@@ -10,9 +10,14 @@ use std::{
     },
 };
 
+use bytes::Bytes;
 use millet_core::world::{Disk, DiskFile, Threads};
 
-use super::{LogError, record::Header};
+use super::{
+    LogError,
+    index::Place,
+    record::{self, Header},
+};
 
 /// Files being made; what is left of them at open is removed.
 const TEMPORARY: &str = ".tmp";
@@ -160,4 +165,23 @@ fn blank(disk: &dyn Disk, path: &Path, size: u64) -> io::Result<Box<dyn DiskFile
     let file = disk.create(path, size)?;
     file.sync_data()?;
     Ok(file)
+}
+
+/// Reads and checks one entry's record.
+pub(super) fn read_record(
+    file: &dyn DiskFile,
+    path: &Path,
+    incarnation: u64,
+    index: u64,
+    place: Place,
+) -> io::Result<Bytes> {
+    let mut bytes = vec![0; record::RECORD_HEADER + place.len as usize];
+    file.read_at(place.offset, &mut bytes)?;
+    let good = record::decode(&bytes, incarnation).is_some_and(|r| r.index == index);
+    if !good {
+        let why =
+            format!("{} is damaged at byte {}: entry {index} is unreadable", path.display(), place.offset);
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
+    Ok(Bytes::from(bytes).slice(record::RECORD_HEADER..))
 }

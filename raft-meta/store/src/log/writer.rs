@@ -12,10 +12,10 @@ use millet_core::{
 use super::{
     Done, GroupId,
     index::{Freed, Place},
+    options::WalOptions,
     queue::{Op, Shared},
     record::{self, Header, Kind, Record, SEGMENT_HEADER},
-    segment::{Fatal, Maker, Segment},
-    wal::{WalOptions, read_record},
+    segment::{Fatal, Maker, Segment, read_record},
 };
 
 /// An old segment is rewritten rather than kept when this many are there …

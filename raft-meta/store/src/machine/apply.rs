@@ -11,8 +11,8 @@ use millet_core::{
 };
 
 use super::{
-    Command, FEATURE_LEVEL, Init, LeaseKey, Machine, Open, Opened, Owned, Reply, State, Tick, TickAnswer,
-    Ticked, Transition, TypeEntry, recent::Recent, shard,
+    Command, Init, LeaseKey, Machine, Open, Opened, Owned, Reply, State, Tick, TickAnswer, Ticked,
+    Transition, TypeEntry, levels::FEATURE_LEVEL, recent::Recent, shard,
 };
 
 /// What one entry does beside changing rows.

@@ -9,7 +9,7 @@ use millet_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{LeaseKey, MemberStep, Secret};
+use super::{LeaseKey, Secret};
 
 /// The first byte of every encoded command and reply. Fields and variants are only ever added at the
 /// end, behind a feature level; anything else raises this.
@@ -282,4 +282,73 @@ pub enum ShardSet {
     },
     /// Takes a revoke back: the owner keeps the shard under its grant, unless it has given it up.
     Cancel,
+}
+
+/// A change of members, the same over all groups.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MemberChange {
+    /// The log index at which it began.
+    pub id: u64,
+    /// Who comes: its new id and its address.
+    pub add: Option<(u64, String)>,
+    /// The id of the member that leaves, if one does.
+    pub remove: Option<u64>,
+}
+
+/// One step of a change of members, as the log holds it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum MemberStep {
+    /// Begins a change, unless another one is under way. The same one again is answered with what it is.
+    Begin {
+        /// The highest member id that any group or founder has: a new one is above it.
+        above: u64,
+        /// The address of who comes.
+        add: Option<String>,
+        /// The id of the member that leaves, if one does.
+        remove: Option<u64>,
+    },
+    /// Gives a change up: from here on its new member goes, and nobody comes.
+    Cancel {
+        /// The id of the change.
+        id: u64,
+    },
+    /// All groups have it. Written below [`OUTCOMES_LEVEL`], where [`MemberStep::Ended`] says more.
+    End {
+        /// The id of the change.
+        id: u64,
+    },
+    /// From here on groups get their new voters, so that it can only be completed: given up, it might leave
+    /// the groups with different voters.
+    NoReturn {
+        /// The id of the change.
+        id: u64,
+        /// The address of who goes, so that it can be told.
+        leaver: Option<String>,
+    },
+    /// All groups have it.
+    Ended {
+        /// What was carried out; of one that was given up, what undid it.
+        change: MemberChange,
+    },
+    /// Which data directory comes: the first one named, and no other for this change. Noted before it is
+    /// brought in, and again before every further step with it.
+    Comes {
+        /// The id of the change.
+        id: u64,
+        /// The directory's own id.
+        node: u64,
+    },
+}
+
+impl std::fmt::Display for MemberChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (&self.add, self.remove) {
+            (Some((id, addr)), None) => write!(f, "change {}, member {id} at {addr} joins,", self.id),
+            (Some((id, addr)), Some(old)) => {
+                write!(f, "change {}, member {id} at {addr} replaces member {old},", self.id)
+            }
+            (None, Some(old)) => write!(f, "change {}, member {old} leaves,", self.id),
+            (None, None) => write!(f, "change {}, given up,", self.id),
+        }
+    }
 }

@@ -6,71 +6,15 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Machine, Reply, State};
+use super::{
+    Machine, Reply, State,
+    command::{MemberChange, MemberStep},
+    levels::{MEMBERS_LEVEL, OUTCOMES_LEVEL},
+};
 
-/// Changes of members need this feature level: a build that does not know them stops (R24).
-pub const MEMBERS_LEVEL: u32 = 2;
-/// From this feature level on the log says from where a change can only be completed, and what came of it.
-pub const OUTCOMES_LEVEL: u32 = 3;
 /// Changes that have ended and are remembered, some 60 bytes each. Who left before them is let in nowhere
 /// either, but is no more told so.
 const ENDED: usize = 256;
-
-/// A change of members, the same over all groups.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct MemberChange {
-    /// The log index at which it began.
-    pub id: u64,
-    /// Who comes: its new id and its address.
-    pub add: Option<(u64, String)>,
-    /// The id of the member that leaves, if one does.
-    pub remove: Option<u64>,
-}
-
-/// One step of a change of members, as the log holds it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum MemberStep {
-    /// Begins a change, unless another one is under way. The same one again is answered with what it is.
-    Begin {
-        /// The highest member id that any group or founder has: a new one is above it.
-        above: u64,
-        /// The address of who comes.
-        add: Option<String>,
-        /// The id of the member that leaves, if one does.
-        remove: Option<u64>,
-    },
-    /// Gives a change up: from here on its new member goes, and nobody comes.
-    Cancel {
-        /// The id of the change.
-        id: u64,
-    },
-    /// All groups have it. Written below [`OUTCOMES_LEVEL`], where [`MemberStep::Ended`] says more.
-    End {
-        /// The id of the change.
-        id: u64,
-    },
-    /// From here on groups get their new voters, so that it can only be completed: given up, it might leave
-    /// the groups with different voters.
-    NoReturn {
-        /// The id of the change.
-        id: u64,
-        /// The address of who goes, so that it can be told.
-        leaver: Option<String>,
-    },
-    /// All groups have it.
-    Ended {
-        /// What was carried out; of one that was given up, what undid it.
-        change: MemberChange,
-    },
-    /// Which data directory comes: the first one named, and no other for this change. Noted before it is
-    /// brought in, and again before every further step with it.
-    Comes {
-        /// The id of the change.
-        id: u64,
-        /// The directory's own id.
-        node: u64,
-    },
-}
 
 /// A change that has ended.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -286,17 +230,4 @@ fn not_under_way(id: u64) -> Reply {
 
 fn busy(have: &MemberChange) -> Reply {
     Reply::Refused(format!("{have} is under way; wait for its end, or cancel it"))
-}
-
-impl std::fmt::Display for MemberChange {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match (&self.add, self.remove) {
-            (Some((id, addr)), None) => write!(f, "change {}, member {id} at {addr} joins,", self.id),
-            (Some((id, addr)), Some(old)) => {
-                write!(f, "change {}, member {id} at {addr} replaces member {old},", self.id)
-            }
-            (None, Some(old)) => write!(f, "change {}, member {old} leaves,", self.id),
-            (None, None) => write!(f, "change {}, given up,", self.id),
-        }
-    }
 }

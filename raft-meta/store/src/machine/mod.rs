@@ -11,10 +11,10 @@ mod apply;
 mod batch;
 mod command;
 mod decide;
-mod group;
 mod key;
 mod labels;
 mod lease;
+pub(crate) mod levels;
 mod members;
 mod pins;
 mod recent;
@@ -22,7 +22,7 @@ mod recover;
 mod reply;
 mod session;
 mod shard;
-mod snapshot;
+pub(crate) mod snapshot;
 mod worker;
 
 #[cfg(test)]
@@ -43,22 +43,21 @@ use session::Sessions;
 use worker::Workers;
 
 pub use command::{
-    CodecError, Command, Decision, FORMAT, Init, Labelling, Op, Open, Pinning, Renewed, ShardSet, Tick,
+    CodecError, Command, Decision, FORMAT, Init, Labelling, MemberChange, MemberStep, Op, Open, Pinning,
+    Renewed, ShardSet, Tick,
 };
-pub use group::{MetaGroup, Published};
 pub use key::{LeaseKey, Secret};
 pub use labels::{LABELS, LABELS_PER_NODE, Labels, NodeLabels};
-pub use members::{EndedChange, MEMBERS_LEVEL, MemberChange, MemberStep, OUTCOMES_LEVEL};
+pub use levels::{FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL};
+pub use members::EndedChange;
 pub use millet_core::lease::OpResult;
-pub use pins::{PINS, PINS_LEVEL, Pin};
+pub use pins::{PINS, Pin};
 pub use recent::{Owned, Transition};
 pub use recover::Recovery;
 pub use reply::{Opened, Reply, TickAnswer, Ticked};
 pub use session::Session;
 pub use shard::TypeEntry;
 
-/// The highest feature level this build can apply. A member that meets a higher one stops (R24).
-pub const FEATURE_LEVEL: u32 = PINS_LEVEL;
 /// From here on a drain can be taken back.
 pub const UNDRAIN_LEVEL: u32 = 4;
 /// From here on a session can be closed because its process has died.

@@ -6,11 +6,8 @@ use std::collections::BTreeMap;
 use millet_core::{Revision, ShardId};
 use serde::{Deserialize, Serialize};
 
-use super::{Labels, Machine, Pinning, Reply, State};
+use super::{Labels, Machine, Pinning, Reply, State, levels::PINS_LEVEL};
 
-/// From this feature level on shards can be pinned and nodes labelled: earlier builds do not know the commands,
-/// and stop (R24).
-pub const PINS_LEVEL: u32 = 5;
 /// Pins of one cluster. People set them one by one; every plan looks at all of them, and every snapshot holds
 /// them, with a node's name of up to 256 bytes each.
 pub const PINS: usize = 1_024;

@@ -12,8 +12,11 @@ use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{
-    CodecError, FEATURE_LEVEL, FORMAT, Head, LeaseKey, Machine, More, State, lease::LeaseRow,
-    lease::LeaseTable, members::Outcomes, pins::Pins,
+    CodecError, FORMAT, Head, LeaseKey, Machine, More, State,
+    lease::{LeaseRow, LeaseTable},
+    levels::FEATURE_LEVEL,
+    members::Outcomes,
+    pins::Pins,
 };
 
 const MAGIC: [u8; 4] = *b"MLtM";
@@ -51,7 +54,7 @@ impl Picture {
         self.0.hash()
     }
 
-    pub(super) fn write_to(&self, to: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn write_to(&self, to: &mut dyn Write) -> io::Result<()> {
         self.0.write_to(to)
     }
 }

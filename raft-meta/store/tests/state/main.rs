@@ -15,7 +15,7 @@ mod recovery;
 mod space;
 
 use std::{
-    io::{self, BufRead, BufReader, Read},
+    io::{self, Read},
     path::Path,
     process::{Command, Stdio},
     sync::Arc,

@@ -11,7 +11,7 @@ use millet_proto::{
 };
 use tonic::Status;
 
-use super::{Admin, inspect::NAMES, meta::type_of};
+use super::{Admin, ask_members::type_of, inspect::NAMES};
 
 /// Grains of one node that are looked at: minutes of a large node, and more than a person waits for.
 const GRAINS: usize = 1_000_000;

@@ -4,11 +4,11 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::model::SessionInfo;
-use millet_directory::Standing;
+use millet_directory::Liveness;
 use millet_proto::admin::{EvictNodeRequest, WriteResult};
 use tonic::{Request, Status};
 
-use super::{Admin, meta::refused, write::Asking};
+use super::{Admin, ask_members::refused, write::Asking};
 
 /// A leader forgets it with its leadership: it is asked again as often as this.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ async fn end(admin: &Admin, node: &SessionInfo) -> Result<Vec<String>, Status> {
     let mut asked = clock.boottime();
     loop {
         let (view, now) = (admin.directory()?.view(), clock.boottime());
-        if matches!(view.session_state(node.id), Standing::Ended) {
+        if matches!(view.session_state(node.id), Liveness::Ended) {
             return Ok(steps);
         }
         if now >= until {

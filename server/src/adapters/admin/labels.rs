@@ -9,7 +9,7 @@ use millet_proto::{
 };
 use tonic::{Request, Status};
 
-use super::{Admin, meta::refused, pins::Pins, write::Asking};
+use super::{Admin, ask_members::refused, pins::Pins, write::Asking};
 
 /// Notes their labels at nodes; gives what could not be told.
 pub(super) fn note(nodes: &mut [NodeState], pins: Result<Pins, Status>) -> Vec<String> {

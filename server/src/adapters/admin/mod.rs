@@ -11,6 +11,7 @@
 //! - `meta`: asking the metadata members.
 //! - `inspect`: what this node answers other nodes.
 
+mod ask_members;
 mod check;
 mod client;
 mod cluster;
@@ -22,7 +23,7 @@ mod hashes;
 mod inspect;
 mod labels;
 mod members;
-mod meta;
+mod moves;
 mod node;
 mod operations;
 mod peers;

@@ -13,8 +13,8 @@ use tonic::{Request, Status};
 
 use super::{
     Admin,
-    meta::{no_member, refused, type_of},
-    placement::{Wish, handed_over},
+    ask_members::{no_member, refused, type_of},
+    moves::{Wish, handed_over},
     write::Asking,
 };
 

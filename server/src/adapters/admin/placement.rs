@@ -1,28 +1,22 @@
 //! Leases and shards: who holds what, since when, and what a change would move.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use millet_core::{
-    GrainType, Grant, SessionId, ShardId,
+    Grant, ShardId,
     hash::{grain_hash, shard_of},
-    limits,
-    model::{Ownership, SessionInfo, ShardState},
+    model::{Ownership, ShardState},
 };
-use millet_directory::{Standing, View};
+use millet_directory::{Liveness, View};
 use millet_proto::admin::{self, Owner, ShardInfo, placement_service_server::PlacementService};
-use millet_raft_meta::client::Moving;
 use tonic::{Request, Response, Status};
 
 use super::{
     Admin, Answer,
-    meta::{grain_of, refused, type_of},
+    ask_members::{grain_of, refused, type_of},
+    moves::{Wish, handed_over},
     write::Asking,
 };
-
-/// How long a hand-over may take: its owner answers within the bound, and the rest are commits.
-const HANDED_OVER: Duration = Duration::from_secs(limits::REVOKE_BOUND.as_secs() + 5);
-/// Between two looks at this node's view.
-const LOOK: Duration = Duration::from_millis(20);
 
 /// Serves `PlacementService` of the admin API.
 pub(super) struct Service(pub(super) Arc<Admin>);
@@ -170,83 +164,14 @@ impl PlacementService for Service {
     }
 }
 
-/// A shard that is to be with another session.
-pub(super) struct Wish {
-    pub(super) ty: GrainType,
-    pub(super) shard: ShardId,
-    pub(super) to: SessionId,
-    /// Its row now.
-    before: ShardState,
-    /// How it gets there.
-    pub(super) steps: Vec<String>,
-}
-
-impl Wish {
-    pub(super) fn of(admin: &Admin, ty: &str, shard: u32, to: &SessionInfo) -> Result<Self, Status> {
-        let view = admin.directory()?.view();
-        let (ty, shard) = (type_of(&view, ty)?, ShardId(shard));
-        let arrives = format!("{} gets it when its turns there have ended", to.node.name);
-        let steps = match view.shard_holder(&ty, shard) {
-            Some((owner, _)) if owner.id == to.id => {
-                vec![format!("{ty}/{} is with {} already", shard.0, to.node.name)]
-            }
-            Some((owner, _)) => {
-                vec![format!("{} is asked to give {ty}/{} up", owner.node.name, shard.0), arrives]
-            }
-            None => vec![format!("{ty}/{} is free", shard.0), format!("{} gets it", to.node.name)],
-        };
-        Ok(Self { before: view.shard(&ty, shard), ty, shard, to: to.id, steps })
-    }
-
-    /// Of a hand-over that is under way.
-    pub(super) fn begun(admin: &Admin, moving: &Moving) -> Result<Self, Status> {
-        let Moving { ty, shard, from: _, to } = moving.clone();
-        let before = admin.directory()?.view().shard(&ty, shard);
-        Ok(Self { ty, shard, to, before, steps: Vec::new() })
-    }
-
-    fn of_move(admin: &Admin, message: &admin::MoveShardRequest, if_revision: u64) -> Result<Self, Status> {
-        let mut wish = Self::of(admin, &message.r#type, message.shard, &admin.node_named(&message.to)?)?;
-        Admin::unless_newer(if_revision, wish.before.holder().map_or(0, |(_, grant)| grant.index))?;
-        wish.steps.push(
-            "it stays there while this metadata leader leads, up to ten minutes, or until its node goes; to keep it there for good: milletctl stub pin".to_owned(),
-        );
-        Ok(wish)
-    }
-}
-
-/// Waits until this node's view shows the shard with its new owner.
-///
-/// # Errors
-/// The old one has kept it, or nothing came of it in time.
-pub(super) async fn handed_over(admin: &Admin, wish: &Wish) -> Result<(), Status> {
-    let (until, mut asked) = (admin.world.clock.boottime().after(HANDED_OVER), false);
-    loop {
-        let view = admin.directory()?.view();
-        match view.shard(&wish.ty, wish.shard) {
-            ShardState::Assigned { session, .. } if session == wish.to => return Ok(()),
-            ShardState::Revoking { .. } => asked = true,
-            now @ ShardState::Assigned { .. } if asked && now.holder() == wish.before.holder() => {
-                let text = "its owner has kept it: its turns did not end within the bound; see what runs there, then repeat";
-                return Err(Status::aborted(text));
-            }
-            ShardState::Assigned { .. } | ShardState::Free => {}
-        }
-        if admin.world.clock.boottime() >= until {
-            return Err(Status::deadline_exceeded("it was not handed over in time; look at the shard's row"));
-        }
-        tokio::time::sleep(LOOK).await;
-    }
-}
-
 /// The rows of one type; none for leased ones.
 fn shards_of(view: &View, name: &str) -> Vec<ShardInfo> {
     let Ok(ty) = type_of(view, name) else { return Vec::new() };
     let Some(row) = view.type_row(&ty) else { return Vec::new() };
     let Ownership::Sharded { shards } = row.ownership else { return Vec::new() };
     let named = |session| match view.session_state(session) {
-        Standing::Alive(info) => Some((info.node.id.0, info.node.name.clone())),
-        Standing::Ended | Standing::Newer => None,
+        Liveness::Alive(info) => Some((info.node.id.0, info.node.name.clone())),
+        Liveness::Ended | Liveness::Newer => None,
     };
     let info = |n| {
         let state = view.shard(&ty, ShardId(n));

@@ -10,8 +10,8 @@ use tonic::{Request, Status};
 
 use super::{
     Admin,
-    meta::refused,
-    placement::{Wish, handed_over},
+    ask_members::refused,
+    moves::{Wish, handed_over},
     write::Asking,
 };
 

@@ -12,7 +12,7 @@ use millet_core::{Epoch, Grant, SessionId};
 use millet_directory::leases::AcquireId;
 use stateright::{Model, Property};
 
-use crate::{holder::Standing, meta::Meta, tables::Tables};
+use crate::{holder::LeaseStatus, replica::Meta, tables::Tables};
 pub use node::{Activation, Node, Slot, Stage};
 
 /// Bounds and features of one run: the test's name states them.
@@ -268,7 +268,7 @@ impl State {
     /// Whether a turn could start on `n` now.
     fn serves(&self, n: usize) -> bool {
         let node = &self.nodes[n];
-        node.activation().is_some_and(|a| a.stage != Stage::Opening && node.standing(a) == Standing::Valid)
+        node.activation().is_some_and(|a| a.stage != Stage::Opening && node.status(a) == LeaseStatus::Valid)
     }
 
     /// Whether an activation that serves knows less than the store.

@@ -10,8 +10,8 @@ use millet_core::{
 use millet_directory::leases::{AcquireId, LeaseBook};
 
 use crate::{
-    holder::{Holder, Standing},
-    meta::{Meta, TTL_MS},
+    holder::{Holder, LeaseStatus},
+    replica::{Meta, TTL_MS},
 };
 
 /// Where an activation stands between two actions.
@@ -157,12 +157,12 @@ impl Node {
     }
 
     /// The entry and exit check of `runtime::fence`: the activation's own session, a fresh clock read (R12).
-    pub fn standing(&self, act: &Activation) -> Standing {
+    pub fn status(&self, act: &Activation) -> LeaseStatus {
         if off(Rule::R12) && self.is_valid() {
-            return Standing::Valid;
+            return LeaseStatus::Valid;
         }
         let own = self.holders.iter().find(|h| h.lease().id() == act.session);
-        own.map_or(Standing::Ended, |own| own.standing(self.now(own)))
+        own.map_or(LeaseStatus::Ended, |own| own.status(self.now(own)))
     }
 
     /// The activation, if there is one.

@@ -11,8 +11,8 @@ use millet_store::machine::{Op, OpResult};
 
 use super::{Action, Activation, Grains, Harm, Image, Message, Saves, Slot, Stage, State};
 use crate::{
-    holder::Standing,
-    meta::{grain, row},
+    holder::LeaseStatus,
+    replica::{grain, row},
 };
 
 const SLOT: &str = "s";
@@ -60,7 +60,7 @@ impl Grains {
     }
 
     fn activation_actions(&self, state: &State, n: usize, act: &Activation, actions: &mut Vec<Action>) {
-        let valid = state.nodes[n].standing(act) == Standing::Valid;
+        let valid = state.nodes[n].status(act) == LeaseStatus::Valid;
         match act.stage {
             Stage::Opening => actions.push(Action::Open(n)),
             Stage::Idle if valid => {
@@ -336,11 +336,11 @@ impl State {
     fn end_turn(&mut self, n: usize, saves: Saves) {
         let node = &self.nodes[n];
         let Some(act) = node.activation().cloned() else { return };
-        match node.standing(&act) {
+        match node.status(&act) {
             _ if off(Rule::Exit) => {}
-            Standing::Valid => {}
-            Standing::Frozen => return, // it waits
-            Standing::Ended => return self.end_activation(n, None),
+            LeaseStatus::Valid => {}
+            LeaseStatus::Frozen => return, // it waits
+            LeaseStatus::Ended => return self.end_activation(n, None),
         }
         let memory = act.memory + 1;
         let mut version = act.version;
@@ -357,11 +357,11 @@ impl State {
     fn leave(&mut self, n: usize) {
         let node = &self.nodes[n];
         let Some(act) = node.activation() else { return };
-        if off(Rule::Exit) || node.standing(act) == Standing::Valid {
+        if off(Rule::Exit) || node.status(act) == LeaseStatus::Valid {
             if self.meta.machine.is_ended(act.session) {
                 self.harm = Some(Harm::LateOutput);
             }
-        } else if node.standing(act) == Standing::Ended {
+        } else if node.status(act) == LeaseStatus::Ended {
             self.end_activation(n, None);
         }
     }

@@ -10,7 +10,7 @@ use millet_core::{
     Grant, Revision, SessionId, ShardId,
     model::{ShardState, ViewSnapshot},
 };
-use millet_directory::meta::ShardAck;
+use millet_directory::ShardAck;
 use millet_store::machine::{Command, Decision, Op, ShardSet};
 use stateright::{Model, Property};
 use std::{
@@ -19,7 +19,7 @@ use std::{
 };
 
 use crate::{
-    meta::{Meta, sharded},
+    replica::{Meta, sharded},
     tables::Tables,
 };
 pub use node::Node;

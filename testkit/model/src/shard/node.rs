@@ -12,16 +12,15 @@ use millet_core::{
     model::{ViewSnapshot, WatchEvent, Watched},
 };
 use millet_directory::{
-    View,
-    meta::ShardAck,
+    ShardAck, View,
     shards::{ShardBook, ShardEffect, ShardKey, Stage},
-    view::{Delta, Standing as Known},
+    view::{Delta, Liveness},
 };
 
 use super::{Action, Message, SHARD, Shards, ack};
 use crate::{
-    holder::{Holder, Standing},
-    meta::{Meta, TTL_MS, sharded},
+    holder::{Holder, LeaseStatus},
+    replica::{Meta, TTL_MS, sharded},
     tables::Tables,
 };
 
@@ -119,7 +118,7 @@ impl Node {
 
     /// Whether its session is valid now.
     pub fn is_valid(&self) -> bool {
-        self.holder.as_ref().is_some_and(|h| h.standing(self.now(h)) == Standing::Valid)
+        self.holder.as_ref().is_some_and(|h| h.status(self.now(h)) == LeaseStatus::Valid)
     }
 
     /// Whether a turn may start, or one that runs may still be heard.
@@ -131,7 +130,7 @@ impl Node {
 
     /// Whether every session that its watch or a keepalive answer told it has ended is so in its view (G1c).
     pub fn remembers_the_dead(&self) -> bool {
-        self.knew.iter().all(|s| self.view.session_state(*s) == Known::Ended)
+        self.knew.iter().all(|s| self.view.session_state(*s) == Liveness::Ended)
     }
 
     pub(super) fn actions(&self, n: usize, to: &mut Vec<Action>, bounds: &Shards, spent: (u8, u8)) {

@@ -16,7 +16,7 @@ use millet_store::{
 };
 
 use super::{Message, Timed, clock};
-use crate::meta::Meta;
+use crate::replica::Meta;
 
 /// The model's metadata leader.
 #[derive(Clone, PartialEq, Eq, Debug)]

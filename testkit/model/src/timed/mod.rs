@@ -17,7 +17,7 @@ use millet_core::{BootTime, Grant, SessionId};
 use millet_store::machine::Tick;
 use stateright::{Model, Property};
 
-use crate::meta::Meta;
+use crate::replica::Meta;
 pub use leader::Leader;
 pub use node::{Cut, Node};
 

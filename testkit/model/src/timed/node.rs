@@ -12,7 +12,7 @@ use millet_directory::{
 };
 
 use super::{Harm, Held, Message, State, Timed, clock};
-use crate::{holder::Holder, meta::Meta};
+use crate::{holder::Holder, replica::Meta};
 
 /// Which way a node is cut off from the leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]

@@ -4,7 +4,7 @@ use millet_core::SessionId;
 use millet_store::machine::{Command, Op, OpResult, Reply, Ticked};
 
 use super::{Action, Cut, Harm, Message, State, Timed, leader::keepalive};
-use crate::meta::row;
+use crate::replica::row;
 
 impl Timed {
     /// What somebody does.

@@ -3,7 +3,8 @@
 
 use crate::{
     findings::Findings,
-    history::{Invariant, Micros, Phase},
+    history::{Invariant, Phase},
+    time::Micros,
 };
 
 /// What 2 TTL are given on top.

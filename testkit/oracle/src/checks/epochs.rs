@@ -6,8 +6,9 @@ use std::collections::HashMap;
 
 use crate::{
     findings::Findings,
-    history::{Epoch, Invariant, Micros, OpId, Served, Workload},
+    history::{Epoch, Invariant, OpId, Served, Workload},
     run::{GrainNo, Op},
+    time::Micros,
 };
 
 struct Answered {

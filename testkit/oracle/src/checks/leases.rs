@@ -3,11 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
-    findings::Findings,
-    history::{Invariant, Micros},
-    run::Lease,
-};
+use crate::{findings::Findings, history::Invariant, run::Lease, time::Micros};
 
 /// A lease that began before that of another session had ended.
 pub(crate) struct Overlap<'a> {

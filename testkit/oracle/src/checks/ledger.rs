@@ -8,8 +8,9 @@ use std::collections::{HashMap, HashSet};
 
 use crate::{
     findings::Findings,
-    history::{Call, Entry, Invariant, Micros, OpId, Phase, Value, Workload},
+    history::{Call, Entry, Invariant, OpId, Phase, Value, Workload},
     run::{GrainNo, Op, Outcome},
+    time::Micros,
 };
 
 /// A reading: the operation that read, when it ended, what it saw.

@@ -8,7 +8,7 @@ mod leases;
 mod ledger;
 mod players;
 mod register;
-mod surroundings;
+pub(crate) mod surroundings;
 mod transfers;
 mod writes;
 

@@ -8,9 +8,11 @@ use std::collections::{HashMap, HashSet};
 
 use crate::{
     findings::Findings,
-    history::{Call, Invariant, Micros, OpId, Value},
+    history::{Call, Invariant, OpId, Value},
+    register::{Answer, Effect, Interval},
     run::{GrainNo, Op},
-    wgl::{Answer, Effect, Interval, linearizable},
+    time::Micros,
+    wgl::linearizable,
 };
 
 pub(super) fn check(f: &mut Findings<'_>) {

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
-    findings::{Findings, Standing},
+    findings::{Findings, Grade},
     history::{Fault, Invariant},
-    verdict::Effects,
 };
 
 pub(super) fn check(f: &mut Findings<'_>) {
@@ -35,7 +36,7 @@ pub(super) fn check(f: &mut Findings<'_>) {
     }
     let of_players = Invariant::OF_PLAYERS.iter().filter(|_| run.header.limits.players.count > 0);
     for required in run.header.limits.requires.iter().chain(of_players) {
-        if f.tallies.get(required).is_none_or(|t| t.standing() == Standing::Idle) {
+        if f.tallies.get(required).is_none_or(|t| t.grade() == Grade::Idle) {
             f.invalid(*required, "nothing was there to check");
         }
     }
@@ -64,4 +65,13 @@ pub(crate) fn short_of(counts: &BTreeMap<String, Effects>, wanted: &BTreeMap<Str
         })
     };
     wanted.iter().filter_map(short).collect()
+}
+
+/// A kind of fault: how often it was scheduled, and did what it is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Effects {
+    /// How many faults of this kind were scheduled.
+    pub scheduled: u64,
+    /// How many of them took effect.
+    pub effective: u64,
 }

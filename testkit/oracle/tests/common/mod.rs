@@ -4,7 +4,7 @@
 pub mod valid;
 
 use millet_oracle::{
-    Header, Invariant, Run, Standing, Verdict, check,
+    Grade, Header, Invariant, Run, Verdict, check,
     history::{Account, Call, Entry, Epoch, Fault, Line, Observed, OpId, Phase, Served, Value, Workload},
 };
 
@@ -139,7 +139,7 @@ pub fn refused(history: &History, invariant: Invariant, says: &str) {
     for (of, tally) in &verdict.invariants {
         assert_eq!(tally.violations > 0, *of == invariant, "{of:?}: {}", verdict.screen());
     }
-    assert_eq!(verdict.standing(), Standing::Fail);
+    assert_eq!(verdict.grade(), Grade::Fail);
     let violation = &verdict.violations[0];
     assert!(violation.what.contains(says), "{}", violation.what);
     assert!(violation.ops.is_empty() || !violation.timeline.is_empty(), "no timeline: {violation}");
@@ -151,19 +151,14 @@ pub fn refused(history: &History, invariant: Invariant, says: &str) {
 /// The run holds, and this invariant had something to check.
 pub fn accepted(history: &History, invariant: Invariant) {
     let verdict = history.verdict();
-    assert_eq!(verdict.standing(), Standing::Pass, "{}", verdict.screen());
-    assert_eq!(verdict.invariants[&invariant].standing(), Standing::Pass, "{}", verdict.screen());
+    assert_eq!(verdict.grade(), Grade::Pass, "{}", verdict.screen());
+    assert_eq!(verdict.invariants[&invariant].grade(), Grade::Pass, "{}", verdict.screen());
 }
 
 /// The run shows nothing, for this reason.
 pub fn invalid(history: &History, invariant: Invariant, says: &str) {
     let verdict = history.verdict();
     let tally = &verdict.invariants[&invariant];
-    assert_eq!(
-        (tally.standing(), verdict.standing()),
-        (Standing::Invalid, Standing::Invalid),
-        "{}",
-        verdict.screen()
-    );
+    assert_eq!((tally.grade(), verdict.grade()), (Grade::Invalid, Grade::Invalid), "{}", verdict.screen());
     assert!(tally.invalid.iter().any(|why| why.contains(says)), "{:?}", tally.invalid);
 }

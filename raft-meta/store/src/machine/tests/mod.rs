@@ -13,7 +13,7 @@ mod shards;
 mod snapshots;
 
 use millet_core::{
-    GrainId, GrainType, KeyKind, NodeId,
+    GrainId, GrainType, Grant, KeyKind, NodeId,
     model::{NodeInfo, Ownership, TypeDecl},
 };
 

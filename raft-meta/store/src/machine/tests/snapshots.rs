@@ -8,7 +8,10 @@ use std::{
 use bytes::Bytes;
 
 use super::*;
-use crate::group::{Applied, ApplyEntry, GroupMachine};
+use crate::{
+    group::{Applied, ApplyEntry, GroupMachine},
+    meta_group::{MetaGroup, Published},
+};
 
 fn filled() -> Rig {
     let mut rig = Rig::new();

@@ -16,7 +16,7 @@ use millet_proto::{
 use prost::Message;
 use tonic::Status;
 
-use crate::adapters::admin::{Admin, meta::type_of};
+use crate::adapters::admin::{Admin, ask_members::type_of};
 
 /// Rows of a page unless it says otherwise.
 const ROWS: u32 = 100;

@@ -23,8 +23,8 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Admin, Answer,
+    ask_members::grain_of,
     inspect::{name_of, ownership},
-    meta::grain_of,
 };
 
 /// Failures of one grain, of all nodes together.

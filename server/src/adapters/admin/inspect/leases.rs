@@ -14,7 +14,7 @@ use millet_raft_meta::{
 };
 use tonic::Status;
 
-use crate::adapters::admin::{Admin, meta::grain_of};
+use crate::adapters::admin::{Admin, ask_members::grain_of};
 
 /// Grains whose holders are told at once: a page of a list.
 pub(in crate::adapters::admin) const NAMES: usize = 1_000;

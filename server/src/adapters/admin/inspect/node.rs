@@ -7,7 +7,7 @@ use millet_proto::{
     admin::{NodeState, StateHash, TypeCount},
     wire::{InspectNodeRequest, InspectNodeResponse},
 };
-use millet_raft_meta::Standing;
+use millet_raft_meta::MemberSummary;
 use millet_runtime::RuntimeStats;
 use tonic::Status;
 
@@ -60,7 +60,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
 
 /// Hashes the state of this node's member on a thread of its own, one at a time: a million leases take a tenth of a
 /// second, and those who serve the network have votes and keepalives to answer.
-async fn standing(admin: &Admin) -> Option<Standing> {
+async fn standing(admin: &Admin) -> Option<MemberSummary> {
     let member = admin.member.clone()?;
     let turn = admin.hashes.clone().acquire_owned().await.ok()?;
     let (tell, told) = tokio::sync::oneshot::channel();

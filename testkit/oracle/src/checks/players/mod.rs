@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use crate::{
     findings::Findings,
-    history::{Invariant, Micros, Play, Step, Turn},
+    history::{Invariant, Play, Step, Turn},
+    time::Micros,
 };
 
 pub(super) fn check(f: &mut Findings<'_>) {

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use super::{Client, Players, Request};
 use crate::{
     findings::Findings,
-    history::{Fault, Invariant::OneSession, Micros, Turn},
+    history::{Fault, Invariant::OneSession, Turn},
     run::Run,
+    time::Micros,
 };
 
 /// For each call that ran, the earliest instant at which its turn can have begun.

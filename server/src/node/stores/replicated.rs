@@ -11,13 +11,11 @@ use millet_raft_meta::{
 };
 use tonic::service::Routes;
 
-use super::{
-    StartError,
-    plane::{Joining, MakeLink, Plane, Stand},
-};
+use super::{Backend, Joining, MakeLink, Stores};
 use crate::{
     adapters::meta::{Clients, ClusterKeeper, ClusterMeta, ClusterStore},
     config::{Config, Role},
+    node::StartError,
     world::{Dial, World},
 };
 
@@ -35,7 +33,7 @@ const LED: Duration = Duration::from_secs(1);
 const GENERATION: u32 = 1;
 
 /// One node's way to the members.
-pub(super) struct Replicated {
+pub(crate) struct Replicated {
     member: Option<Arc<Member>>,
     /// Of a node that is no member: its directory's lock is held as long as it lives.
     _data_dir: Option<DataDir>,
@@ -46,7 +44,7 @@ pub(super) struct Replicated {
 
 impl Replicated {
     /// Opens what the settings name. `own`: how others reach this node.
-    pub(super) async fn open(world: &World, config: &Config, own: &str) -> Result<Plane, StartError> {
+    pub(crate) async fn open(world: &World, config: &Config, own: &str) -> Result<Stores, StartError> {
         let cluster = (!config.cluster.id.is_empty()).then(|| config.cluster.id.clone());
         let dir = Path::new(&config.node.data_dir);
         let members = if config.is_alone() { vec![own.to_owned()] } else { config.node.members.clone() };
@@ -61,16 +59,16 @@ impl Replicated {
         };
         let clients = Arc::<Clients>::default();
         let (meta, store) = (Arc::new(ClusterMeta(clients.clone())), Arc::new(ClusterStore(clients.clone())));
-        Ok(Plane {
+        Ok(Stores {
             node,
             meta,
             store,
-            stand: Stand::Replicated(Self { member, _data_dir, clients, members }),
+            backend: Backend::Replicated(Self { member, _data_dir, clients, members }),
         })
     }
 
     /// Adds what a member serves to other nodes.
-    pub(super) fn serve(&self, routes: Routes) -> Routes {
+    pub(crate) fn serve(&self, routes: Routes) -> Routes {
         match &self.member {
             Some(member) => member.services().add_to(routes),
             None => routes,
@@ -78,18 +76,18 @@ impl Replicated {
     }
 
     /// Makes the cluster, if this node is a member.
-    pub(super) fn form(&self) -> BoxFuture<'_, Result<(), StartError>> {
+    pub(crate) fn form(&self) -> BoxFuture<'_, Result<(), StartError>> {
         // Boxed, as `assemble` is: else every program that starts a node compiles this part of Raft once more.
         Box::pin(async { found(self.member().ok_or(StartError::NoMember)?, &self.members).await })
     }
 
     /// Whether [`Replicated::join`] needs no other node.
-    pub(super) fn knows_its_cluster(&self, config: &Config) -> bool {
+    pub(crate) fn knows_its_cluster(&self, config: &Config) -> bool {
         self.member().is_some_and(|member| member.membership().is_some() || config.is_alone())
     }
 
     /// Waits until the cluster is known. A member that is alone makes its own cluster when it first starts.
-    pub(super) fn join(&self, world: &World, config: &Config) -> Joining {
+    pub(crate) fn join(&self, world: &World, config: &Config) -> Joining {
         let (world, members, clients) = (world.clone(), self.members.clone(), self.clients.clone());
         let (member, alone, name) = (self.member.clone(), config.is_alone(), config.cluster.id.clone());
         Box::pin(async move {
@@ -112,16 +110,16 @@ impl Replicated {
         })
     }
 
-    pub(super) fn members(&self) -> &[String] {
+    pub(crate) fn members(&self) -> &[String] {
         &self.members
     }
 
-    pub(super) fn member(&self) -> Option<&Arc<Member>> {
+    pub(crate) fn member(&self) -> Option<&Arc<Member>> {
         self.member.as_ref()
     }
 
     /// Leaves in good order: leadership is handed on first.
-    pub(super) async fn leave(&self) {
+    pub(crate) async fn leave(&self) {
         if let Some(member) = self.member()
             && let Err(e) = member.stop().await
         {
@@ -130,7 +128,7 @@ impl Replicated {
     }
 
     /// Stops the member as a crash would, from outside of any async context; nobody waits for it.
-    pub(super) fn abandon(&self, world: &World) {
+    pub(crate) fn abandon(&self, world: &World) {
         let Some(member) = self.member().cloned() else { return };
         let body = async move { member.abandon().await };
         if let Err(e) = world.threads.run("millet-stop", Box::pin(body), Box::new(|| ())) {

@@ -7,10 +7,7 @@ use millet_core::{
     model::{Keepalive, KeepaliveAnswer, OpenedSession, Verdict},
 };
 
-use crate::{
-    keeper::{HEDGE_AFTER, Report},
-    rate::Rate,
-};
+use super::{HEDGE_AFTER, Report, rate::Rate};
 
 /// Keepalives whose first send is remembered; with eight a TTL, older ones could renew nothing.
 const REMEMBERED: usize = 16;

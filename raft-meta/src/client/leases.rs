@@ -19,9 +19,9 @@ use millet_proto::{wire, wire::meta_client::MetaClient as Wire};
 use super::{
     ClientOptions, MetaError,
     batch::{Batcher, Request},
-    road::{ATTEMPT, Failure, Road},
+    channels::{ATTEMPT, Channels, Failure},
 };
-use crate::{AddressBook, service::BEHIND_HEADER};
+use crate::{AddressBook, headers::BEHIND_HEADER, status::ClusterStatus};
 
 /// A watch that is silent for so long (members speak every second) has lost its member.
 const WATCH_SILENCE: Duration = Duration::from_secs(3);
@@ -29,47 +29,6 @@ const WATCH_SILENCE: Duration = Duration::from_secs(3);
 const WATCH_BYTES: usize = 64 * 1024 * 1024;
 /// A watch that has found a member which is behind waits this long for each other one.
 const FOR_BETTER: Duration = Duration::from_millis(100);
-
-/// How the cluster stands, as one member sees it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ClusterStatus {
-    /// The cluster's id.
-    pub cluster: String,
-    /// The member that answers.
-    pub member: u64,
-    /// How each Raft group stands at that member.
-    pub groups: Vec<GroupStatus>,
-    /// All members, as it knows.
-    pub members: Vec<MemberRow>,
-}
-
-/// One Raft group as one member sees it. Positions count from 1; 0: none.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct GroupStatus {
-    /// 0 `meta`, 1 `state`.
-    pub group: u32,
-    /// The leading member; 0: none known.
-    pub leader: u64,
-    /// The Raft term that the member is in.
-    pub term: u64,
-    /// Last applied entry.
-    pub applied: u64,
-    /// Last committed entry.
-    pub committed: u64,
-    /// Last entry in the log.
-    pub last_log: u64,
-}
-
-/// One metadata member, as the status lists it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct MemberRow {
-    /// Its id, never used again.
-    pub id: u64,
-    /// Where the member is reached, `host:port`.
-    pub addr: String,
-    /// Whether it votes.
-    pub voter: bool,
-}
 
 /// A stream of changes; see [`MetaClient::watch`].
 pub type Watch = BoxStream<'static, Result<Watched, MetaError>>;
@@ -80,7 +39,7 @@ pub type Watch = BoxStream<'static, Result<Watched, MetaError>>;
 /// future leaves the outcome unknown; repeating is safe.
 #[derive(Clone)]
 pub struct MetaClient {
-    road: Arc<Road>,
+    channels: Arc<Channels>,
     ops: Arc<Batcher<Ops>>,
     lookups: Arc<Batcher<Lookups>>,
     /// Watches begun: each begins at the next member.
@@ -90,10 +49,11 @@ pub struct MetaClient {
 impl MetaClient {
     /// Starts the client's tasks; connects when first used.
     pub fn new(options: &ClientOptions) -> Self {
-        let road = Arc::new(Road::new(&options.cluster, &options.members, options.dial.clone()));
-        let ops = Arc::new(Batcher::start(Ops(Arc::clone(&road)), "meta-batch", &options.spawner));
-        let lookups = Arc::new(Batcher::start(Lookups(Arc::clone(&road)), "meta-lookup", &options.spawner));
-        Self { road, ops, lookups, watches: Arc::default() }
+        let channels = Arc::new(Channels::new(&options.cluster, &options.members, options.dial.clone()));
+        let ops = Arc::new(Batcher::start(Ops(Arc::clone(&channels)), "meta-batch", &options.spawner));
+        let lookups =
+            Arc::new(Batcher::start(Lookups(Arc::clone(&channels)), "meta-lookup", &options.spawner));
+        Self { channels, ops, lookups, watches: Arc::default() }
     }
 
     async fn done(&self, op: Op) -> Result<(), MetaError> {
@@ -186,11 +146,11 @@ impl MetaClient {
         let begun = self.watches.fetch_add(1, Ordering::Relaxed);
         let mut behind = None;
         let begin =
-            |answer: tonic::Response<_>| rising(answer.into_inner(), from, self.road.dial.book().clone());
+            |answer: tonic::Response<_>| rising(answer.into_inner(), from, self.channels.dial.book().clone());
         // Not the leader first: watches are served by all.
-        for member in self.road.around(self.road.leader().wrapping_add(1).wrapping_add(begun)) {
-            let mut client = Wire::new(self.road.channel(member)?).max_decoding_message_size(WATCH_BYTES);
-            let request = wire::WatchRequest { cluster: self.road.cluster.to_string(), from: from.0 };
+        for member in self.channels.around(self.channels.leader().wrapping_add(1).wrapping_add(begun)) {
+            let mut client = Wire::new(self.channels.channel(member)?).max_decoding_message_size(WATCH_BYTES);
+            let request = wire::WatchRequest { cluster: self.channels.cluster.to_string(), from: from.0 };
             let limit = if behind.is_some() { FOR_BETTER } else { ATTEMPT };
             match tokio::time::timeout(limit, client.watch(request)).await {
                 // Shards that are handed to this node would wait until that member has caught up.
@@ -208,8 +168,8 @@ impl MetaClient {
     /// How the cluster stands, from the first member that answers.
     pub async fn status(&self) -> Result<ClusterStatus, MetaError> {
         let mut why = Failure::NotDone("no metadata members are configured".into());
-        for member in self.road.around(self.road.leader()) {
-            match status_of(&self.road, member).await {
+        for member in self.channels.around(self.channels.leader()) {
+            match status_of(&self.channels, member).await {
                 Ok(status) => return Ok(status),
                 Err(f) => why = f,
             }
@@ -219,32 +179,18 @@ impl MetaClient {
 
     /// How the cluster stands, from one member, by position.
     pub async fn status_of(&self, member: usize) -> Result<ClusterStatus, MetaError> {
-        Ok(status_of(&self.road, member).await?)
+        Ok(status_of(&self.channels, member).await?)
     }
 }
 
-async fn status_of(road: &Road, member: usize) -> Result<ClusterStatus, Failure> {
-    let request = wire::MetaStatusRequest { cluster: road.cluster.to_string() };
-    let mut client = Wire::new(road.channel(member)?);
+async fn status_of(channels: &Channels, member: usize) -> Result<ClusterStatus, Failure> {
+    let request = wire::MetaStatusRequest { cluster: channels.cluster.to_string() };
+    let mut client = Wire::new(channels.channel(member)?);
     let answer = tokio::time::timeout(ATTEMPT, client.status(request)).await.map_err(|_| Failure::late())?;
     let s = answer.map_err(|status| Failure::of(&status))?.into_inner();
-    road.dial.book().heard(&s.places);
-    road.dial.book().members_are(s.members.iter().map(|m| (m.id, m.addr.clone())));
-    let group = |g: wire::GroupStatus| GroupStatus {
-        group: g.group,
-        leader: g.leader,
-        term: g.term,
-        applied: g.applied,
-        committed: g.committed,
-        last_log: g.last_log,
-    };
-    let member = |m: wire::MemberRow| MemberRow { id: m.id, addr: m.addr, voter: m.voter };
-    Ok(ClusterStatus {
-        cluster: s.cluster,
-        member: s.member,
-        groups: s.groups.into_iter().map(group).collect(),
-        members: s.members.into_iter().map(member).collect(),
-    })
+    channels.dial.book().heard(&s.places);
+    channels.dial.book().members_are(s.members.iter().map(|m| (m.id, m.addr.clone())));
+    Ok(ClusterStatus { cluster: s.cluster, member: s.member, groups: s.groups, members: s.members })
 }
 
 /// Reads a watch so that its revision only rises, and ends it at the first error or silence. Notes where others are.
@@ -285,7 +231,7 @@ fn rising(answers: tonic::Streaming<wire::WatchResponse>, from: Revision, book: 
 }
 
 /// Operations that are sent together through `Meta.Batch`.
-struct Ops(Arc<Road>);
+struct Ops(Arc<Channels>);
 
 impl Request for Ops {
     type Op = Op;
@@ -317,7 +263,7 @@ impl Request for Ops {
 }
 
 /// Look-ups of holders that are sent together through `Meta.Lookup`.
-struct Lookups(Arc<Road>);
+struct Lookups(Arc<Channels>);
 
 impl Request for Lookups {
     type Op = GrainId;
@@ -354,21 +300,21 @@ impl Request for Lookups {
 
 /// Takes an attempt's outcome apart and keeps the hint where the leader is.
 pub(super) fn answered<T>(
-    road: &Road,
+    channels: &Channels,
     member: usize,
     outcome: Result<Result<tonic::Response<T>, tonic::Status>, tokio::time::error::Elapsed>,
 ) -> Result<T, Failure> {
     match outcome {
         Ok(Ok(answer)) => {
-            road.hint(member, answer.metadata());
+            channels.hint(member, answer.metadata());
             Ok(answer.into_inner())
         }
         Ok(Err(status)) => {
-            road.failed(member, Some(&status));
+            channels.failed(member, Some(&status));
             Err(Failure::of(&status))
         }
         Err(_) => {
-            road.failed(member, None);
+            channels.failed(member, None);
             Err(Failure::late())
         }
     }

@@ -1,13 +1,13 @@
 //! Every form of the metadata contract comes back from the wire as it went.
 
 use millet_core::{
-    Key, KeyKind,
+    GrainId, Key, KeyKind,
     lease::Holder,
     limits,
     model::{NodeInfo, Ownership},
 };
 
-use super::*;
+use crate::leases::*;
 
 fn ty() -> GrainType {
     GrainType::new("realm.Rank").expect("a good name")

@@ -8,8 +8,8 @@ use tonic::{Code, Status, metadata::MetadataMap, transport::Channel};
 use super::MetaError;
 use crate::{
     Dial,
+    headers::{LEADER_HEADER, NOT_DONE_HEADER},
     raft::is_somebody_else,
-    service::{LEADER_HEADER, NOT_DONE_HEADER},
 };
 
 /// The first attempt ends after this: the member may be gone, or have lost its quorum.
@@ -91,7 +91,7 @@ pub(super) fn patience(n: u32) -> Duration {
 }
 
 /// The members, as one of them has said; until then, and behind these, as the settings name them.
-pub(super) struct Road {
+pub(super) struct Channels {
     pub(super) cluster: Arc<str>,
     pub(super) dial: Dial,
     configured: Vec<String>,
@@ -126,7 +126,7 @@ const SILENCE: usize = 8;
 /// Members that a client keeps connections to: more than a cluster has, with those that have left.
 const SEATS: usize = 32;
 
-impl Road {
+impl Channels {
     pub(super) fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
         Self { cluster: cluster.into(), dial, configured: members.to_vec(), seats: Mutex::default() }
     }
@@ -271,22 +271,23 @@ mod tests {
         let dial = Dial::new(|addr| {
             tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
         });
-        let (road, at) = (Road::new("c", &["a:1".into()], dial.clone()), "10.0.0.1:1".parse().unwrap());
+        let (channels, at) =
+            (Channels::new("c", &["a:1".into()], dial.clone()), "10.0.0.1:1".parse().unwrap());
         dial.book().told("a:1", Process::Member(1, 1), Some(at));
         dial.book().used("a:1", at);
-        road.failed(0, Some(&Status::failed_precondition("the type has another ownership")));
+        channels.failed(0, Some(&Status::failed_precondition("the type has another ownership")));
         assert_eq!(dial.book().places("a:1"), [at]);
-        road.failed(0, Some(&crate::raft::somebody_else("this is member 2".into())));
+        channels.failed(0, Some(&crate::raft::somebody_else("this is member 2".into())));
         assert_eq!(dial.book().places("a:1"), []);
     }
 
     /// The addresses that are asked while nobody helps.
-    fn asked(road: &Road, times: usize, answer: Option<&Status>) -> Vec<String> {
+    fn asked(channels: &Channels, times: usize, answer: Option<&Status>) -> Vec<String> {
         let mut asked = Vec::new();
         for _ in 0..times {
-            let member = road.leader();
-            asked.push(road.seats().members[member].addr.to_string());
-            road.failed(member, answer);
+            let member = channels.leader();
+            asked.push(channels.seats().members[member].addr.to_string());
+            channels.failed(member, answer);
         }
         asked
     }
@@ -297,20 +298,20 @@ mod tests {
             tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
         });
         let settings = ["a:1", "b:1", "c:1", "d:1", "e:1"].map(str::to_owned);
-        let road = Road::new("c", &settings, dial.clone());
+        let channels = Channels::new("c", &settings, dial.clone());
         assert_eq!(
-            asked(&road, 6, None),
+            asked(&channels, 6, None),
             ["a:1", "b:1", "c:1", "d:1", "e:1", "a:1"],
             "the settings are all there is"
         );
         dial.book().members_are([(1, "a:1".to_owned()), (2, "b:1".into()), (3, "c:1".into())].into_iter());
-        road.hint(2, &MetadataMap::new());
-        assert_eq!(asked(&road, 8, None), ["c:1", "a:1", "b:1", "d:1", "a:1", "b:1", "c:1", "e:1"]);
+        channels.hint(2, &MetadataMap::new());
+        assert_eq!(asked(&channels, 8, None), ["c:1", "a:1", "b:1", "d:1", "a:1", "b:1", "c:1", "e:1"]);
         // While leadership changes hands, all say for a moment that they do not lead.
         let no = Status::unavailable("no leader is known");
-        assert_eq!(asked(&road, 24, Some(&no)), ["a:1", "b:1", "c:1"].repeat(8));
-        assert_eq!(asked(&road, 2, Some(&no)), ["d:1", "a:1"]);
-        assert_eq!(road.around(7), [1, 2, 0, 3, 4]);
+        assert_eq!(asked(&channels, 24, Some(&no)), ["a:1", "b:1", "c:1"].repeat(8));
+        assert_eq!(asked(&channels, 2, Some(&no)), ["d:1", "a:1"]);
+        assert_eq!(channels.around(7), [1, 2, 0, 3, 4]);
     }
 
     #[tokio::test]
@@ -318,11 +319,11 @@ mod tests {
         let dial = Dial::new(|addr| {
             tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
         });
-        let road = Road::new("c", &["a:1".into(), "b:1".into(), "c:1".into()], dial);
-        road.failed(0, None);
-        road.hint(1, &MetadataMap::new());
-        road.failed(0, None);
-        assert_eq!(road.leader(), 1);
+        let channels = Channels::new("c", &["a:1".into(), "b:1".into(), "c:1".into()], dial);
+        channels.failed(0, None);
+        channels.hint(1, &MetadataMap::new());
+        channels.failed(0, None);
+        assert_eq!(channels.leader(), 1);
     }
 
     #[tokio::test]
@@ -330,20 +331,25 @@ mod tests {
         let dial = Dial::new(|addr| {
             tonic::transport::Endpoint::from_shared(format!("http://{addr}")).unwrap().connect_lazy()
         });
-        let road = Road::new("c", &["a:1".into(), "b:1".into()], dial.clone());
-        let addrs = |road: &Road| road.seats().members.iter().map(|s| s.addr.to_string()).collect::<Vec<_>>();
+        let channels = Channels::new("c", &["a:1".into(), "b:1".into()], dial.clone());
+        let addrs = |channels: &Channels| {
+            channels.seats().members.iter().map(|s| s.addr.to_string()).collect::<Vec<_>>()
+        };
         let leads = |addr: &str| {
             let mut hint = MetadataMap::new();
             hint.insert(LEADER_HEADER, addr.parse().unwrap());
             hint
         };
-        road.hint(0, &leads("b:1"));
-        assert_eq!((addrs(&road), road.leader()), (vec!["a:1".into(), "b:1".into()], 1));
+        channels.hint(0, &leads("b:1"));
+        assert_eq!((addrs(&channels), channels.leader()), (vec!["a:1".into(), "b:1".into()], 1));
         dial.book().members_are([(2, "b:1".to_owned()), (1, "a:1".into()), (3, "c:1".into())].into_iter());
-        assert_eq!((addrs(&road), road.leader()), (vec!["b:1".into(), "a:1".into(), "c:1".into()], 0));
+        assert_eq!(
+            (addrs(&channels), channels.leader()),
+            (vec!["b:1".into(), "a:1".into(), "c:1".into()], 0)
+        );
         dial.book().told("d:1", Process::Member(1, 2), None);
-        assert_eq!(addrs(&road), ["b:1", "d:1", "c:1", "a:1"], "the settings' own come last");
-        road.hint(0, &leads("e:1"));
-        assert_eq!(road.leader(), 4, "nobody has named it yet");
+        assert_eq!(addrs(&channels), ["b:1", "d:1", "c:1", "a:1"], "the settings' own come last");
+        channels.hint(0, &leads("e:1"));
+        assert_eq!(channels.leader(), 4, "nobody has named it yet");
     }
 }

@@ -1,12 +1,24 @@
 //! Where a node's metadata and state live: in memory, or in the Raft members (`replicated`).
 
+#[cfg(not(feature = "cluster"))]
+mod absent;
+#[cfg(feature = "cluster")]
+mod replicated;
+
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{BoxFuture, MemoryStore, NodeId, store::StateStore};
 use millet_directory::{KeeperLink, Meta};
 use tonic::service::Routes;
 
-use super::{Member, Replicated, StartError};
+#[cfg(not(feature = "cluster"))]
+pub(super) use absent::{Member, Replicated};
+#[cfg(feature = "cluster")]
+pub use replicated::{ensure_cluster, init_cluster};
+#[cfg(feature = "cluster")]
+pub(super) use {millet_raft_meta::Member, replicated::Replicated};
+
+use super::StartError;
 use crate::{adapters::local_meta::LocalMeta, config::Config, world::World};
 
 /// An in-memory metadata store and state store that several nodes of one process may share.
@@ -30,26 +42,26 @@ impl Memory {
 const MEMORY: &str = "memory";
 
 /// Which of the two it is.
-pub(super) enum Stand {
+pub(crate) enum Backend {
     Memory(Memory),
     Replicated(Replicated),
 }
 
 /// The metadata store and state store as one node reaches them.
-pub(super) struct Plane {
+pub(crate) struct Stores {
     pub(super) node: NodeId,
     pub(super) meta: Arc<dyn Meta>,
     pub(super) store: Arc<dyn StateStore>,
-    pub(super) stand: Stand,
+    pub(super) backend: Backend,
 }
 
 /// Makes the keeper's link, on the keeper's own runtime.
-pub(super) type MakeLink = Box<dyn FnOnce() -> Arc<dyn KeeperLink> + Send>;
+pub(crate) type MakeLink = Box<dyn FnOnce() -> Arc<dyn KeeperLink> + Send>;
 
 /// Ends with the cluster's id, once the node knows it.
-pub(super) type Joining = BoxFuture<'static, Result<(String, MakeLink), StartError>>;
+pub(crate) type Joining = BoxFuture<'static, Result<(String, MakeLink), StartError>>;
 
-impl Plane {
+impl Stores {
     /// In memory; shared with other nodes, where `shared` is given.
     pub(super) fn in_memory(world: &World, config: &Config, shared: Option<Memory>) -> Self {
         let memory = shared.unwrap_or_else(|| Memory::start(world, config));
@@ -57,15 +69,15 @@ impl Plane {
             node: NodeId(world.entropy.next_u64().max(1)),
             meta: memory.meta.clone(),
             store: memory.store.clone(),
-            stand: Stand::Memory(memory),
+            backend: Backend::Memory(memory),
         }
     }
 
     /// `None` in memory.
     pub(super) fn replicated(&self) -> Option<&Replicated> {
-        match &self.stand {
-            Stand::Memory(_) => None,
-            Stand::Replicated(replicated) => Some(replicated),
+        match &self.backend {
+            Backend::Memory(_) => None,
+            Backend::Replicated(replicated) => Some(replicated),
         }
     }
 
@@ -79,13 +91,13 @@ impl Plane {
 
     /// Waits until the cluster is known.
     pub(super) fn join(&self, world: &World, config: &Config) -> Joining {
-        match &self.stand {
-            Stand::Memory(memory) => {
+        match &self.backend {
+            Backend::Memory(memory) => {
                 let link = memory.meta.clone();
                 let link: MakeLink = Box::new(move || link);
                 Box::pin(async { Ok((MEMORY.to_owned(), link)) })
             }
-            Stand::Replicated(replicated) => replicated.join(world, config),
+            Backend::Replicated(replicated) => replicated.join(world, config),
         }
     }
 

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use millet_core::{Revision, model::WatchEvent};
 use parking_lot::RwLock;
 
-use super::{Command, Machine, snapshot::Picture};
 use crate::{
     group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
     history::{Notes, Record, Said},
+    machine::{Command, Machine, snapshot::Picture},
 };
 
 /// What changed for watchers; handed out after the lock on the machine is released.

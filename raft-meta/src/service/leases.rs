@@ -17,14 +17,14 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, metadata::MetadataValue};
 
 use super::{
-    BEHIND_HEADER,
     forward::{Way, pass_on, way},
     not_done, refused, running,
     watch::{News, watch},
 };
 use crate::{
-    Process, machine,
-    machine::{Command, DEATHS_LEVEL, LeaseKey, Reply, Secret},
+    Process,
+    headers::BEHIND_HEADER,
+    machine::{self, Command, DEATHS_LEVEL, LeaseKey, Reply, Secret},
     member::{KeepaliveIn, Running, Shared},
 };
 
@@ -253,7 +253,7 @@ impl Meta for Service {
         let message = request.into_inner();
         let running = running(&self.0, &message.cluster)?;
         let from = millet_core::Revision(message.from);
-        let events = watch(Arc::clone(&running.machine), running.tide.clone(), from, news(&running));
+        let events = watch(Arc::clone(&running.machine), running.progress.clone(), from, news(&running));
         // A member that has stopped learns nothing more, however long its process still takes.
         let mut response = Response::new(events.take_until(running.stopped()).boxed());
         if !running.is_current() {
@@ -276,25 +276,11 @@ impl Meta for Service {
             false => running(&self.0, &cluster)?,
         };
         let status = running.status();
-        let group = |g: &crate::client::GroupStatus| wire::GroupStatus {
-            group: g.group,
-            leader: g.leader,
-            term: g.term,
-            applied: g.applied,
-            committed: g.committed,
-            last_log: g.last_log,
-        };
-        let members = status
-            .members
-            .into_iter()
-            .map(|m| wire::MemberRow { id: m.id, addr: m.addr, voter: m.voter })
-            .collect();
-        let groups = status.groups.iter().map(group).collect();
         Ok(Response::new(wire::MetaStatusResponse {
             cluster: status.cluster,
             member: status.member,
-            groups,
-            members,
+            groups: status.groups,
+            members: status.members,
             places: running.dial.book().members_places(),
         }))
     }

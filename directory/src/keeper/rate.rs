@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet_core::BootTime;
 
-use crate::keeper::Effect;
+use super::Effect;
 
 /// The rate of cluster time is judged over this long, so that answer delays stay far below 2 %.
 const RATE_WINDOW: Duration = Duration::from_secs(60);

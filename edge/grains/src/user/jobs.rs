@@ -13,13 +13,11 @@ use millet_edge::{
 use millet_runtime::{Ctx, Detached};
 use tokio::time::sleep;
 
-use crate::{
-    RETRY, ask_gateway,
-    user::{
-        User, reminder,
-        user::{Wake, WakeArgs},
-    },
+use super::{
+    User, reminder,
+    user::{Wake, WakeArgs},
 };
+use crate::{RETRY, ask_gateway};
 
 /// A resume waits this long for the old gateway to confirm the end.
 const PATIENCE: Duration = Duration::from_millis(250);

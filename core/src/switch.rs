@@ -1,0 +1,171 @@
+//! The rules that the proof can switch off. `control` says how, and exports them.
+
+/// A rule that can be switched off; named as in docs/guarantees.md where it has a number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[repr(u8)]
+pub enum Rule {
+    /// Given-up grants stay dead.
+    R1,
+    /// A store is opened, which raises its floor, before anything is loaded or written.
+    R2,
+    /// The token is (grant, activation), not the grant alone.
+    R3,
+    /// Freeze at the local deadline; drop only on Dead.
+    R4,
+    /// Close the set of keepalives, then read the clock.
+    R6,
+    /// No authority before the first renewed keepalive.
+    R7,
+    /// A shard ack names the grant it gives up.
+    R8,
+    /// Validity is 0.8 of the TTL: off, it is what clocks within 1 % would allow.
+    R9,
+    /// Validity comes from the activation's own session: off, from whatever session the node has now.
+    R12,
+    /// A watch never goes back in revision.
+    R17,
+    /// The leader's clock starts at its first own applied entry, gaps are clamped.
+    R21,
+    /// Only sessions that hear their answers are renewed.
+    R22,
+    /// An image is used only if the grant names its epoch.
+    R23,
+    /// One grant per grain and entry.
+    R24,
+    /// The session is checked before an output leaves an activation (the exit check).
+    Exit,
+    /// Stores refuse lower tokens.
+    Fence,
+    /// Sessions end by cluster time and nodes stop with them: off, a node trusts its lease for ever.
+    Lease,
+    /// Turns belong to the activation: off, a caller that goes drops the turn.
+    OwnTurn,
+    /// The log syncs before it answers.
+    LogSync,
+    /// A member keeps its vote and the machine its grants over a restart.
+    EpochKept,
+    /// Snowflake ids stop with the session.
+    SnowflakeSession,
+    /// The older connection is ended before the newer login is answered.
+    E1First,
+    /// A gateway's silence does not prove that a connection has ended.
+    E1Proof,
+    /// An ended connection is never opened.
+    E2Final,
+    /// An end is confirmed after the connection's last call.
+    E2Calls,
+    /// The current connection is stored before its login is answered.
+    E3,
+    /// A resume needs the secret of the current connection.
+    E4Current,
+    /// Ends that are not confirmed stay in the record.
+    E4Unconfirmed,
+    /// The newcomer's gateway is asked whether the newcomer still waits.
+    E5,
+    /// Nothing leaves a gateway without a valid node session.
+    E6,
+    /// An append that is not confirmed is sent again.
+    E8,
+    /// A gateway refuses appends of an older activation.
+    E9,
+    /// An activation without the tail begins a new stream.
+    E10,
+    /// A stored tail is removed before it is continued.
+    E11,
+    /// A gateway attaches to a stream's new owner.
+    E12,
+    /// Catching up and becoming a member are one step.
+    E13Step,
+    /// A member gets nothing at or below its position.
+    E13Place,
+    /// A member that knows a newer stream waits for the gateway's copy.
+    E14,
+    /// An owner that cannot continue a copy sends all that it has.
+    E15,
+    /// "Here" is stored before JOINED is called.
+    E20Here,
+    /// "Leaving" is stored before LEFT is called.
+    E20Leaving,
+    /// LEFT waits until no earlier call can start.
+    E21Certain,
+    /// JOINED is repeated unless it is known to have been answered.
+    E21Again,
+    /// A reminder stands behind every session.
+    E22,
+}
+
+impl Rule {
+    /// Every rule that can be switched off.
+    pub const ALL: [Rule; 44] = [
+        Rule::R1,
+        Rule::R2,
+        Rule::R3,
+        Rule::R4,
+        Rule::R6,
+        Rule::R7,
+        Rule::R8,
+        Rule::R9,
+        Rule::R12,
+        Rule::R17,
+        Rule::R21,
+        Rule::R22,
+        Rule::R23,
+        Rule::R24,
+        Rule::Exit,
+        Rule::Fence,
+        Rule::Lease,
+        Rule::OwnTurn,
+        Rule::LogSync,
+        Rule::EpochKept,
+        Rule::SnowflakeSession,
+        Rule::E1First,
+        Rule::E1Proof,
+        Rule::E2Final,
+        Rule::E2Calls,
+        Rule::E3,
+        Rule::E4Current,
+        Rule::E4Unconfirmed,
+        Rule::E5,
+        Rule::E6,
+        Rule::E8,
+        Rule::E9,
+        Rule::E10,
+        Rule::E11,
+        Rule::E12,
+        Rule::E13Step,
+        Rule::E13Place,
+        Rule::E14,
+        Rule::E15,
+        Rule::E20Here,
+        Rule::E20Leaving,
+        Rule::E21Certain,
+        Rule::E21Again,
+        Rule::E22,
+    ];
+
+    /// The name that `MILLET_RULE_OFF` uses.
+    pub fn name(self) -> String {
+        format!("{self:?}")
+    }
+}
+
+/// Whether this process runs without `rule`.
+#[cfg(not(all(feature = "controls", debug_assertions)))]
+#[inline(always)]
+pub const fn off(_rule: Rule) -> bool {
+    false
+}
+
+/// Whether this process runs without `rule`.
+#[cfg(all(feature = "controls", debug_assertions))]
+pub fn off(rule: Rule) -> bool {
+    static OFF: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
+    let set = *OFF.get_or_init(|| {
+        let names = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
+        names.split(',').filter(|n| !n.is_empty()).fold(0, |set, name| {
+            let rule = Rule::ALL.into_iter().find(|r| r.name() == name);
+            set | 1 << rule.unwrap_or_else(|| panic!("MILLET_RULE_OFF names no rule: {name:?}")) as u32
+        })
+    });
+    set >> rule as u32 & 1 == 1
+}

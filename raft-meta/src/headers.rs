@@ -1,0 +1,10 @@
+//! What members say in the headers of their answers.
+
+/// Answers and refusals of members that do not lead name the leader's address in this header.
+pub(crate) const LEADER_HEADER: &str = "millet-leader";
+
+/// On a refusal: nothing was done, for sure.
+pub(crate) const NOT_DONE_HEADER: &str = "millet-not-done";
+
+/// On a watch: the member has not caught up with a leader, so another one may know more.
+pub(crate) const BEHIND_HEADER: &str = "millet-behind";

@@ -1,0 +1,68 @@
+//! The sessions that may be given shards of a type, and where a shard is going.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use millet_core::{NodeId, SessionId, ShardId, model::ShardState};
+use millet_placement::Ring;
+
+use crate::machine::{Machine, Session, TypeEntry};
+
+/// The sessions that may be chosen for a type: one per node, the newest.
+pub(super) struct Chosen {
+    pub(super) ring: Arc<Ring>,
+    pub(super) sessions: BTreeMap<NodeId, SessionId>,
+}
+
+impl Chosen {
+    /// A node that must wait is passed over while others are there: where all of them crashed again and
+    /// again, waiting would only leave shards without an owner. What it holds by then, it keeps.
+    pub(super) fn of(machine: &Machine, ty: u64, entry: &TypeEntry, last: &mut Arc<Ring>) -> Self {
+        let fits = |s: &&Session| s.may_be_chosen() && machine.is_eligible(s, ty);
+        let all: BTreeMap<_, _> = machine.sessions().filter(fits).map(|s| (s.node.id, s.id)).collect();
+        let holds = |session| {
+            entry.shards().iter().any(|row| row.holder().is_some_and(|(holder, _)| holder == session))
+        };
+        let mut sessions = all.clone();
+        sessions.retain(|node, session| !machine.must_wait(*node) || holds(*session));
+        if sessions.is_empty() {
+            sessions = all;
+        }
+        let nodes: Vec<_> = sessions.keys().copied().collect();
+        if last.nodes() != nodes {
+            *last = Arc::new(Ring::new(&nodes));
+        }
+        Self { ring: last.clone(), sessions }
+    }
+    pub(super) fn is(&self, session: SessionId) -> bool {
+        self.sessions.values().any(|s| *s == session)
+    }
+
+    /// The nodes of pinned shards, where they may be chosen now. Shards whose node is away are missing: they go
+    /// where the plan puts them, and come back later.
+    pub(super) fn pins(&self, machine: &Machine, ty: u64) -> BTreeMap<ShardId, NodeId> {
+        let mut pins = machine.pins_of(ty).peekable();
+        if pins.peek().is_none() {
+            return BTreeMap::new();
+        }
+        // Of two nodes of one name the newer one is meant: it has taken the place of the other.
+        let mut named: BTreeMap<&str, (SessionId, NodeId)> = BTreeMap::new();
+        for session in self.sessions.values().filter_map(|session| machine.session(*session)) {
+            let newest = named.entry(session.node.name.as_str()).or_default();
+            *newest = (*newest).max((session.id, session.node.id));
+        }
+        pins.filter_map(|(shard, pin)| Some((shard, named.get(pin.node.as_str())?.1))).collect()
+    }
+}
+
+/// Where a shard is going to be, as far as decided: by it the plans count.
+pub(super) fn headed_for(machine: &Machine, chosen: &Chosen, state: ShardState) -> Option<NodeId> {
+    let living = |session| machine.session(session);
+    let (session, _) = state.holder()?;
+    let owner = living(session)?;
+    let towards = match state {
+        ShardState::Revoking { to, .. } if chosen.is(to) => living(to)?,
+        ShardState::Revoking { .. } | ShardState::Assigned { .. } | ShardState::Free => owner,
+    };
+    // Not with a node's older session, a draining or a waiting one: it has to go elsewhere.
+    chosen.is(towards.id).then_some(towards.node.id)
+}

@@ -1,0 +1,33 @@
+//! Names of settings in the environment, and how near a wrong name is to a right one.
+
+use super::{ClusterSettings, NodeSettings, SecuritySettings};
+
+pub(super) const PREFIX: &str = "MILLET_";
+
+/// The pod's address, which counts where `node.peer_address` is empty. In no section: builds that do not know that
+/// setting refuse its own variable, and pass this one over, so that one chart serves both.
+pub(crate) const POD_IP: &str = "MILLET_POD_IP";
+
+pub(crate) const SECTIONS: [&str; 3] =
+    [ClusterSettings::SECTION, NodeSettings::SECTION, SecuritySettings::SECTION];
+
+/// Section and key that a variable names, lower case and without [`PREFIX`].
+pub(super) fn section(rest: &str) -> Option<(&'static str, &str)> {
+    SECTIONS.iter().find_map(|section| Some((*section, rest.strip_prefix(section)?.strip_prefix('_')?)))
+}
+
+/// How many characters must be added, removed or changed to turn `a` into `b` (Levenshtein distance).
+pub(super) fn distance(a: &str, b: &str) -> usize {
+    let b: Vec<char> = b.chars().collect();
+    let mut row: Vec<usize> = (0..=b.len()).collect();
+    for (i, x) in a.chars().enumerate() {
+        let mut diagonal = row[0];
+        row[0] = i + 1;
+        for (j, y) in b.iter().enumerate() {
+            let changed = diagonal + usize::from(x != *y);
+            diagonal = row[j + 1];
+            row[j + 1] = changed.min(row[j] + 1).min(diagonal + 1);
+        }
+    }
+    row[b.len()]
+}

@@ -1,0 +1,86 @@
+//! The traits of the network seam: what binds, connects and carries bytes. `net` has the real ones.
+
+use std::{
+    any::Any,
+    io,
+    net::SocketAddr,
+    task::{Context, Poll},
+};
+
+use millet_core::BoxFuture;
+use millet_raft_meta::AddressBook;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
+
+/// The byte stream of one connection, in both directions.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + Any {}
+
+/// What comes on a connection.
+pub type Reading = Box<dyn AsyncRead + Send + Unpin>;
+
+/// What goes out on it.
+pub type Writing = Box<dyn AsyncWrite + Send + Unpin>;
+
+/// Both directions, for a task each. On the system's own connections neither waits for the other.
+pub(super) fn halves(stream: Box<dyn Stream>) -> (Reading, Writing) {
+    match plain(stream) {
+        Ok(socket) => {
+            let (reading, writing) = socket.into_split();
+            (Box::new(reading), Box::new(writing))
+        }
+        Err(stream) => {
+            let (reading, writing) = tokio::io::split(stream);
+            (Box::new(reading), Box::new(writing))
+        }
+    }
+}
+
+/// The system's own connection, if it is one and nothing lies over it.
+pub(crate) fn plain(stream: Box<dyn Stream>) -> Result<TcpStream, Box<dyn Stream>> {
+    let any: &dyn Any = &*stream;
+    if !any.is::<TcpStream>() {
+        return Err(stream);
+    }
+    let any: Box<dyn Any> = stream;
+    Ok(*any.downcast().expect("looked at just before"))
+}
+
+/// Bind and connect.
+pub trait Net: Send + Sync + 'static {
+    /// Listens on `addr`, `host:port`; port 0 takes a free one.
+    fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
+    /// Connects to `addr`, `host:port`.
+    ///
+    /// Cancel safety: dropping the future gives the attempt up.
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+    /// Connects to a place where somebody is who is known by `addr`; whoever checks that does it by this.
+    ///
+    /// Cancel safety: as [`Net::connect`].
+    fn connect_to<'a>(
+        &'a self,
+        _addr: &'a str,
+        place: SocketAddr,
+    ) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move { self.connect(&place.to_string()).await })
+    }
+    /// Where `addr` leads. `None`: this network does not say; connect to it.
+    fn resolve<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<Option<Vec<SocketAddr>>>> {
+        Box::pin(async { Ok(None) })
+    }
+    /// What is known of where others are now.
+    fn book(&self) -> AddressBook {
+        AddressBook::default()
+    }
+}
+
+/// A bound port.
+pub trait Listener: Send + 'static {
+    /// Where it listens.
+    fn local_addr(&self) -> io::Result<SocketAddr>;
+    /// The next connection.
+    fn poll_accept(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<(Box<dyn Stream>, SocketAddr)>>;
+}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + Any> Stream for T {}

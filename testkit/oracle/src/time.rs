@@ -1,0 +1,4 @@
+//! Time in a history.
+
+/// Microseconds since the driver began.
+pub type Micros = u64;
