@@ -3,17 +3,17 @@
 //! outlives the run.
 
 use std::{
-    io::{BufRead, BufReader, Write},
-    process::{Child as Process, ChildStdout, Command, Stdio},
+    io::Write,
+    process::{Command, Stdio},
     sync::mpsc,
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_testkit::process::Process;
 
 /// A child; ended when dropped.
 pub struct Child {
     process: Process,
-    out: Option<BufReader<ChildStdout>>,
     /// The words of its line.
     pub said: Vec<String>,
 }
@@ -32,9 +32,7 @@ impl Child {
         let program = std::env::current_exe().context("finding this program's own file")?;
         let mut command = Command::new(program);
         command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.spawn().context("starting another process")?;
-        let out = process.stdout.take().map(BufReader::new);
-        Ok(Self { process, out, said: Vec::new() })
+        Ok(Self { process: Process::start(&mut command)?, said: Vec::new() })
     }
 
     /// Waits until it is ready or has ended.
@@ -45,15 +43,12 @@ impl Child {
 
     /// Tells it to do something.
     pub fn tell(&mut self, what: &str) -> Result<()> {
-        let input = self.process.stdin.as_mut().context("its input is piped")?;
-        writeln!(input, "{what}")?;
-        Ok(input.flush()?)
+        Ok(self.process.write(&format!("{what}\n"))?)
     }
 
     /// Waits for the next line it says; the words after the first.
     pub fn hears(&mut self) -> Result<Vec<String>> {
-        let mut line = String::new();
-        self.out.as_mut().context("its output is piped")?.read_line(&mut line)?;
+        let line = self.process.lines().next().unwrap_or_default();
         let mut words = line.split_whitespace().map(str::to_owned);
         ensure!(words.next().as_deref() == Some(READY), "another process ended before it was ready");
         Ok(words.collect())
@@ -61,15 +56,7 @@ impl Child {
 
     /// Its process id.
     pub fn pid(&self) -> u32 {
-        self.process.id()
-    }
-}
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.pid()
     }
 }
 

@@ -5,7 +5,6 @@ mod cluster;
 
 use std::{
     collections::BTreeMap,
-    io::Write as _,
     net::SocketAddr,
     process::{Command, Stdio},
     sync::{
@@ -22,7 +21,10 @@ use millet::{
     core::{BootTime, Clock},
     world::{OsClock, RealDisk, World},
 };
-use millet_testkit::{skip, until_async, until_some};
+use millet_testkit::{
+    process::{Process, piped},
+    skip, until_async, until_some,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -352,16 +354,11 @@ async fn promtool_finds_nothing_to_say_about_the_metrics() {
     let node = builder(admin(dir.path())).start().await.expect("starts");
     node.get::<CounterService>(1).add(1).await.expect("answered");
     let (_, text) = page(addr(&node), "/metrics").await;
-    let mut promtool = Command::new("promtool")
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("promtool starts");
-    promtool.stdin.take().expect("piped").write_all(text.as_bytes()).expect("read");
-    let said = promtool.wait_with_output().expect("promtool ends");
-    let words = format!("{}{}", String::from_utf8_lossy(&said.stdout), String::from_utf8_lossy(&said.stderr));
-    assert!(said.status.success() && words.trim().is_empty(), "promtool: {words}");
+    let mut command = Command::new("promtool");
+    piped(&mut command).args(["check", "metrics"]).stdin(Stdio::piped());
+    let mut promtool = Process::start(&mut command).expect("promtool starts");
+    promtool.write(&text).expect("read");
+    promtool.finish().expect("promtool agrees");
+    assert_eq!(promtool.output().concat().trim(), "", "promtool has no remarks");
     node.shutdown().await;
 }

@@ -1,7 +1,7 @@
 //! Test tools of the workspace: bounded waiting, a disk that forgets, clocks that are set by hand,
-//! seeded entropy, an in-memory state store, and the conformance suite every state store passes.
+//! seeded entropy, other processes, an in-memory state store, and the conformance suite every state store passes.
 //!
-//! Used from tests only. The suite for store authors (`store-suite`) needs nothing but `millet-core`.
+//! Used from tests only. The suite for store authors (`store-suite`) needs no async runtime.
 
 mod clock;
 mod entropy;
@@ -16,6 +16,7 @@ mod wait;
 pub use clock::TestClock;
 pub use entropy::SeededEntropy;
 pub use millet_core::MemoryStore;
+pub use millet_process as process;
 pub use sim_disk::{Cut, SimDisk};
 pub use skip::{skip, skip_unprivileged};
 #[cfg(feature = "tokio")]

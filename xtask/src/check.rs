@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use millet_process::succeeds;
 
 use crate::{OTLP, tidy};
 
@@ -135,13 +136,8 @@ fn line(step: Step, outcome: Outcome, took: Duration) -> String {
 
 /// Runs cargo in the workspace, its output going straight through.
 fn cargo(root: &Path, args: &[&str]) -> Result<Outcome> {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let status = Command::new(program)
-        .args(args)
-        .current_dir(root)
-        .status()
-        .with_context(|| format!("cannot run cargo {}", args.join(" ")))?;
-    Ok(if status.success() { Outcome::Passed } else { Outcome::Failed })
+    let is_passed = succeeds(crate::cargo::command(root).args(args))?;
+    Ok(if is_passed { Outcome::Passed } else { Outcome::Failed })
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use millet_process::said;
 
 pub const USAGE: &str = "       cargo xtask fuzz [--seconds N] [--only TARGET]... [--asan | --stable]";
 
@@ -92,9 +93,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
 
 /// What this machine lacks.
 fn missing(plan: &Plan) -> Option<&'static str> {
-    let works = |program: &str, args: &[&str]| {
-        Command::new(program).args(args).output().is_ok_and(|o| o.status.success())
-    };
+    let works = |program: &str, args: &[&str]| said(Command::new(program).args(args)).is_ok();
     let compiler = std::env::var("CXX").unwrap_or_else(|_| "c++".into());
     if !works(&compiler, &["--version"]) {
         Some("a C++ compiler (c++, or the one that CXX names); --stable does without")

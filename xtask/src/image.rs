@@ -11,14 +11,13 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::said;
 use serde_json::Value;
 
 use crate::{
-    chart::{self, render::Helm},
-    kubernetes::{
-        apart::{self, Rights},
-        cluster::said,
-    },
+    apart::{self, Rights},
+    cargo,
+    chart::render::Helm,
 };
 
 /// How it is called.
@@ -56,7 +55,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     if let Some(lacks) = apart::missing(root, Rights::Root, &TOOLS) {
         return Ok(apart::skipped("image", &lacks));
     }
-    make(root, &chart::build(root)?, None)?;
+    make(root, &cargo::programs(root)?, None)?;
     Ok(true)
 }
 
@@ -186,7 +185,7 @@ impl Shop {
             build.arg("--volume").arg(format!("{}:{there}:ro", self.dir.join(here).display()));
         }
         build.arg(folder);
-        said(&mut build).map(drop)
+        Ok(said(&mut build).map(drop)?)
     }
 
     /// Makes what keeps the network of a pod, out of what the others begin with.
@@ -194,14 +193,14 @@ impl Shop {
         let container = said(self.buildah().args(["from", "--pull-never", base]))?;
         let entry = ["config", "--entrypoint", r#"["/usr/bin/sleep","infinity"]"#];
         said(self.buildah().args(entry).arg(container.trim()))?;
-        said(self.buildah().args(["commit", "--quiet", "--rm", container.trim(), PAUSE])).map(drop)
+        Ok(said(self.buildah().args(["commit", "--quiet", "--rm", container.trim(), PAUSE])).map(drop)?)
     }
 
     /// Writes an image to an archive that holds its name.
     fn save(&self, name: &str, archives: &Path) -> Result<()> {
         let file = archives.join(name.replace(['/', ':'], "-")).with_extension("tar");
         let to = format!("docker-archive:{}:{name}", file.display());
-        said(self.buildah().args(["push", "--quiet", name, &to])).map(drop)
+        Ok(said(self.buildah().args(["push", "--quiet", name, &to])).map(drop)?)
     }
 
     /// Started without a word, the image does what the chart starts, as the same user.

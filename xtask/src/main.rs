@@ -6,14 +6,18 @@
 //! Nothing here is linked into what ships.
 
 mod abuse;
+mod apart;
 mod bench;
+mod cargo;
 mod chart;
 mod check;
+mod control_plane;
 mod first_hour;
 mod fuzz;
 mod image;
 mod kubernetes;
 mod logins;
+mod markdown;
 mod mutants;
 mod new_project;
 mod sbom;
@@ -53,7 +57,7 @@ fn main() -> ExitCode {
         ["chart", options @ ..] => chart::run(&root(), options),
         ["image", options @ ..] => image::run(&root(), options),
         ["kubernetes", options @ ..] => kubernetes::run(&root(), options),
-        [kubernetes::apart::INSIDE, words @ ..] => kubernetes::inside(&root(), words),
+        [apart::INSIDE, words @ ..] => kubernetes::inside(&root(), words),
         ["first-hour", options @ ..] => first_hour::run(&root(), options),
         ["mutants", options @ ..] => mutants::run(&root(), options),
         ["new-project"] => new_project::run(&root(), false),

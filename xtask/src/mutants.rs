@@ -13,6 +13,7 @@ mod weave;
 use std::{collections::BTreeSet, fs, io::Write as _, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use millet_process::said;
 
 use kept::Kept;
 use trial::{Fate, Workspace};
@@ -86,11 +87,8 @@ impl<'a> Plan<'a> {
 /// Runs what `options` ask for; true if every change that survived has a reason.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let plan = Plan::parse(options)?;
-    let works = Command::new("cargo").args(["mutants", "--version"]).output();
-    ensure!(
-        works.is_ok_and(|out| out.status.success()),
-        "needs cargo-mutants: cargo install --locked cargo-mutants"
-    );
+    let version = said(Command::new("cargo").args(["mutants", "--version"]));
+    ensure!(version.is_ok(), "needs cargo-mutants: cargo install --locked cargo-mutants");
     let kept = Kept::read(&fs::read_to_string(root.join("xtask/src/mutants/kept.txt")).context("kept.txt")?)?;
     let out = root.join("target/mutants");
     fs::create_dir_all(&out).with_context(|| out.display().to_string())?;
@@ -150,11 +148,11 @@ fn changes(root: &Path, plan: &Plan<'_>, out: &Path) -> Result<Vec<Change>> {
     command.args(files.iter().flat_map(|file| ["--file", file]));
     command.args(plan.part.iter().flat_map(|part| ["--shard", part]));
     if let Some(since) = plan.since {
-        let diff = output(Command::new("git").args(["diff", since, "--", "*.rs"]), root)?;
+        let diff = said(Command::new("git").args(["diff", since, "--", "*.rs"]).current_dir(root))?;
         fs::write(out.join("since.diff"), diff).context("since.diff")?;
         command.arg("--in-diff").arg(out.join("since.diff"));
     }
-    let mut changes: Vec<Change> = match output(&mut command, root)?.trim() {
+    let mut changes: Vec<Change> = match said(command.current_dir(root))?.trim() {
         "" => Vec::new(),
         list => {
             serde_json::from_str(list).context("the list of cargo-mutants; version 27 is known to work")?
@@ -162,13 +160,6 @@ fn changes(root: &Path, plan: &Plan<'_>, out: &Path) -> Result<Vec<Change>> {
     };
     changes.sort_by(|a, b| a.package.cmp(&b.package));
     Ok(changes)
-}
-
-/// What a command prints in that folder, if it succeeds.
-fn output(command: &mut Command, folder: &Path) -> Result<String> {
-    let out = command.current_dir(folder).output().with_context(|| format!("{command:?}"))?;
-    ensure!(out.status.success(), "{command:?}: {}", String::from_utf8_lossy(&out.stderr).trim());
-    Ok(String::from_utf8(out.stdout)?)
 }
 
 #[cfg(test)]

@@ -6,8 +6,12 @@
 use std::{fs, net::TcpListener, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
+use millet_process::said;
 
-use crate::first_hour;
+use crate::{
+    cargo,
+    markdown::{all_blocks, blocks},
+};
 
 /// How it is called.
 pub const USAGE: &str = "       cargo xtask new-project [--one-build]
@@ -25,11 +29,11 @@ const NEXT: &str = "== next command ==";
 
 /// Makes the project and follows the page; an error says where that fails.
 pub fn run(root: &Path, one_build: bool) -> Result<bool> {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
+    let target = cargo::target(root);
     let (dir, built) = (target.join("new-project"), target.join("new-project-build"));
     let _from_before = fs::remove_dir_all(&dir);
     let page = fs::read_to_string(root.join(PAGE)).context(PAGE)?;
-    let milletctl = first_hour::build(root)?.join("milletctl");
+    let milletctl = cargo::programs(root)?.join("milletctl");
     let new = |folder: &str, from: &str, place: &Path| {
         let project = dir.join(folder).join("my-grains");
         said(Command::new(&milletctl).args(["new", "hello"]).arg(&project).arg(from).arg(place))
@@ -39,7 +43,10 @@ pub fn run(root: &Path, one_build: bool) -> Result<bool> {
     let shown = new("shown", "--millet-git", REPOSITORY.as_ref())?;
     for (language, file) in [("toml", "Cargo.toml"), ("rust", "src/main.rs")] {
         let written = fs::read_to_string(shown.join(file))?;
-        ensure!(blocks(&page).contains(&(language, &written)), "{PAGE} does not show the template's {file}");
+        ensure!(
+            blocks(&page, language).any(|block| block == written),
+            "{PAGE} does not show the template's {file}"
+        );
     }
 
     let project = new("followed", "--millet-path", root)?;
@@ -61,23 +68,10 @@ pub fn run(root: &Path, one_build: bool) -> Result<bool> {
     Ok(true)
 }
 
-/// The fenced blocks of a page: language and text.
-fn blocks(page: &str) -> Vec<(&str, &str)> {
-    page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n')).collect()
-}
-
 fn in_project(program: impl AsRef<std::ffi::OsStr>, project: &Path) -> Command {
     let mut command = Command::new(program);
     command.current_dir(project).env_remove("CARGO_TARGET_DIR").env("CARGO_NET_OFFLINE", "true");
     command
-}
-
-/// The standard output of a command that succeeds.
-fn said(command: &mut Command) -> Result<String> {
-    let out = command.output().with_context(|| format!("cannot run {command:?}"))?;
-    let [said, errors] = [out.stdout, out.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-    ensure!(out.status.success(), "{command:?} failed:\n{said}\n{errors}");
-    Ok(said)
 }
 
 fn its_tests_build_little(project: &Path) -> Result<()> {
@@ -93,10 +87,10 @@ fn its_tests_build_little(project: &Path) -> Result<()> {
 
 /// Runs the page's `sh` blocks in one shell. The lines of the `text` block behind one must be among what it prints.
 fn follow(page: &str, project: &Path) -> Result<()> {
-    let blocks = blocks(page);
+    let blocks = all_blocks(page);
     let steps = blocks.iter().zip(blocks.iter().skip(1));
     let steps: Vec<_> =
-        steps.filter(|(a, b)| (a.0, b.0) == ("sh", "text")).map(|(a, b)| (a.1, b.1)).collect();
+        steps.filter(|(a, b)| (a.0, b.0) == ("sh", "text")).map(|(a, b)| (&a.1, &b.1)).collect();
     let commands = blocks.iter().filter(|(language, _)| *language == "sh").count();
     ensure!(commands > 0 && steps.len() == commands, "{PAGE}: each command needs its output behind it");
 

@@ -8,12 +8,12 @@ mod controls;
 
 use std::{
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail};
 
+use crate::cargo;
 use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
@@ -51,7 +51,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
         return write_table(&root.join("docs/proof.md"), sums.as_ref()).map(|()| true);
     }
     let options = parse(words)?;
-    let binary = build(root)?;
+    let binary = cargo::executable(root, "millet-sim", &["-p", "millet-sim", "--profile", "sim"])?;
     if options.controls {
         let resume = options.resume.as_deref();
         return controls::run(&binary, options.only.as_deref(), options.jobs, resume);
@@ -109,27 +109,4 @@ fn range(text: &str) -> Result<std::ops::Range<u64>> {
         bail!("{text} names no seed");
     }
     Ok(seeds)
-}
-
-/// Builds the simulator with its own profile; where it is.
-fn build(root: &Path) -> Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "build",
-        "-q",
-        "-p",
-        "millet-sim",
-        "--profile",
-        "sim",
-        "--message-format=json-render-diagnostics",
-    ]);
-    let built = cargo.current_dir(root).stderr(std::process::Stdio::inherit()).output()?;
-    if !built.status.success() {
-        bail!("the simulator does not build");
-    }
-    let lines = String::from_utf8_lossy(&built.stdout);
-    let made = lines.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let mut made = made.filter(|m| m["target"]["name"] == "millet-sim");
-    let binary = made.find_map(|m| m["executable"].as_str().map(PathBuf::from));
-    binary.context("cargo names no executable of millet-sim")
 }

@@ -1,11 +1,12 @@
 //! Three members of etcd, as they come out of the package, on this machine: what a durable put costs there.
 
 use std::{
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail};
+use millet_testkit::process::Process;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
@@ -27,7 +28,7 @@ const CONNECTIONS: usize = 8;
 
 /// The members; ended when dropped.
 pub struct Etcd {
-    members: Vec<Child>,
+    members: Vec<Process>,
     clients: Vec<String>,
     _folder: TempDir,
 }
@@ -53,7 +54,8 @@ impl Etcd {
                 command.arg(format!("--{flag}")).arg(url);
             }
             command.args(["--initial-cluster", &all, "--initial-cluster-state", "new"]);
-            let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+            let child =
+                Process::start(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()));
             started.members.push(child.context("starting etcd (Debian: etcd-server)")?);
         }
         Ok(started)
@@ -61,7 +63,7 @@ impl Etcd {
 
     /// Their process ids.
     pub fn pids(&self) -> Vec<u32> {
-        self.members.iter().map(Child::id).collect()
+        self.members.iter().map(Process::pid).collect()
     }
 
     /// The address of the one that leads, once one does.
@@ -90,16 +92,6 @@ impl Etcd {
             connections.push(KvClient::new(endpoint.connect().await?));
         }
         Ok(Puts(connections))
-    }
-}
-
-impl Drop for Etcd {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            // It may have ended by itself.
-            let _ = member.kill();
-            let _ = member.wait();
-        }
     }
 }
 

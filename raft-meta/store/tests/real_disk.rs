@@ -5,13 +5,13 @@
 mod real;
 
 use std::{
-    io::{self, BufRead, BufReader, Write},
+    io::{self, Write},
     path::Path,
     process::{Command, Stdio},
 };
 
 use millet_core::world::Disk;
-use millet_testkit::SimDisk;
+use millet_testkit::{SimDisk, process::Process};
 use real::{RealDisk, os};
 
 fn keeps_its_promises(disk: &dyn Disk, root: &Path) {
@@ -68,19 +68,17 @@ fn the_simulated_disk_behaves_like_it() {
 fn a_lock_names_its_process_and_ends_with_it() {
     let temp = tempfile::tempdir().unwrap();
     let path = temp.path().join("lock");
-    let mut child = Command::new(std::env::current_exe().unwrap())
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command
         .args(["--exact", "child_that_holds_a_lock_until_it_is_killed", "--nocapture"])
         .env("MILLET_TEST_LOCK", &path)
         .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-    assert!(lines.any(|l| l.ends_with("locked")), "the child takes the lock");
+        .stdout(Stdio::piped());
+    let mut child = Process::start(&mut command).unwrap();
+    assert!(child.lines().any(|l| l.ends_with("locked")), "the child takes the lock");
     let refused = RealDisk.lock(&path).err().unwrap().to_string();
-    assert!(refused.contains(&format!("locked by process {}", child.id())), "{refused}");
-    child.kill().unwrap();
-    child.wait().unwrap();
+    assert!(refused.contains(&format!("locked by process {}", child.pid())), "{refused}");
+    child.kill();
     RealDisk.lock(&path).unwrap();
 }
 

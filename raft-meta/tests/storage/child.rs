@@ -2,12 +2,10 @@
 //! was answered, until it is killed or its disk goes. And the side that starts and reads it.
 
 use std::{
-    io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::Arc,
-    thread::JoinHandle,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -16,8 +14,7 @@ use millet_raft_meta::{
     engine::{Engine, SledEngine},
     log::{GroupId, LogEntry, LogStore, Wal, WalOptions},
 };
-use millet_testkit::{StdThreads, until};
-use parking_lot::Mutex;
+use millet_testkit::{StdThreads, process::Process};
 
 use crate::{
     book::{Book, Event, Row, SIZES},
@@ -226,19 +223,15 @@ fn sled(dir: &Path, sync: FileSystemSync, book: &Book) -> Result<(), String> {
     }
 }
 
+/// A child has looked and written within this.
+const LIMIT: Duration = Duration::from_secs(180);
+
 /// A child as its parent has it.
 pub struct Running {
-    child: Child,
-    heard: Arc<Mutex<Heard>>,
-    reader: Option<JoinHandle<()>>,
-}
-
-#[derive(Default)]
-struct Heard {
+    child: Process,
     events: Vec<Event>,
     looked: bool,
     wrong: Option<String>,
-    ended: bool,
 }
 
 /// One subject in one folder, over many lives of its child.
@@ -265,7 +258,8 @@ impl Lives {
         self.life += 1;
         let book = self.notes.path().join("book");
         std::fs::write(&book, self.lines.join("\n")).unwrap();
-        let mut child = Command::new(std::env::current_exe().unwrap())
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command
             .args(["--exact", "child::child_that_writes_until_it_ends", "--nocapture"])
             .env("MILLET_STORAGE_CHILD", self.subject.name())
             .env("MILLET_STORAGE_DIR", &self.dir)
@@ -273,41 +267,23 @@ impl Lives {
             .env("MILLET_STORAGE_LIFE", self.life.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::from(std::fs::File::create(self.notes.path().join("stderr")).unwrap()))
-            .spawn()
-            .unwrap();
-        let heard = Arc::new(Mutex::new(Heard::default()));
-        let (out, to) = (BufReader::new(child.stdout.take().unwrap()), Arc::clone(&heard));
-        let reader = std::thread::spawn(move || {
-            for line in out.lines().map_while(Result::ok) {
-                // libtest may have begun the line.
-                let said = line.find("told ").map_or(&line[..], |at| &line[at..]);
-                let mut to = to.lock();
-                to.events.extend(Event::of(said));
-                to.looked |= line.ends_with("looked");
-                if let Some(why) = line.split("wrong: ").nth(1) {
-                    to.wrong = Some(why.to_owned());
-                }
-            }
-            to.lock().ended = true;
-        });
-        let mut running = Running { child, heard: Arc::clone(&heard), reader: Some(reader) };
-        let answered =
-            |h: &Heard| h.looked && h.events.iter().filter(|e| !matches!(e, Event::Try(..))).count() >= more;
-        let told = || {
-            let h = heard.lock();
-            answered(&h) || h.ended || h.wrong.is_some()
+            .stderr(Stdio::piped());
+        let child = Process::start(&mut command).unwrap();
+        let mut running = Running { child, events: Vec::new(), looked: false, wrong: None };
+        let answered = |r: &Running| {
+            r.looked && r.events.iter().filter(|e| !matches!(e, Event::Try(..))).count() >= more
         };
-        until("a child has looked and written", told, Duration::from_secs(180));
-        let (looked, wrong) = {
-            let h = heard.lock();
-            (h.looked, h.wrong.clone())
-        };
-        if wrong.is_some() || !looked || !answered(&heard.lock()) {
+        let start = Instant::now();
+        while !answered(&running) && running.wrong.is_none() && running.hear() {
+            assert!(start.elapsed() < LIMIT, "a child has looked and written");
+        }
+        if running.wrong.is_some() || !answered(&running) {
             running.kill();
-            let stderr = std::fs::read_to_string(self.notes.path().join("stderr")).unwrap_or_default();
+            let (looked, [_, stderr]) = (running.looked, running.child.output());
             let tail: Vec<&str> = stderr.lines().rev().take(6).collect();
-            return Err(wrong.unwrap_or_else(|| format!("it ended by itself (looked: {looked}): {tail:?}")));
+            return Err(running
+                .wrong
+                .unwrap_or_else(|| format!("it ended by itself (looked: {looked}): {tail:?}")));
         }
         Ok(running)
     }
@@ -315,7 +291,7 @@ impl Lives {
     /// The child is dead: what it was told is in the book.
     pub fn ended(&mut self, running: Running) {
         // Leases of an earlier life are not asked for again: their sessions may have ended.
-        let events = running.heard.lock().events.clone();
+        let events = running.events;
         if events.iter().any(|e| matches!(e, Event::Granted(..))) {
             self.lines.retain(|l| !l.contains("granted"));
         }
@@ -329,17 +305,19 @@ impl Lives {
 impl Running {
     /// `kill -9`, and everything that it said before.
     pub fn kill(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        self.child.wait().unwrap();
-        if let Some(reader) = self.reader.take() {
-            reader.join().unwrap();
-        }
+        self.child.kill();
+        while self.hear() {}
     }
-}
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.kill();
+    /// Notes its next line; false if none comes.
+    fn hear(&mut self) -> bool {
+        let Some(line) = self.child.line_within(LIMIT) else { return false };
+        // libtest may have begun the line.
+        self.events.extend(Event::of(line.find("told ").map_or(&line[..], |at| &line[at..])));
+        self.looked |= line.ends_with("looked");
+        if let Some(why) = line.split("wrong: ").nth(1) {
+            self.wrong = Some(why.to_owned());
+        }
+        true
     }
 }

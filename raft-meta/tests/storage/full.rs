@@ -2,15 +2,17 @@
 //! its own output, so a child works on it, which may panic, but must end. Needs root.
 
 use std::{
-    io::{BufRead, BufReader},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
     sync::Arc,
     time::Duration,
 };
 
 use millet_raft_meta::engine::{Engine, SledEngine};
-use millet_testkit::{skip_unprivileged, until};
+use millet_testkit::{
+    process::{Process, piped},
+    skip_unprivileged,
+};
 
 use crate::{
     effort::every,
@@ -98,18 +100,11 @@ impl Drop for Small {
 /// What a child said: the change at which it was closed last, and why it failed (`None`: it did not; empty: it
 /// panicked).
 fn child(dir: &Path) -> (u64, Option<String>) {
-    let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "full::child_that_fills_a_disk", "--nocapture"])
-        .env(FOLDER, dir)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let out = BufReader::new(child.stdout.take().unwrap());
-    let reader = std::thread::spawn(move || out.lines().map_while(Result::ok).collect::<Vec<_>>());
-    let ended = || child.try_wait().unwrap().is_some();
-    until("a child on a full disk ends", ended, Duration::from_secs(60));
-    let lines = reader.join().unwrap();
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", "full::child_that_fills_a_disk", "--nocapture"]).env(FOLDER, dir);
+    let mut child = Process::start(piped(&mut command)).unwrap();
+    child.wait(Duration::from_secs(60)).expect("a child on a full disk ends");
+    let lines: Vec<_> = child.lines().collect();
     let after = |word: &str| lines.iter().rev().find_map(|line| line.strip_prefix(word));
     let closed = after("closed ").map_or(0, |n| n.parse().unwrap());
     match after("done") {

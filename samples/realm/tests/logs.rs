@@ -24,10 +24,10 @@ fn logs_have_the_form_that_is_set_no_colours_and_no_error_for_a_stop() {
             .stderr(fs::File::create(log(i)).expect("a file"));
     });
     for node in &nodes.0 {
-        kill_process(Pid::from_child(node), Signal::TERM).expect("it runs");
+        kill_process(Pid::from_raw(node.pid().cast_signed()).expect("a pid"), Signal::TERM).expect("it runs");
     }
     for (i, node) in nodes.0.iter_mut().enumerate() {
-        let ended = node.wait().expect("it ends");
+        let ended = node.wait(nodes::LIMIT).expect("it ends");
         let said = fs::read_to_string(log(i)).expect("text");
         assert!(ended.success() && said.contains("node started") && !said.contains('\x1b'), "{said}");
         for line in said.lines() {

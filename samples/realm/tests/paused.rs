@@ -29,7 +29,7 @@ async fn g1_a_node_that_slept_through_the_end_of_its_session_answers_nothing_old
     let other = Client::connect([&ports[NODES + 1]]).expect("an address");
     until_some("the hero lives on the first node", async || deed(&sleeper, 1).await, LIMIT).await;
 
-    let pid = i32::try_from(nodes.0[0].id()).ok().and_then(Pid::from_raw).expect("a pid");
+    let pid = i32::try_from(nodes.0[0].pid()).ok().and_then(Pid::from_raw).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stopped");
     until_some("the hero goes on elsewhere", async || deed(&other, 2).await, LIMIT).await;
     let asked: Vec<_> = (0..ASLEEP)

@@ -4,22 +4,21 @@
 mod nodes;
 
 use std::{
-    io::{BufRead, BufReader},
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
 use millet::{client::Client, world::World};
 use millet_raft_meta::backup::{NewMember, restore};
-use millet_testkit::{skip, until_some};
+use millet_testkit::{process::Process, skip, until_some};
 use nodes::{CALL, LIMIT, free_ports};
 
 /// Builds whose data is in `released/`.
 const BUILDS: [&str; 1] = ["7b89c40"];
 
 /// One node on a data directory; killed when dropped.
-struct Node(Child);
+struct Node(Process);
 
 impl Node {
     fn start(dir: &Path, engine: &str, api: &str) -> Self {
@@ -28,23 +27,11 @@ impl Node {
             "[node]\ndata_dir = {dir:?}\nstate_engine = {engine:?}\npeer_listen = \"127.0.0.1:0\"\napi_listen = {api:?}\nadmin_listen = \"\"\n"
         );
         std::fs::write(&settings, text).expect("a new file");
-        let program = Command::new(env!("CARGO_BIN_EXE_realm"))
-            .args(["node", "--config"])
-            .arg(&settings)
-            .stdout(Stdio::piped())
-            .spawn();
-        let mut node = Self(program.expect("the program starts"));
-        let mut lines = BufReader::new(node.0.stdout.take().expect("piped")).lines();
-        assert!(lines.any(|l| l.is_ok_and(|l| l.contains("\"ready\""))), "{}: no session", dir.display());
-        std::thread::spawn(move || lines.for_each(drop));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_realm"));
+        command.args(["node", "--config"]).arg(&settings).stdout(Stdio::piped());
+        let mut node = Self(Process::start(&mut command).expect("the program starts"));
+        assert!(node.0.lines().any(|l| l.contains("\"ready\"")), "{}: no session", dir.display());
         node
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
     }
 }
 

@@ -1,9 +1,8 @@
 //! The node under attack, as its attackers see it: three addresses and the memory of its process.
 
 use std::{
-    io::{BufRead as _, BufReader},
     net::SocketAddr,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -12,11 +11,12 @@ use std::{
 };
 
 use millet_core::{NodeId, SessionId};
+use millet_testkit::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// A running node; it ends with the value.
 pub struct Target {
-    child: Child,
+    child: Process,
     pub peer: SocketAddr,
     pub api: SocketAddr,
     pub admin: SocketAddr,
@@ -31,17 +31,10 @@ impl Target {
     pub fn start(is_tls: bool) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let me = std::env::current_exe().expect("this program");
-        let mut child = Command::new(me)
-            .arg("--node")
-            .arg(dir.path())
-            .args(is_tls.then_some("--tls"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("starts");
-        let out = BufReader::new(child.stdout.take().expect("piped"));
-        let line =
-            out.lines().map_while(Result::ok).find(|l| l.starts_with("NODE ")).expect("the node starts");
+        let mut command = Command::new(me);
+        command.arg("--node").arg(dir.path()).args(is_tls.then_some("--tls"));
+        let mut child = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped())).expect("starts");
+        let line = child.lines().find(|l| l.starts_with("NODE ")).expect("the node starts");
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let [peer, api, admin, node, session, cluster] = words[..] else { panic!("{line}") };
         let authority = crate::tunnel::authority(&dir.path().display().to_string());
@@ -69,26 +62,19 @@ impl Target {
 
     /// Whether the process still runs.
     pub fn is_alive(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
+        self.child.ended().is_none()
     }
 
     /// Has it stand still until the value is dropped.
     pub fn stands_still(&self) -> Still {
-        let pid = Pid::from_raw(self.child.id().cast_signed()).expect("a process");
+        let pid = Pid::from_raw(self.child.pid().cast_signed()).expect("a process");
         kill_process(pid, Signal::STOP).expect("it runs");
         Still(pid)
     }
 
     /// Watches the memory of the process until the value is dropped.
     pub fn watch(&self) -> Memory {
-        Memory::watch(self.child.id())
-    }
-}
-
-impl Drop for Target {
-    fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
+        Memory::watch(self.child.pid())
     }
 }
 

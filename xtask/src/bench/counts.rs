@@ -16,8 +16,7 @@ use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    machine::{commit, said},
-    passes::bounded,
+    machine::{bounded, commit, said},
     rows::is_installed,
 };
 

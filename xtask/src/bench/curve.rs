@@ -4,10 +4,8 @@
 use std::fmt::Write as _;
 
 use super::{
-    figures::Spread,
-    growth::grouped,
+    figures::{Spread, grouped, short},
     plot::{OURS, WIDTH, open, put},
-    report::short,
 };
 
 /// How one figure grows.

@@ -84,6 +84,36 @@ pub fn judge(goal: &Goal, ours: Option<&Samples>, other: Option<&Samples>) -> Ju
     Judged { figure: goal.figure.clone(), goal: said, value, met }
 }
 
+/// A number with its thousands apart.
+pub fn grouped(n: u64) -> String {
+    let digits = n.to_string();
+    let first = digits.len() % 3;
+    let mut text = digits[..first].to_owned();
+    for (at, digit) in digits[first..].chars().enumerate() {
+        if at % 3 == 0 && !text.is_empty() {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// Three digits that matter, thousands and millions by letter.
+pub fn short(value: f64) -> String {
+    let (value, letter) = match value.abs() {
+        a if a >= 1e6 => (value / 1e6, " M"),
+        a if a >= 1e4 => (value / 1e3, " k"),
+        _ => (value, ""),
+    };
+    let digits = match value.abs() {
+        a if a >= 100.0 => 0,
+        a if a >= 10.0 => 1,
+        a if a >= 1.0 => 2,
+        _ => 3,
+    };
+    format!("{value:.digits$}{letter}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

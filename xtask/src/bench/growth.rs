@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::{
     curve,
-    figures::Spread,
+    figures::{Spread, grouped},
     machine::{self, Machine},
     sweeps::{Measured, Sweep},
 };
@@ -134,20 +134,6 @@ impl<'a> SweepReport<'a> {
         };
         self.figures().into_iter().map(curve).collect()
     }
-}
-
-/// A number with its thousands apart.
-pub fn grouped(n: u64) -> String {
-    let digits = n.to_string();
-    let first = digits.len() % 3;
-    let mut text = digits[..first].to_owned();
-    for (at, digit) in digits[first..].chars().enumerate() {
-        if at % 3 == 0 && !text.is_empty() {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 #[cfg(test)]

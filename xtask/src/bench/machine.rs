@@ -2,10 +2,12 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Stdio},
+    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::Process;
 use serde::Serialize;
 
 /// Where and of what the figures are.
@@ -60,8 +62,8 @@ impl Machine {
 
 /// What a program says in this folder; nothing if it cannot be run.
 pub fn said(root: &Path, program: &str, args: &[&str]) -> String {
-    let out = Command::new(program).args(args).current_dir(root).output();
-    out.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default()
+    let out = millet_process::said(Command::new(program).args(args).current_dir(root));
+    out.unwrap_or_default().trim().to_owned()
 }
 
 /// The short hash of HEAD, with " and changes" if the tree has any.
@@ -73,9 +75,7 @@ pub fn commit(root: &Path) -> String {
 /// A name that no result has yet, in the folder of results: today's date and this ending. Earlier results
 /// of the day stay.
 pub fn unused(root: &Path, ending: &str) -> Result<PathBuf> {
-    let today = Command::new("date").args(["-u", "+%Y-%m-%d"]).output().context("asking for the date")?;
-    let today = String::from_utf8(today.stdout)?;
-    let today = today.trim();
+    let today = said(root, "date", &["-u", "+%Y-%m-%d"]);
     ensure!(today.len() == 10, "date -u +%Y-%m-%d says {today:?}");
     let folder = root.join("benches/results");
     std::fs::create_dir_all(&folder)?;
@@ -85,4 +85,9 @@ pub fn unused(root: &Path, ending: &str) -> Result<PathBuf> {
     };
     let free = (1..100).map(stem).find(|stem| !stem.with_extension("json").exists());
     free.context("a hundred results in one day are enough; remove some")
+}
+
+/// Runs a program to its end, or ends it at the limit; what it said. Its errors go straight through.
+pub fn bounded(command: &mut Command, limit: Duration) -> Result<String> {
+    Ok(Process::start(command.stdin(Stdio::null()).stdout(Stdio::piped()))?.finish_within(limit)?)
 }

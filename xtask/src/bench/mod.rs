@@ -24,13 +24,12 @@ mod report;
 mod rows;
 mod sweeps;
 
-use std::{
-    path::{Path, PathBuf},
-    process::{Command, Stdio},
-};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde::Serialize;
+
+use crate::cargo;
 
 /// How `xtask bench` is called.
 pub const USAGE: &str =
@@ -282,28 +281,11 @@ fn parse(words: &[&str]) -> Result<Options> {
 
 /// Builds the program; where it is.
 fn build(root: &Path, options: &Options) -> Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "-q", "--bin", "millet-benches", "--message-format=json-render-diagnostics"]);
-    if options.smoke {
-        cargo.args(crate::AS_TESTS);
-    } else {
-        // Alone: no feature of a test tool may get into what is measured.
-        let profile = if options.list { "dev" } else { options.profile() };
-        cargo.args(["-p", "millet-benches", "--profile", profile]);
-        if options.system_allocator {
-            cargo.arg("--no-default-features");
-        }
-        // Whatever the shell says: split for incremental builds, code is inlined less.
-        cargo.env("CARGO_INCREMENTAL", "0");
-    }
-    let built =
-        cargo.current_dir(root).stderr(Stdio::inherit()).output().context("cannot run cargo build")?;
-    ensure!(built.status.success(), "the benchmarks do not build");
-    let lines = String::from_utf8_lossy(&built.stdout);
-    let made = lines.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let mut made = made.filter(|m| m["target"]["name"] == "millet-benches");
-    let binary = made.find_map(|m| m["executable"].as_str().map(PathBuf::from));
-    binary.context("cargo names no executable of millet-benches")
+    let profile = if options.list { "dev" } else { options.profile() };
+    // Alone: no feature of a test tool may get into what is measured.
+    let mut alone = vec!["-p", "millet-benches", "--profile", profile];
+    alone.extend(options.system_allocator.then_some("--no-default-features"));
+    cargo::executable(root, "millet-benches", if options.smoke { &crate::AS_TESTS } else { &alone })
 }
 
 #[cfg(test)]

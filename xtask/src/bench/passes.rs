@@ -3,15 +3,14 @@
 
 use std::{
     collections::BTreeMap,
-    io::Read,
     path::Path,
-    process::{Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail};
 
-use super::{figures::Samples, peers::Peers, rows::Row};
+use super::{figures::Samples, machine::bounded, peers::Peers, rows::Row};
 
 /// A run that takes longer has hung.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -108,46 +107,5 @@ pub fn figures(said: &str) -> Result<BTreeMap<String, f64>> {
     match figures.iter().find(|(_, value)| !value.is_finite()) {
         Some((name, value)) => bail!("{name} is {value}"),
         None => Ok(figures),
-    }
-}
-
-/// Runs a program to its end, or ends it at the limit; what it said. Its errors go straight through.
-pub fn bounded(command: &mut Command, limit: Duration) -> Result<String> {
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("cannot start it")?;
-    let mut out = child.stdout.take().context("its output is piped")?;
-    let reader = std::thread::spawn(move || {
-        let mut text = String::new();
-        out.read_to_string(&mut text).map(|_| text)
-    });
-    let until = Instant::now() + limit;
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if Instant::now() > until {
-            child.kill()?;
-            child.wait()?;
-            bail!("not done after {limit:?}");
-        }
-        std::thread::sleep(Duration::from_millis(2));
-    };
-    let Ok(text) = reader.join() else { bail!("reading its output panicked") };
-    if !status.success() {
-        bail!("ended with {status}");
-    }
-    Ok(text?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_program_that_hangs_is_ended_and_one_that_fails_is_told() {
-        let slow = bounded(Command::new("sleep").arg("30"), Duration::from_millis(50));
-        assert!(slow.unwrap_err().to_string().contains("not done"));
-        let wrong = bounded(&mut Command::new("false"), Duration::from_secs(10));
-        assert!(wrong.unwrap_err().to_string().contains("ended with"));
-        assert_eq!(bounded(Command::new("echo").arg("x"), Duration::from_secs(10)).unwrap(), "x\n");
     }
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::{
-    passes::bounded,
+    machine::bounded,
     rows::{Peer, Row},
 };
 

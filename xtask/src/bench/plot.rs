@@ -41,7 +41,7 @@ pub fn svg(rows: &[Row]) -> String {
                 "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{length:.1}\" height=\"12\" fill=\"{colour}\"/>",
                 y - 10.0
             );
-            put(&mut text, LEFT + length + 6.0, y, &super::report::short(*value), "");
+            put(&mut text, LEFT + length + 6.0, y, &super::figures::short(*value), "");
             y += LINE;
         }
         y += LINE;

@@ -9,7 +9,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 use super::{
-    figures::{Judged, Samples, Spread, judge},
+    figures::{Judged, Samples, Spread, judge, short},
     machine::{self, Machine},
     passes::Measured,
     plot,
@@ -184,22 +184,6 @@ impl Spread {
     pub fn show(&self) -> String {
         format!("{} ({} .. {})", short(self.median), short(self.min), short(self.max))
     }
-}
-
-/// Three digits that matter, thousands and millions by letter.
-pub fn short(value: f64) -> String {
-    let (value, letter) = match value.abs() {
-        a if a >= 1e6 => (value / 1e6, " M"),
-        a if a >= 1e4 => (value / 1e3, " k"),
-        _ => (value, ""),
-    };
-    let digits = match value.abs() {
-        a if a >= 100.0 => 0,
-        a if a >= 10.0 => 1,
-        a if a >= 1.0 => 2,
-        _ => 3,
-    };
-    format!("{value:.digits$}{letter}")
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use std::{path::Path, process::Command};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use millet_process::said;
 use serde::{Deserialize, de::DeserializeOwned};
 
 /// One line of the table.
@@ -60,7 +61,6 @@ pub struct Peer {
 
 /// Asks the program for what it has: `list` rows, `sweeps`, `counts`.
 pub fn read<T: DeserializeOwned>(binary: &Path, what: &str) -> Result<Vec<T>> {
-    let listed = Command::new(binary).arg(what).output().context("cannot run the benchmarks")?;
-    ensure!(listed.status.success(), "{} {what} failed", binary.display());
-    serde_json::from_slice(&listed.stdout).with_context(|| format!("reading what {what} says"))
+    serde_json::from_str(&said(Command::new(binary).arg(what))?)
+        .with_context(|| format!("reading what {what} says"))
 }

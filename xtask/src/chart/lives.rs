@@ -6,8 +6,8 @@ use std::{path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{server::Release, sets::templates};
-use crate::{kubernetes::cluster::Cluster, skew};
+use super::{release::Release, sets::templates};
+use crate::{control_plane::Cluster, skew};
 
 /// What the autoscaler or a controller does is done by then.
 const DONE: Duration = Duration::from_secs(60);

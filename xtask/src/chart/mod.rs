@@ -4,6 +4,7 @@
 
 mod lives;
 mod names;
+mod release;
 pub mod render;
 pub mod server;
 mod sets;
@@ -19,9 +20,9 @@ use anyhow::{Context, Result, bail, ensure};
 
 use render::Helm;
 
-use crate::kubernetes::{
+use crate::{
     apart::{self, Rights},
-    cluster,
+    control_plane,
 };
 
 /// How it is called.
@@ -74,7 +75,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         passed &= report(name, || step(&chart));
     }
     if !save && only.is_none_or(|only| only == SERVER) {
-        passed &= match apart::missing(root, Rights::Namespaces, &cluster::PROGRAMS) {
+        passed &= match apart::missing(root, Rights::Namespaces, &control_plane::PROGRAMS) {
             Some(lacks) => apart::skipped("chart: server", &lacks),
             None => apart::run(root, &["chart"])?,
         };
@@ -92,22 +93,6 @@ fn report(name: &str, step: impl FnOnce() -> Result<String>) -> bool {
         Err(e) => println!("chart: {name:<9} FAILED  {took:>5.1} s  {e:#}"),
     }
     done.is_ok()
-}
-
-/// The programs, as the tests are built.
-pub fn build(root: &Path) -> Result<PathBuf> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let names = ["realm", "milletctl", "millet"].iter().flat_map(|name| ["--bin", name]);
-    let mut command = Command::new(cargo);
-    command.args(["build", "--quiet"]).args(names).args(crate::AS_TESTS).current_dir(root);
-    ensure!(command.status().context("cannot run cargo build")?.success(), "the programs do not build");
-    Ok(programs(root))
-}
-
-/// The folder that holds the built programs.
-pub fn programs(root: &Path) -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    target.join("debug")
 }
 
 fn values_table(chart: &Chart) -> Result<String> {

@@ -4,8 +4,9 @@
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result, ensure};
+use millet_process::said;
 
-use crate::kubernetes::apart;
+use crate::apart;
 
 /// The renders that together have every object.
 const EVERYTHING: [&str; 2] = ["helm/golden/split.yaml", "helm/golden/gateway.yaml"];
@@ -24,9 +25,7 @@ pub fn check(root: &Path) -> Result<String> {
         ensure!(apart::skipped("alerts", "promtool"), "promtool is needed");
         return Ok("every name is known".into());
     }
-    let rules = Command::new("promtool").args(["check", "rules"]).arg(&file).output()?;
-    let said = String::from_utf8_lossy(&rules.stdout);
-    ensure!(rules.status.success(), "{said}{}", String::from_utf8_lossy(&rules.stderr));
+    let said = said(Command::new("promtool").args(["check", "rules"]).arg(&file))?;
     let counted = said.lines().find(|line| line.contains("rules found")).unwrap_or_default().trim();
     Ok(format!("every name is known; promtool: {counted}"))
 }

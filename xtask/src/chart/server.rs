@@ -3,11 +3,10 @@
 
 use std::{path::Path, thread, time::Instant};
 
-use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use anyhow::{Context, Result};
 
 use super::{lives, sets};
-use crate::kubernetes::cluster::{Cluster, finished};
+use crate::control_plane::Cluster;
 
 /// helm 3 beside helm 4: they hand objects over in different ways.
 const HELM_3: &str = "target/kubernetes/helm3/bin/helm";
@@ -32,47 +31,4 @@ pub fn run(root: &Path, dir: &Path) -> Result<bool> {
         let sets = super::report("sets", || sets::all(&cluster, &helms));
         lives.join().is_ok_and(|passed| passed) && sets
     }))
-}
-
-/// A release `game` in a namespace of its own, where Pod Security `restricted` is enforced.
-pub struct Release<'a> {
-    /// The cluster that it is installed in.
-    pub cluster: &'a Cluster,
-    helm: &'a str,
-    namespace: String,
-}
-
-impl<'a> Release<'a> {
-    /// Makes the namespace.
-    pub fn new(cluster: &'a Cluster, helm: &'a str, namespace: &str) -> Result<Self> {
-        let levels =
-            ["enforce", "warn", "audit"].map(|mode| format!("pod-security.kubernetes.io/{mode}: restricted"));
-        let yaml = format!(
-            "{{ apiVersion: v1, kind: Namespace, metadata: {{ name: {namespace}, labels: {{ {} }} }} }}",
-            levels.join(", ")
-        );
-        cluster.apply("default", &yaml)?;
-        Ok(Self { cluster, helm, namespace: namespace.to_owned() })
-    }
-
-    /// Runs helm, which may not even warn.
-    pub fn helm(&self, arguments: &[&str]) -> Result<String> {
-        let mut command = self.cluster.command(self.helm);
-        command.args(["--namespace", &self.namespace]).args(arguments);
-        let output = command.output().context("helm")?;
-        let said = finished(&command, &output)?;
-        let warned = String::from_utf8_lossy(&output.stderr);
-        ensure!(warned.trim().is_empty(), "helm {} warns: {}", arguments.join(" "), warned.trim());
-        Ok(said)
-    }
-
-    /// Runs kubectl in the release's namespace.
-    pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        self.cluster.kubectl(&[&["--namespace", &self.namespace], arguments].concat())
-    }
-
-    /// An object, or a list of them.
-    pub fn get(&self, arguments: &[&str]) -> Result<Value> {
-        self.cluster.get(&[&["--namespace", &self.namespace], arguments].concat())
-    }
 }

@@ -13,8 +13,8 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
-use super::server::Release;
-use crate::kubernetes::cluster::Cluster;
+use super::release::Release;
+use crate::control_plane::Cluster;
 
 /// How many are tried at a time.
 const AT_A_TIME: usize = 2;

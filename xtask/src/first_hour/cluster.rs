@@ -4,11 +4,12 @@ use std::{
     fs::{self, File},
     net::{TcpListener, TcpStream},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Instant,
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::Process;
 
 use super::{LIMIT, LOOK};
 
@@ -22,7 +23,7 @@ pub struct Cluster {
     peers: Vec<String>,
     apis: Vec<String>,
     admins: Vec<String>,
-    children: [Option<Child>; NODES],
+    children: [Option<Process>; NODES],
 }
 
 impl Cluster {
@@ -83,7 +84,8 @@ impl Cluster {
 
     fn launch(&mut self, node: usize, members: &str, init: bool) -> Result<()> {
         let file = |end: &str| File::create(self.dir.join(format!("n{}.{end}", node + 1)));
-        let child = Command::new(&self.realm)
+        let mut command = Command::new(&self.realm);
+        command
             .args(["node", "--name", &format!("n{}", node + 1)])
             .args(["--dir".as_ref(), self.dir(node).as_os_str()])
             .args(["--peer", &self.peers[node], "--api", &self.apis[node], "--admin", &self.admins[node]])
@@ -91,10 +93,8 @@ impl Cluster {
             .args(init.then_some("--init"))
             .stdin(Stdio::null())
             .stdout(file("said")?)
-            .stderr(file("log")?)
-            .spawn()
-            .context("starting a node")?;
-        self.children[node] = Some(child);
+            .stderr(file("log")?);
+        self.children[node] = Some(Process::start(&mut command)?);
         Ok(())
     }
 
@@ -102,7 +102,7 @@ impl Cluster {
     pub fn until_ready(&mut self, node: usize) -> Result<()> {
         let (said, start) = (self.dir.join(format!("n{}.said", node + 1)), Instant::now());
         while !fs::read_to_string(&said)?.contains(r#""line":"ready""#) {
-            let ended = self.children[node].as_mut().and_then(|c| c.try_wait().ok().flatten());
+            let ended = self.children[node].as_mut().and_then(Process::ended);
             ensure!(ended.is_none(), "n{} ended; see its log in {}", node + 1, self.dir.display());
             ensure!(start.elapsed() < LIMIT, "n{} is not ready after {LIMIT:?}", node + 1);
             std::thread::sleep(LOOK);
@@ -121,16 +121,12 @@ impl Cluster {
     }
 
     /// Kills a node's process with SIGKILL, and waits for its end.
-    pub fn kill(&mut self, node: usize) -> Result<()> {
-        if let Some(mut child) = self.children[node].take() {
-            child.kill()?;
-            child.wait()?;
-        }
-        Ok(())
+    pub fn kill(&mut self, node: usize) {
+        self.children[node] = None;
     }
 
-    pub fn kill_all(&mut self) -> Result<()> {
-        (0..NODES).try_for_each(|node| self.kill(node))
+    pub fn kill_all(&mut self) {
+        self.children = Default::default();
     }
 
     /// Its disk is gone.
@@ -139,11 +135,5 @@ impl Cluster {
             Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(e).context("removing a data directory"),
             Ok(()) | Err(_) => Ok(()),
         }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let _the_first_failure_is_told = self.kill_all();
     }
 }

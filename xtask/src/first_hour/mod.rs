@@ -7,13 +7,13 @@ mod transcript;
 
 use std::{
     path::Path,
-    process::Command,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
+use crate::cargo;
 use cluster::Cluster;
 use transcript::{Page, Tool};
 
@@ -37,7 +37,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         ["--save"] => true,
         _ => bail!("usage:\n{USAGE}"),
     };
-    let bin = build(root)?;
+    let bin = cargo::programs(root)?;
     let dir = root.join("target").join("first-hour");
     let _from_before = std::fs::remove_dir_all(&dir);
     std::fs::create_dir_all(&dir).context("a folder for the nodes")?;
@@ -54,20 +54,6 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let same = transcript::commands(&landed) == transcript::commands(&page);
     println!("first hour: {}", if same { "ok" } else { "the page shows other commands: run it with --save" });
     Ok(same)
-}
-
-/// The three programs, as the tests are built; the folder that they are in.
-pub fn build(root: &Path) -> Result<std::path::PathBuf> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let built = Command::new(cargo)
-        .args(["build", "--quiet", "--bin", "realm", "--bin", "milletctl", "--bin", "millet"])
-        .args(crate::AS_TESTS)
-        .current_dir(root)
-        .status()
-        .context("cannot run cargo build")?;
-    ensure!(built.success(), "realm, milletctl and millet do not build");
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
-    Ok(target.join("debug"))
 }
 
 fn hour(bin: &Path, dir: &Path) -> Result<Page> {
@@ -124,7 +110,7 @@ fn a_kill(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.text(&format!(
         "`kill -9` ends {owner}. A call waits until its session has ended, then it is answered elsewhere."
     ));
-    cluster.kill(Cluster::number(&owner)?)?;
+    cluster.kill(Cluster::number(&owner)?);
     let profile = page.run(tool, &["grain", "call", "realm.Player/7", "Profile"])?;
     ensure!(profile.contains("hero 7"), "the hero is lost:\n{profile}");
     let history = page.run(tool, &["lease", "history", "realm.Player/7"])?;
@@ -156,10 +142,10 @@ fn a_drain(page: &mut Page, tool: &Tool) -> Result<()> {
     page.text("While callers go on (16 at once, on a hero of the node that is drained if it has it):");
     let target = "realm.Player/7";
     let load = ["bench", "call", target, "Profile", "--duration", "6s"];
-    let background = page.begin(tool, &load)?;
+    let background = tool.begin(&load)?;
     std::thread::sleep(Duration::from_secs(1));
     page.run(tool, &["node", "drain", busiest])?;
-    let load = page.ended(background, "the callers")?;
+    let load = page.ended(tool, &load, background)?;
     let failed = load.lines().find_map(|line| line.strip_prefix("call")?.split_whitespace().nth(1));
     ensure!(failed == Some("0"), "calls failed in a drain:\n{load}");
     page.run(tool, &["node", "list"])?;
@@ -171,7 +157,7 @@ fn a_member(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.heading("Replacing a member whose machine is gone");
     page.text("n3 is killed, and its disk with it.");
     let gone = cluster.peer(2).to_owned();
-    cluster.kill(2)?;
+    cluster.kill(2);
     cluster.forget(2)?;
     // While its leader has heard it a moment ago, it may be the network.
     let lost = || Ok(tool.text(&["status"])?.contains("meta replace"));
@@ -201,13 +187,13 @@ fn a_blocked_grain(page: &mut Page, tool: &Tool) -> Result<()> {
     page.text(
         "Hero 9 rests at an inn, which is a long turn; the game master asks for its profile and waits.",
     );
-    let rest = tool.begin(&["grain", "call", "realm.Player/9", "Rest", r#"{"ms":8000}"#])?;
+    let mut rest = tool.begin(&["grain", "call", "realm.Player/9", "Rest", r#"{"ms":8000}"#])?;
     let running = |what: &'static str| {
         move || Ok(tool.text(&["grain", "list", "--running-over", "200ms"])?.contains(what))
     };
     until("the hero rests", running("realm.Player/9"))?;
     let ask = r#"{"service":"realm.Player","key":"9","method":"Profile","json":"{}"}"#;
-    let gm = tool.begin(&["grain", "call", "realm.Gm/gm", "Command", ask])?;
+    let mut gm = tool.begin(&["grain", "call", "realm.Gm/gm", "Command", ask])?;
     until("the game master waits", running("realm.Gm/gm"))?;
     let list = page.run(tool, &["grain", "list", "--sort", "running", "--running-over", "200ms"])?;
     let (hero, gm_at) = (list.find("realm.Player/9"), list.find("realm.Gm/gm"));
@@ -215,8 +201,8 @@ fn a_blocked_grain(page: &mut Page, tool: &Tool) -> Result<()> {
     let shown = page.run(tool, &["grain", "show", "realm.Player/9"])?;
     ensure!(shown.contains("Rest"), "it does not say what runs:\n{shown}");
     page.text("The hero has run for the longest, and what waits in its mailbox is the game master's call.");
-    tool.ended(rest, "the rest")?;
-    tool.ended(gm, "the game master's call")?;
+    rest.finish()?;
+    gm.finish()?;
     Ok(())
 }
 
@@ -225,7 +211,7 @@ fn a_restore(page: &mut Page, tool: &Tool, cluster: &mut Cluster, bin: &Path, di
     let file = dir.join("realm.backup").display().to_string();
     page.run(tool, &["meta", "backup", &file])?;
     page.text("Every node is killed, and every disk wiped. `millet meta` works on files:");
-    cluster.kill_all()?;
+    cluster.kill_all();
     for node in 0..4 {
         cluster.forget(node)?;
     }
@@ -239,7 +225,7 @@ fn a_restore(page: &mut Page, tool: &Tool, cluster: &mut Cluster, bin: &Path, di
     cluster.until_ready(0)?;
     let back = page.run(tool, &["grain", "call", "realm.Player/7", "Profile"])?;
     ensure!(back.contains("hero 7") && back.contains(r#""gold":"5""#), "it is not what it was:\n{back}");
-    cluster.kill_all()
+    Ok(())
 }
 
 fn owner_of(tool: &Tool, grain: &str) -> Result<String> {

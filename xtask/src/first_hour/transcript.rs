@@ -2,10 +2,11 @@
 
 use std::{
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Command, Output, Stdio},
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::{Process, piped};
 use serde_json::Value;
 
 use super::cluster::Cluster;
@@ -78,39 +79,8 @@ impl Tool {
     }
 
     /// Begins something that takes a while.
-    pub fn begin(&self, args: &[&str]) -> Result<Background> {
-        let child = self.command(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        Ok(Background { child: Some(child), line: self.line(args) })
-    }
-
-    /// Waits for it, and fails if it does.
-    pub fn ended(&self, background: Background, what: &str) -> Result<String> {
-        background.ended(what)
-    }
-}
-
-/// A command that is under way.
-pub struct Background {
-    child: Option<Child>,
-    line: String,
-}
-
-impl Background {
-    fn ended(mut self, what: &str) -> Result<String> {
-        let child = self.child.take().context("it was begun")?;
-        let output = child.wait_with_output().with_context(|| self.line.clone())?;
-        let said = [&*output.stdout, &*output.stderr].map(String::from_utf8_lossy).concat();
-        ensure!(output.status.success(), "{what}: {} failed ({}):\n{said}", self.line, output.status);
-        Ok(said)
-    }
-}
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        if let Some(child) = &mut self.child {
-            let _gone = child.kill();
-            let _reaped = child.wait();
-        }
+    pub fn begin(&self, args: &[&str]) -> Result<Process> {
+        Ok(Process::start(piped(&mut self.command(args)))?)
     }
 }
 
@@ -141,14 +111,11 @@ impl Page {
         Ok(said)
     }
 
-    /// Begins a command; shown when it has ended.
-    pub fn begin(&mut self, tool: &Tool, args: &[&str]) -> Result<Background> {
-        tool.begin(args)
-    }
-    pub fn ended(&mut self, background: Background, what: &str) -> Result<String> {
-        let line = background.line.clone();
-        let said = background.ended(what)?;
-        self.show(&line, &said);
+    /// Waits for a command that was begun with these words, and shows it. It must succeed.
+    pub fn ended(&mut self, tool: &Tool, args: &[&str], mut begun: Process) -> Result<String> {
+        begun.finish()?;
+        let said = begun.output().concat();
+        self.show(&tool.line(args), &said);
         Ok(said)
     }
 

@@ -8,11 +8,12 @@ use std::{
     time::Instant,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
+use millet_process::{Process, said};
 use serde_json::Value;
 
 use super::{Line, Plan, on_all_cores};
-use crate::OTLP;
+use crate::{OTLP, cargo};
 
 /// Lines of a failed test's output that are shown.
 const SHOWN: usize = 40;
@@ -35,16 +36,11 @@ fn is_private(test: &str) -> bool {
 /// The test programs that may have properties of decoders. Built as the gate's tests are, so that nothing is
 /// built twice: other targets would mean other features of what they share.
 fn programs(root: &Path) -> Result<Vec<(String, PathBuf)>> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let args = ["test", "--workspace", OTLP, "--no-run", "--message-format", "json"];
-    let mut build = Command::new(cargo);
-    build.args(args).current_dir(root).stderr(Stdio::inherit());
-    let output = build.output().context("cannot run cargo test --no-run")?;
-    if !output.status.success() {
-        bail!("the tests do not build");
-    }
+    let built = Process::start(cargo::command(root).args(args).stdout(Stdio::piped()))?.finish();
+    let built = built.ok().context("the tests do not build")?;
     let mut found = Vec::new();
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
+    for line in built.lines() {
         let Ok(message) = serde_json::from_str::<Value>(line) else { continue };
         let (name, program) = (message["target"]["name"].as_str(), message["executable"].as_str());
         let is_lib =
@@ -59,9 +55,7 @@ fn programs(root: &Path) -> Result<Vec<(String, PathBuf)>> {
 }
 
 fn tests(program: &Path) -> Result<Vec<String>> {
-    let output = Command::new(program).args(["--list", "--format", "terse"]).output();
-    let output = output.with_context(|| format!("cannot run {}", program.display()))?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let text = said(Command::new(program).args(["--list", "--format", "terse"]))?;
     Ok(text.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
 }
 

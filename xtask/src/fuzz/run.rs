@@ -47,7 +47,7 @@ fn targets(home: &Path) -> Result<Vec<String>> {
 }
 
 fn build(home: &Path, asan: bool) -> Result<PathBuf> {
-    let host = host()?;
+    let host = crate::cargo::host()?;
     let mut flags = COVERAGE.to_owned();
     let mut cargo = if asan {
         flags += " -Zsanitizer=address";
@@ -56,7 +56,7 @@ fn build(home: &Path, asan: bool) -> Result<PathBuf> {
         rustup.args(["run", "nightly", "cargo"]).env_remove("RUSTUP_TOOLCHAIN").env_remove("CARGO");
         rustup
     } else {
-        Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+        crate::cargo::command(home)
     };
     // With a target named, what runs at build time is not instrumented.
     let out = home.join("target").join(if asan { "asan" } else { "plain" });
@@ -66,15 +66,6 @@ fn build(home: &Path, asan: bool) -> Result<PathBuf> {
         bail!("fuzz/ does not build");
     }
     Ok(out.join(host).join("debug").join("fuzz"))
-}
-
-fn host() -> Result<String> {
-    let rustc = Command::new("rustc").arg("-vV").output().context("cannot run rustc -vV")?;
-    let said = String::from_utf8_lossy(&rustc.stdout).into_owned();
-    said.lines()
-        .find_map(|line| line.strip_prefix("host: "))
-        .map(str::to_owned)
-        .context("rustc -vV names no host")
 }
 
 /// Runs one target. Its corpus stays, so that the next run goes on with it.

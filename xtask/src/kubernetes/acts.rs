@@ -5,12 +5,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::{
-    cluster::Cluster,
     load::{self, Report},
     machine::Machine,
     pages::Reader,
 };
-use crate::skew;
+use crate::{control_plane::Cluster, skew};
 
 /// Pods are ready by then, whatever has happened to them.
 const READY: Duration = Duration::from_secs(300);

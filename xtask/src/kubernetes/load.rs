@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 
-use super::cluster::Cluster;
+use crate::control_plane::Cluster;
 
 /// The name of the bots' pod.
 const BOTS: &str = "bots";

@@ -5,17 +5,18 @@ use std::{
     fs::File,
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::Process;
 
-use super::{
+use crate::{
     apart::tool,
-    cluster::{Cluster, LAN, MACHINES},
+    control_plane::{Cluster, LAN, MACHINES},
+    image,
 };
-use crate::image;
 
 /// What a machine runs beside the programs of the control plane.
 pub const PROGRAMS: [&str; 4] = ["kubelet", "kube-proxy", "coredns", "nsenter"];
@@ -48,7 +49,7 @@ impl Parts {
 
     /// Finds the kubelet, and sets the paths of the other parts.
     pub fn find(root: &Path) -> Result<Self> {
-        let kubelet = super::apart::program(root, "kubelet").context("no kubelet")?;
+        let kubelet = crate::apart::program(root, "kubelet").context("no kubelet")?;
         let programs = kubelet.parent().context("a program lies in a folder")?.to_owned();
         Ok(Self { base: root.join(BASE), archives: root.join(image::ARCHIVES), programs })
     }
@@ -60,7 +61,7 @@ const BASE: &str = "target/kubernetes/machine";
 /// A machine that runs.
 pub struct Machine {
     number: usize,
-    process: Child,
+    process: Process,
 }
 
 impl Machine {
@@ -93,7 +94,7 @@ impl Machine {
         command.env("N", number.to_string()).env("LAN", LAN).env("GROUP", group).env("DIR", &cluster.dir);
         command.env("BASE", &parts.base).env("ARCHIVES", &parts.archives).env("PROGRAMS", &parts.programs);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
-        Ok(Self { number, process: command.spawn().context("nsenter and unshare")? })
+        Ok(Self { number, process: Process::start(&mut command)? })
     }
 
     /// As the cluster calls it.
@@ -104,8 +105,7 @@ impl Machine {
     /// As if the power went: nothing on it is told.
     pub fn kill(mut self) -> Result<()> {
         // With `unshare` ends the first process of the machine, and with that all others.
-        self.process.kill()?;
-        self.process.wait()?;
+        self.process.kill();
         tool("ip", &["link", "delete", &format!("n{}", self.number)])
     }
 }

@@ -3,8 +3,6 @@
 //! (`load`).
 
 mod acts;
-pub mod apart;
-pub mod cluster;
 mod load;
 mod machine;
 mod pages;
@@ -13,10 +11,8 @@ use std::{path::Path, time::Instant};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::{chart, image, skew};
+use crate::{apart::Rights, cargo, chart, control_plane::Cluster, image, skew};
 use acts::{ACTS, Stage};
-use apart::Rights;
-use cluster::Cluster;
 use machine::Machine;
 use pages::Reader;
 
@@ -46,19 +42,19 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     if !is_known {
         bail!("usage:\n{USAGE}");
     }
-    let programs = [&cluster::PROGRAMS[..], &machine::PROGRAMS, &image::TOOLS].concat();
-    if let Some(lacks) = apart::missing(root, Rights::Root, &programs) {
-        return Ok(apart::skipped("kubernetes", &lacks));
+    let programs = [&crate::control_plane::PROGRAMS[..], &machine::PROGRAMS, &image::TOOLS].concat();
+    if let Some(lacks) = crate::apart::missing(root, Rights::Root, &programs) {
+        return Ok(crate::apart::skipped("kubernetes", &lacks));
     }
     let published = if options == ["--published"] { Some(skew::published(root)?) } else { None };
-    image::make(root, &chart::build(root)?, published.as_deref())?;
+    image::make(root, &cargo::programs(root)?, published.as_deref())?;
     machine::Parts::prepare(root)?;
-    apart::run(root, &[&["kubernetes"], options].concat())
+    crate::apart::run(root, &[&["kubernetes"], options].concat())
 }
 
 /// What runs apart from the machine.
 pub fn inside(root: &Path, words: &[&str]) -> Result<bool> {
-    let dir = apart::furnish()?;
+    let dir = crate::apart::furnish()?;
     match words {
         ["chart"] => chart::server::run(root, &dir),
         ["kubernetes", options @ ..] => play(root, &dir, options),
@@ -77,7 +73,7 @@ fn play(root: &Path, dir: &Path, options: &[&str]) -> Result<bool> {
     cluster.kubectl(&["label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted"])?;
     line("cluster", start, "ok", &format!("{MACHINES} machines, DNS that remembers for 30 s"));
 
-    let reader = Reader::new(&cluster, root, &chart::programs(root))?;
+    let reader = Reader::new(&cluster, root, &cargo::target(root).join("debug"))?;
     let mut stage = Stage { cluster: &cluster, reader, machines, loads: 0 };
     let mut passed = true;
     for (name, is_quick, act) in ACTS {

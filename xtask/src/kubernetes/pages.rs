@@ -6,8 +6,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use millet_process::said;
 
-use super::cluster::{Cluster, said};
+use crate::{control_plane::Cluster, markdown::blocks};
 
 /// The reader's folder.
 pub struct Reader<'a> {
@@ -84,7 +85,7 @@ impl<'a> Reader<'a> {
     pub fn runs(&self, commands: &str) -> Result<String> {
         let mut shell = self.cluster.command("bash");
         shell.args(["-euxo", "pipefail", "-c", commands]).current_dir(&self.dir).env("PATH", &self.path);
-        said(&mut shell)
+        Ok(said(&mut shell)?)
     }
 
     /// Lets the reader type; returns when he has left.
@@ -96,36 +97,5 @@ impl<'a> Reader<'a> {
 
     fn page(&self, page: &str) -> Result<String> {
         fs::read_to_string(self.root.join(page)).with_context(|| page.to_owned())
-    }
-}
-
-/// Fenced blocks of a language, also indented ones.
-fn blocks(text: &str, language: &str) -> impl Iterator<Item = String> {
-    let mut found = Vec::new();
-    let mut open: Option<(usize, Vec<&str>)> = None;
-    for line in text.lines() {
-        let indent = line.len() - line.trim_start().len();
-        match &mut open {
-            None if line.trim() == format!("```{language}") => open = Some((indent, Vec::new())),
-            Some((_, lines)) if line.trim() == "```" => {
-                found.push(lines.join("\n") + "\n");
-                open = None;
-            }
-            Some((indent, lines)) => lines.push(line.get(*indent..).unwrap_or_default()),
-            None => {}
-        }
-    }
-    found.into_iter()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn blocks_lose_their_indentation_and_others_are_passed_over() {
-        let text = "a\n```sh\none\n\ntwo\n```\n```yaml\nx: 1\n```\n1. b\n\n   ```sh\n   three \\\n     four\n   ```\n";
-        let found: Vec<String> = blocks(text, "sh").collect();
-        assert_eq!(found, ["one\n\ntwo\n", "three \\\n  four\n"]);
     }
 }

@@ -2,21 +2,18 @@
 
 use std::{
     collections::BTreeSet,
-    io::Read as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::mpsc,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
+use millet_process::{Process, said};
 
 use super::weave::{REACHED, SWITCH};
 
 /// A test hangs if it takes ten times as long as without a change, and this much more.
 const SPARE: Duration = Duration::from_secs(3);
-/// Of what one test prints.
-const MOST_BYTES: u64 = 16 << 20;
 
 /// The tests of one crate.
 pub struct Suite {
@@ -46,9 +43,8 @@ impl Suite {
     pub fn survey(programs: &[PathBuf], folder: &Path, scratch: &Path, slow: Duration) -> Result<Self> {
         let mut suite = Self { folder: folder.into(), scratch: scratch.into(), tests: Vec::new() };
         for program in programs {
-            let list = Command::new(program).arg("--list").output().context("a list of tests")?;
-            for name in String::from_utf8(list.stdout)?.lines().filter_map(|line| line.strip_suffix(": test"))
-            {
+            let list = said(Command::new(program).arg("--list"))?;
+            for name in list.lines().filter_map(|line| line.strip_suffix(": test")) {
                 let test = Test { program: program.clone(), name: name.into(), ..Test::default() };
                 let start = Instant::now();
                 match suite.run(&test, None, slow)? {
@@ -87,29 +83,17 @@ impl Suite {
     }
 
     fn run(&self, test: &Test, switch: Option<usize>, limit: Duration) -> Result<Ran> {
-        let mut child = Command::new(&test.program)
+        let mut command = Command::new(&test.program);
+        command
             .args(["--exact", &test.name, "--nocapture"])
             .current_dir(&self.folder)
             .envs(switch.map(|n| (SWITCH, n.to_string())))
             .envs([("PROPTEST_RNG_SEED", "1"), ("PROPTEST_MAX_SHRINK_ITERS", "0"), ("RUST_BACKTRACE", "0")])
             .env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1")
-            .env("TMPDIR", &self.scratch)
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .with_context(|| test.program.display().to_string())?;
-        let (pipe, (tell, told)) = (child.stderr.take().context("no pipe")?, mpsc::sync_channel(1));
-        // The pipe ends with the process.
-        std::thread::spawn(move || {
-            let mut said = Vec::new();
-            let _as_far_as_it_goes = pipe.take(MOST_BYTES).read_to_end(&mut said);
-            tell.send(String::from_utf8_lossy(&said).into_owned())
-        });
-        let Ok(said) = told.recv_timeout(limit) else {
-            child.kill()?;
-            child.wait()?;
-            return Ok(Ran::TooLong);
-        };
-        Ok(if child.wait()?.success() { Ran::Passed(said) } else { Ran::Failed(said) })
+            .env("TMPDIR", &self.scratch);
+        let mut process = Process::start(command.stdout(Stdio::null()).stderr(Stdio::piped()))?;
+        let Some(ended) = process.wait(limit) else { return Ok(Ran::TooLong) };
+        let [_, said] = process.output();
+        Ok(if ended.success() { Ran::Passed(said) } else { Ran::Failed(said) })
     }
 }

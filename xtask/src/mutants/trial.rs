@@ -10,6 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use millet_process::said;
 
 use super::{
     suite::Suite,
@@ -38,7 +39,7 @@ impl<'a> Workspace<'a> {
     pub fn of(root: &'a Path, tree: PathBuf) -> Result<Self> {
         let copy = Self { root, tree };
         let files =
-            super::output(Command::new("git").args(["ls-files", "-coz", "--exclude-standard"]), root)?;
+            said(Command::new("git").args(["ls-files", "-coz", "--exclude-standard"]).current_dir(root))?;
         files.split('\0').filter(|file| root.join(file).is_file()).try_for_each(|file| copy.restore(file))?;
         // Cargo would find a test that has been deleted since.
         let list = copy.tree.join("copied");

@@ -4,13 +4,14 @@ use std::{
     collections::BTreeSet,
     ops::Range,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
     sync::mpsc,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
-use millet_oracle::{Invariant, Grade, Verdict};
+use anyhow::{Context, Result, bail, ensure};
+use millet_oracle::{Grade, Invariant, Verdict};
+use millet_process::{Process, piped};
 use serde::{Deserialize, Serialize};
 
 use super::SEED_LIMIT;
@@ -256,32 +257,18 @@ impl Campaign {
     }
 
     fn outcome(&self, seed: u64, peak_kb: &mut u64) -> Result<Outcome> {
-        let mut child = Command::new(&self.binary)
-            .args(self.args(seed))
-            .envs(self.off.iter().map(|rule| ("MILLET_RULE_OFF", rule)))
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
-        // Read while it runs: a full pipe would stop it.
-        let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
-        let reading = std::thread::spawn(move || read(out.as_mut()));
-        let complaints = std::thread::spawn(move || read(err.as_mut()));
-        let status = format!("/proc/{}/status", child.id());
-        let start = Instant::now();
+        let mut command = Command::new(&self.binary);
+        command.args(self.args(seed)).envs(self.off.iter().map(|rule| ("MILLET_RULE_OFF", rule)));
+        let mut process = Process::start(piped(&mut command))?;
+        let (status, start) = (format!("/proc/{}/status", process.pid()), Instant::now());
         let ended = loop {
-            if let Some(ended) = child.try_wait()? {
+            if let Some(ended) = process.wait(LOOK) {
                 break ended;
             }
-            if start.elapsed() > SEED_LIMIT {
-                child.kill()?;
-                child.wait()?;
-                bail!("it did not end within {SEED_LIMIT:?} of wall time");
-            }
+            ensure!(start.elapsed() < SEED_LIMIT, "it did not end within {SEED_LIMIT:?} of wall time");
             *peak_kb = (*peak_kb).max(peak(&status));
-            std::thread::sleep(LOOK);
         };
-        let text = reading.join().unwrap_or_default();
-        let complaints = complaints.join().unwrap_or_default();
+        let [text, complaints] = process.output();
         let last = text.lines().last().unwrap_or_default();
         serde_json::from_str(last).with_context(|| format!("it ended with {ended}: {}", complaints.trim()))
     }
@@ -309,15 +296,6 @@ impl Campaign {
             println!("    {fault}");
         }
     }
-}
-
-fn read(from: Option<&mut impl std::io::Read>) -> String {
-    let mut text = Vec::new();
-    if let Some(from) = from {
-        // What came before an error is all there is.
-        let _ = from.read_to_end(&mut text);
-    }
-    String::from_utf8_lossy(&text).into_owned()
 }
 
 /// The most memory that a process has had, in KB; 0 where the system does not say.

@@ -14,7 +14,9 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use millet_process::Process;
 
+use crate::cargo;
 use tree::Tree;
 
 /// How it is called.
@@ -33,8 +35,6 @@ const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
 const AS_TESTS: [&str; 4] = ["--workspace", "--test", "names", crate::OTLP];
 /// A build that refuses a directory has said so by then.
 const REFUSED: Duration = Duration::from_secs(20);
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(50);
 
 /// Upgrades, then goes back; true if no call failed, nothing was lost or doubled, and going back was refused.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
@@ -44,7 +44,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         _ => bail!("usage:\n{USAGE}"),
     };
     let commit = tree::commit(root, rev)?;
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
+    let target = cargo::target(root);
     let dir = target.join("skew");
     fs::create_dir_all(&dir).context("a folder for the earlier build")?;
     let start = Instant::now();
@@ -88,7 +88,7 @@ fn earlier(root: &Path, target: &Path, dir: &Path, commit: &str) -> Result<PathB
 
 /// The programs of the build that was published last.
 pub fn published(root: &Path) -> Result<PathBuf> {
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
+    let target = cargo::target(root);
     let dir = target.join("skew");
     fs::create_dir_all(&dir).context("a folder for the earlier build")?;
     earlier(root, &target, &dir, &tree::commit(root, PREVIOUS.trim())?)
@@ -102,11 +102,8 @@ pub fn published_chart(root: &Path, dir: &Path) -> Result<PathBuf> {
 
 /// Builds the programs as the tests are built, in the same target directory: the two builds share their dependencies.
 fn build(tree: &Path, target: &Path, to: &Path) -> Result<()> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
-    command.args(["build", "--quiet"]).args(PROGRAMS.iter().flat_map(|name| ["--bin", name])).args(AS_TESTS);
-    let built = command.current_dir(tree).env("CARGO_TARGET_DIR", target).status();
-    ensure!(built.context("cannot run cargo build")?.success(), "{} does not build", tree.display());
+    let built = cargo::build(cargo::command(tree).env("CARGO_TARGET_DIR", target), &PROGRAMS, &AS_TESTS);
+    built.with_context(|| tree.display().to_string())?;
     // The next build takes its place.
     let new = to.with_extension("new");
     fs::create_dir_all(&new)?;
@@ -144,25 +141,10 @@ fn go_back(root: &Path, commit: &str, old: &Path, data: &Path) -> Result<String>
 fn refusal(old: &Path, dir: &Path, log: &Path) -> Result<String> {
     let said = File::create(log)?;
     let any = "127.0.0.1:0";
-    let mut node = Command::new(old)
-        .args(["node", "--name", "back", "--peer", any, "--api", any, "--members", any, "--dir"])
-        .arg(dir)
-        .stdin(Stdio::null())
-        .stdout(said.try_clone()?)
-        .stderr(said)
-        .spawn()
-        .context("the earlier build")?;
-    let start = Instant::now();
-    let ended = loop {
-        match node.try_wait()? {
-            None if start.elapsed() < REFUSED => std::thread::sleep(LOOK),
-            ended => break ended,
-        }
-    };
-    if ended.is_none() {
-        node.kill()?;
-        node.wait()?;
-    }
+    let mut node = Command::new(old);
+    node.args(["node", "--name", "back", "--peer", any, "--api", any, "--members", any, "--dir"]).arg(dir);
+    let ended =
+        Process::start(node.stdin(Stdio::null()).stdout(said.try_clone()?).stderr(said))?.wait(REFUSED);
     let said = fs::read_to_string(log)?;
     ensure!(ended.is_some_and(|s| !s.success()), "the earlier build has taken {}:\n{said}", dir.display());
     Ok(said)

@@ -5,13 +5,11 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use millet_process::said;
 
 fn git(root: &Path, args: &[&str]) -> Result<String> {
-    let output = Command::new("git").args(args).current_dir(root).output().context("git is needed")?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "git {}: {}", args.join(" "), said.trim());
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    Ok(said(Command::new("git").args(args).current_dir(root))?.trim().to_owned())
 }
 
 /// A revision's commit, in short.
@@ -40,9 +38,7 @@ pub fn unpack(root: &Path, rev: &str, folder: &str, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;
     let archive = to.join("archive.tar");
     git(root, &["archive", "--output", &archive.to_string_lossy(), rev, folder])?;
-    let tar =
-        Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(to).status().context("tar is needed")?;
-    ensure!(tar.success(), "{} cannot be unpacked", archive.display());
+    said(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(to))?;
     Ok(std::fs::remove_file(archive)?)
 }
 

@@ -1,12 +1,9 @@
 //! Shape and habits of single files: module docs, length, forbidden marks, and what must not be
 //! written down (this machine's folders, papers from elsewhere).
 
-use std::collections::BTreeSet;
-
 use super::{
     Finding, Tree,
-    seams::within,
-    source::{Source, is_test_path, test_modules},
+    source::{Source, is_test_path, test_files, within},
 };
 
 /// Longer files are two files.
@@ -49,14 +46,6 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     found
-}
-
-/// Files that are test code because a `#[cfg(test)] mod …;` names them.
-pub fn test_files(tree: &Tree) -> BTreeSet<String> {
-    tree.iter()
-        .filter(|(path, _)| path.ends_with(".rs"))
-        .flat_map(|(path, text)| test_modules(path, text))
-        .collect()
 }
 
 /// Folders of files that tests read: wrong programs and expected output, kept as they are.

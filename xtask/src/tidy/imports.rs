@@ -50,7 +50,8 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
     ("millet", &[INSIDE]),
     ("millet-lite", &[INSIDE]),
     ("millet-ctl", &[&["millet-core", "millet-proto", "millet-client", "millet-stub-gen"]]),
-    ("millet-testkit", &[INSIDE, &["millet"]]),
+    ("millet-process", &[]),
+    ("millet-testkit", &[INSIDE, &["millet", "millet-process"]]),
     ("millet-oracle", &[]),
     ("millet-workload", &[INSIDE, &["millet", "millet-oracle"]]),
     ("millet-model", &[INSIDE, &["millet", "millet-testkit"]]),
@@ -75,7 +76,7 @@ const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
             "millet-testkit",
         ]],
     ),
-    ("xtask", &[&["millet-oracle"]]),
+    ("xtask", &[&["millet-oracle", "millet-process"]]),
 ];
 
 /// Package → outside crates it must never know, and why.

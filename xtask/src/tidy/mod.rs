@@ -13,10 +13,13 @@ mod shown;
 mod source;
 mod supply;
 
-use std::{collections::BTreeMap, fmt, fs, path::Path, process::Command};
+use std::{collections::BTreeMap, fmt, fs, path::Path};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
+use millet_process::said;
 use serde_json::Value;
+
+use crate::cargo;
 
 /// A breach of a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -117,18 +120,8 @@ fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
 
 /// What cargo knows of every package that is built here.
 pub fn metadata(root: &Path) -> Result<Value> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let rustc = Command::new("rustc").arg("-vV").output().context("cannot run rustc -vV")?;
-    let said = String::from_utf8_lossy(&rustc.stdout).into_owned();
-    let host =
-        said.lines().find_map(|line| line.strip_prefix("host: ")).context("rustc -vV names no host")?;
-    let args = ["metadata", "--format-version", "1", "--locked", "--filter-platform", host];
-    let output =
-        Command::new(cargo).args(args).current_dir(root).output().context("cannot run cargo metadata")?;
-    if !output.status.success() {
-        bail!("cargo metadata failed: {}", String::from_utf8_lossy(&output.stderr).trim());
-    }
-    serde_json::from_slice(&output.stdout).context("cargo metadata is not JSON")
+    let args = ["metadata", "--format-version", "1", "--locked", "--filter-platform", &cargo::host()?];
+    serde_json::from_str(&said(cargo::command(root).args(args))?).context("cargo metadata is not JSON")
 }
 
 #[cfg(test)]

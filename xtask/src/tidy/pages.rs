@@ -115,11 +115,10 @@ fn setting(line: &str) -> Option<(String, String)> {
 fn readme(tree: &Tree) -> Vec<Finding> {
     let text = |path| tree.get(path).map_or("", String::as_str);
     let strays = |&(page, sample): &(&'static str, &'static str)| {
-        let blocks = text(page).split("```rust\n").skip(1).filter_map(|rest| rest.split("\n```").next());
         let has = move |block: &str| {
             tree.iter().any(|(path, code)| path.starts_with(sample) && code.contains(block))
         };
-        blocks
+        crate::markdown::blocks(text(page), "rust")
             .filter(move |block| !has(block.trim_end()))
             .map(move |_| Finding::new(page, format!("shows code that is not in {sample} word for word")))
     };

@@ -3,8 +3,7 @@
 
 use super::{
     Finding, Tree,
-    seams::within,
-    source::{Source, is_test_path},
+    source::{Source, is_test_path, within},
 };
 
 /// The page of promises and rules.

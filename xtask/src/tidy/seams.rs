@@ -1,7 +1,10 @@
 //! The World seam and the two libraries that may be named in few places: what keeps production and
 //! simulation the same assembly, and openraft and tonic replaceable.
 
-use super::{Finding, Tree, source::Source};
+use super::{
+    Finding, Tree,
+    source::{Source, within},
+};
 
 /// Folders that run inside the World.
 const INSIDE: &[&str] = &[
@@ -84,7 +87,7 @@ const NAMED: &[Named] = &[
 
 /// Checks every Rust file outside its tests.
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let tests = super::hygiene::test_files(tree);
+    let tests = super::source::test_files(tree);
     let mut found = Vec::new();
     for (path, text) in tree.iter().filter(|(path, _)| path.ends_with(".rs")) {
         let source = Source::read(path, text, tests.contains(path));
@@ -126,11 +129,6 @@ fn libraries(source: &Source, found: &mut Vec<Finding>) {
             }
         }
     }
-}
-
-/// Whether `path` is `place`, in folder `place`, or the file `place.rs`.
-pub fn within(path: &str, place: &str) -> bool {
-    path.strip_prefix(place).is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || rest == ".rs")
 }
 
 /// Whether `name` stands in the code with no letter directly around it: `openraft::Raft` names

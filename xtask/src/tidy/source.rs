@@ -1,6 +1,10 @@
 //! Reads Rust text as far as the rules need it: which characters are code (not comment, not string),
 //! and which lines are test code. A lexer, not a parser.
 
+use std::collections::BTreeSet;
+
+use super::Tree;
+
 /// One file, seen line by line.
 pub struct Source<'a> {
     /// Path from the workspace root, with `/`.
@@ -197,6 +201,19 @@ fn char_end(chars: &[char], at: usize) -> usize {
         (Some(_), Some('\'')) => at + 3,
         _ => at,
     }
+}
+
+/// Whether `path` is `place`, in folder `place`, or the file `place.rs`.
+pub fn within(path: &str, place: &str) -> bool {
+    path.strip_prefix(place).is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || rest == ".rs")
+}
+
+/// Files that are test code because a `#[cfg(test)] mod …;` names them.
+pub fn test_files(tree: &Tree) -> BTreeSet<String> {
+    tree.iter()
+        .filter(|(path, _)| path.ends_with(".rs"))
+        .flat_map(|(path, text)| test_modules(path, text))
+        .collect()
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! After kills, power cuts and damage: an engine is a cache of log and snapshot (R19).
 
+use millet_testkit::process::Process;
+
 use super::*;
 
 fn sled(dir: &Path) -> Arc<dyn Engine> {
@@ -183,20 +185,17 @@ fn r19_engines_survive_kill_9() {
     for kind in ["sled", "redb"] {
         let temp = tempfile::tempdir().unwrap();
         for round in 1..=3 {
-            let mut child = Command::new(std::env::current_exe().unwrap())
+            let mut command = Command::new(std::env::current_exe().unwrap());
+            command
                 .args(["--exact", "recovery::child_that_writes_until_it_is_killed", "--nocapture"])
                 .env("MILLET_TEST_ENGINE", kind)
                 .env("MILLET_TEST_DIR", temp.path())
-                .stdout(Stdio::piped())
-                .spawn()
-                .unwrap();
-            let out = BufReader::new(child.stdout.take().unwrap());
-            let reached = out
+                .stdout(Stdio::piped());
+            let mut child = Process::start(&mut command).unwrap();
+            let reached = child
                 .lines()
-                .map_while(Result::ok)
                 .find(|line| line.starts_with("applied") && line[8..].parse::<u64>().unwrap() >= round * 25);
-            child.kill().unwrap();
-            child.wait().unwrap();
+            child.kill();
             assert!(reached.is_some(), "{kind}: the child wrote");
             let engine = engine::open(kind.parse().unwrap(), real(), temp.path(), CACHE).unwrap();
             let mut group = StateGroup::open(engine).unwrap();

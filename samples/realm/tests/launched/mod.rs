@@ -1,14 +1,12 @@
 //! Processes for tests of the launcher: a node with the metadata, and one under a launcher. Everything that
 //! is started here is ended here.
 
-use std::{
-    io::{BufRead, BufReader, Read},
-    os::fd::OwnedFd,
-    process::{Child, Command, Stdio},
-    sync::{Arc, Mutex},
-};
+use std::{os::fd::OwnedFd, process::Command};
 
-use millet_testkit::until;
+use millet_testkit::{
+    process::{self, piped},
+    until,
+};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tempfile::TempDir;
 
@@ -51,25 +49,13 @@ impl Drop for Killed {
 }
 
 /// A process and what it and its children have said.
-pub struct Process {
-    child: Child,
-    said: Arc<Mutex<Vec<String>>>,
-}
+pub struct Process(process::Process);
 
 impl Process {
     pub fn start(program: &str, args: &[String]) -> Self {
-        let mut child = Command::new(program)
-            .args(args)
-            .env("RUST_LOG", "info,openraft=error")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("the program starts");
-        let said = Arc::<Mutex<Vec<String>>>::default();
-        listen(child.stdout.take().expect("piped"), said.clone());
-        listen(child.stderr.take().expect("piped"), said.clone());
-        Self { child, said }
+        let mut command = Command::new(program);
+        command.args(args).env("RUST_LOG", "info,openraft=error");
+        Self(process::Process::start(piped(&mut command)).expect("the program starts"))
     }
 
     /// The arguments to launch a command, this program's own name first.
@@ -83,7 +69,7 @@ impl Process {
     }
 
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.0.pid()
     }
 
     /// Its only child.
@@ -94,17 +80,16 @@ impl Process {
     }
 
     pub fn has_ended(&mut self) -> bool {
-        self.child.try_wait().expect("is ours").is_some()
+        self.0.ended().is_some()
     }
 
     /// Its exit code, once it has ended.
     pub fn code(&mut self) -> i32 {
-        until("the process has ended", || self.has_ended(), LIMIT);
-        self.child.wait().expect("is ours").code().expect("a launcher always exits")
+        self.0.wait(LIMIT).expect("the process has ended").code().expect("a launcher always exits")
     }
 
     fn lines(&self, with: &str) -> Vec<String> {
-        self.said.lock().expect("whole").iter().filter(|l| l.contains(with)).cloned().collect()
+        self.0.printed().concat().lines().filter(|l| l.contains(with)).map(str::to_owned).collect()
     }
 
     pub fn has_said(&self, what: &str) -> bool {
@@ -133,21 +118,11 @@ impl Process {
 
 const FIGURES: &str = r#""line":"stats""#;
 
-fn listen(out: impl Read + Send + 'static, said: Arc<Mutex<Vec<String>>>) {
-    std::thread::spawn(move || {
-        for line in BufReader::new(out).lines().map_while(Result::ok) {
-            said.lock().expect("whole").push(line);
-        }
-    });
-}
-
 impl Drop for Process {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("a process said:\n{}\n", self.said.lock().expect("whole").join("\n"));
+            eprintln!("a process said:\n{}\n", self.0.printed().concat());
         }
-        drop(self.child.kill());
-        drop(self.child.wait());
     }
 }
 

@@ -2,21 +2,21 @@
 #![allow(dead_code, reason = "every test file uses its part")]
 
 use std::{
-    io::{BufRead, BufReader},
     net::TcpListener,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
 use millet::client::Client;
+use millet_testkit::process::Process;
 
 pub const NODES: usize = 3;
 pub const LIMIT: Duration = Duration::from_secs(60);
 pub const CALL: Duration = Duration::from_secs(10);
 
 /// Node processes; killed when dropped.
-pub struct Nodes(pub Vec<Child>);
+pub struct Nodes(pub Vec<Process>);
 
 impl Nodes {
     /// Starts all of them and waits until each is ready.
@@ -36,26 +36,13 @@ impl Nodes {
         let start = |i: usize| {
             let mut node = Command::new(env!("CARGO_BIN_EXE_realm"));
             set(i, node.arg("node").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()));
-            node.spawn().expect("the program starts")
+            Process::start(&mut node).expect("the program starts")
         };
         let mut nodes = Self((0..NODES).map(start).collect());
         for child in &mut nodes.0 {
-            let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
-            assert!(
-                lines.any(|l| l.is_ok_and(|l| l.contains("\"ready\""))),
-                "a node ended before it was ready"
-            );
-            // The rest is read, so that the node never waits for us.
-            std::thread::spawn(move || lines.for_each(drop));
+            assert!(child.lines().any(|l| l.contains("\"ready\"")), "a node ended before it was ready");
         }
         nodes
-    }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        self.0.iter_mut().for_each(|c| drop(c.kill()));
-        self.0.iter_mut().for_each(|c| drop(c.wait()));
     }
 }
 

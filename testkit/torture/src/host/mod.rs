@@ -15,23 +15,18 @@ pub mod shim;
 
 use std::{
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use millet_testkit::process::said;
 
 /// Something a fault needs: there, or what is missing.
 pub type Need<T> = Result<T, String>;
 
 /// Runs a tool to its end; an error has its words.
 pub fn tool(name: &str, args: &[&str]) -> Result<()> {
-    let out = Command::new(name)
-        .args(args)
-        .stdin(Stdio::null())
-        .output()
-        .with_context(|| format!("running {name}"))?;
-    let said = String::from_utf8_lossy(&out.stderr);
-    ensure!(out.status.success(), "{name} {}: {} ({})", args.join(" "), said.trim(), out.status);
+    said(Command::new(name).args(args))?;
     Ok(())
 }
 

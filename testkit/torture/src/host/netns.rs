@@ -1,9 +1,10 @@
 //! A network namespace per node, joined to the driver's by a veth pair. Every other node has an address
 //! of its own on the driver's end, so that a packet filter in the namespace can tell links apart.
 
-use std::{io::Write, net::Ipv4Addr, process::Stdio};
+use std::net::Ipv4Addr;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use millet_testkit::process::fed;
 
 use super::tool;
 
@@ -97,17 +98,9 @@ fn packets(listing: &str) -> u64 {
 }
 
 fn nft(node: usize, rules: &str) -> Result<()> {
-    let mut child = std::process::Command::new("nsenter")
-        .args([&format!("--net={NAMES}/{}", name(node)), "nft", "-f", "-"])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .context("running nft")?;
-    let mut input = child.stdin.take().context("its input is piped")?;
-    input.write_all(rules.as_bytes())?;
-    drop(input);
-    let out = child.wait_with_output()?;
-    ensure!(out.status.success(), "nft: {}\n{rules}", String::from_utf8_lossy(&out.stderr));
+    let mut nft = std::process::Command::new("nsenter");
+    nft.args([&format!("--net={NAMES}/{}", name(node)), "nft", "-f", "-"]);
+    fed(&mut nft, rules).with_context(|| rules.to_owned())?;
     Ok(())
 }
 

@@ -4,16 +4,17 @@
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     sync::{Mutex, MutexGuard, PoisonError},
     thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
+use millet_process::{Process, fed, said};
 use serde_json::Value;
 
-use super::apart::tool;
+use crate::apart::tool;
 
 /// The programs that make a control plane, and those that use it.
 pub const PROGRAMS: [&str; 8] = [
@@ -40,7 +41,7 @@ pub struct Cluster {
     /// Logs, settings and data of everything; gone with the place.
     pub dir: PathBuf,
     root: PathBuf,
-    processes: Mutex<Vec<(&'static str, Child)>>,
+    processes: Mutex<Vec<(&'static str, Process)>>,
 }
 
 impl Cluster {
@@ -144,12 +145,12 @@ impl Cluster {
         let log = File::create(self.dir.join(format!("{name}.log")))?;
         let mut command = Command::new(name);
         command.args(arguments).current_dir(&self.dir).stdin(Stdio::null());
-        let child = command.stdout(log.try_clone()?).stderr(log).spawn().with_context(|| name.to_owned())?;
+        let child = Process::start(command.stdout(log.try_clone()?).stderr(log))?;
         self.running().push((name, child));
         Ok(())
     }
 
-    fn running(&self) -> MutexGuard<'_, Vec<(&'static str, Child)>> {
+    fn running(&self) -> MutexGuard<'_, Vec<(&'static str, Process)>> {
         self.processes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -158,7 +159,7 @@ impl Cluster {
         let start = Instant::now();
         while !is_so()? {
             for (name, process) in self.running().iter_mut() {
-                ensure!(process.try_wait()?.is_none(), "{name} has ended");
+                ensure!(process.ended().is_none(), "{name} has ended");
             }
             ensure!(start.elapsed() < limit, "still waiting for {what} after {} s", limit.as_secs());
             thread::sleep(LOOK);
@@ -185,7 +186,7 @@ impl Cluster {
 
     /// What `kubectl` prints.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        said(self.command("kubectl").args(arguments))
+        Ok(said(self.command("kubectl").args(arguments))?)
     }
 
     /// An object, or a list of them.
@@ -198,34 +199,6 @@ impl Cluster {
     pub fn apply(&self, namespace: &str, yaml: &str) -> Result<()> {
         let mut command = self.command("kubectl");
         command.args(["-n", namespace, "apply", "--server-side", "--warnings-as-errors", "-f", "-"]);
-        fed(&mut command, yaml).map(drop)
+        Ok(fed(&mut command, yaml).map(drop)?)
     }
-}
-
-/// What a command prints; if it fails, what it complains of.
-pub fn said(command: &mut Command) -> Result<String> {
-    let output =
-        command.stdin(Stdio::null()).output().with_context(|| format!("{:?}", command.get_program()))?;
-    finished(command, &output)
-}
-
-/// The same for a command that reads.
-pub fn fed(command: &mut Command, text: &str) -> Result<String> {
-    use std::io::Write as _;
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().with_context(|| format!("{:?}", command.get_program()))?;
-    child.stdin.take().context("is piped")?.write_all(text.as_bytes())?;
-    let output = child.wait_with_output()?;
-    finished(command, &output)
-}
-
-/// What a command printed, once it has ended.
-pub fn finished(command: &Command, output: &std::process::Output) -> Result<String> {
-    let [out, err] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text).into_owned());
-    if !output.status.success() {
-        let words: Vec<_> = command.get_args().map(|word| word.to_string_lossy().into_owned()).collect();
-        let name = command.get_program().to_string_lossy().into_owned();
-        bail!("{name} {}: {}", words.join(" "), [out.trim(), err.trim()].join("\n").trim());
-    }
-    Ok(out)
 }

@@ -4,10 +4,11 @@
 use std::{
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 use anyhow::{Context, Result, ensure};
+use millet_process::Process;
 
 /// The first word of what runs inside.
 pub const INSIDE: &str = "inside";
@@ -85,7 +86,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     let mut broom = Command::new("sh");
     // Not of our group of processes, to which Ctrl-C goes.
     broom.args(["-c", BROOM, &group]).stdin(Stdio::piped()).process_group(0);
-    let mut broom: Child = broom.spawn().context("sh")?;
+    let mut broom = Process::start(&mut broom)?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = [root.join(PROGRAMS)].into_iter().chain(std::env::split_paths(&path));
     let words_apart = unshare();
@@ -99,8 +100,7 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
         .current_dir(root)
         .status()
         .context("setpriv and unshare are needed")?;
-    drop(broom.stdin.take());
-    broom.wait().context("removing groups of processes")?;
+    broom.finish().context("removing groups of processes")?;
     Ok(status.success())
 }
 
