@@ -30,7 +30,7 @@ pub const USAGE: &str =
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 15] = [
     ("millet-core", "core/src/epoch.rs"),
     ("millet-core", "core/src/session.rs"),
     ("millet-directory", "directory/src/claims.rs"),
@@ -40,8 +40,11 @@ const FILES: [(&str, &str); 12] = [
     ("millet-directory", "directory/src/snowflake.rs"),
     ("millet-directory", "directory/src/view.rs"),
     ("millet-store", "raft-meta/store/src/machine/*.rs"),
+    ("millet-store", "raft-meta/store/src/meta_group.rs"),
     ("millet-store", "raft-meta/store/src/state/*.rs"),
     ("millet-runtime", "runtime/src/activation/fence.rs"),
+    ("millet-runtime", "runtime/src/checks.rs"),
+    ("millet-runtime", "runtime/src/state/loading.rs"),
     ("millet-runtime", "runtime/src/state/saving.rs"),
 ];
 

@@ -8,7 +8,7 @@ use std::{
 
 use millet_core::{BootTime, SessionId, SessionLease};
 
-/// Whether outputs may leave, as `runtime::fence` tells it.
+/// Whether outputs may leave, as `runtime::checks` tells it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum LeaseStatus {
     /// Outputs may leave.
@@ -34,7 +34,7 @@ impl Holder {
         &self.0
     }
 
-    /// As `Activation::standing_at` computes it from the session an activation was born under.
+    /// As the runtime's `LeaseStatus::of` computes it from the session that holds an activation's lease.
     pub fn status(&self, now: BootTime) -> LeaseStatus {
         if self.0.is_dead() {
             LeaseStatus::Ended

@@ -156,7 +156,7 @@ impl Node {
         if is_current && !self.frozen { BootTime(0) } else { holder.lease().valid_until() }
     }
 
-    /// The entry and exit check of `runtime::fence`: the activation's own session, a fresh clock read (R12).
+    /// The entry and exit check of `runtime::checks`: the activation's own session, a fresh clock read (R12).
     pub fn status(&self, act: &Activation) -> LeaseStatus {
         if off(Rule::R12) && self.is_valid() {
             return LeaseStatus::Valid;
