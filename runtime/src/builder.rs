@@ -1,4 +1,4 @@
-//! Puts a runtime together: which grains it hosts, what they may use.
+//! Builds a runtime from the grain types it hosts and the resources and stores they may use.
 
 use std::{
     any::{Any, TypeId},
@@ -27,14 +27,14 @@ use crate::{
     time::timers::Timers,
 };
 
-/// What the runtime takes from the World.
+/// The clock, spawner and randomness that a runtime uses.
 #[derive(Clone)]
 pub struct RuntimeDeps {
     /// The node's clocks.
     pub clock: Arc<dyn Clock>,
     /// Where tasks start.
     pub spawner: Arc<dyn Spawner>,
-    /// Request and panic ids.
+    /// The source of request ids and panic ids.
     pub entropy: Arc<dyn Entropy>,
 }
 
@@ -61,7 +61,7 @@ pub enum BuildError {
         "built with panic = \"abort\"; remove it from the Cargo profile: a grain that panics must not end the process"
     )]
     PanicAbort,
-    /// Two grains answer to one service.
+    /// Two grain types implement the same service.
     #[error("grain type {0:?} is registered twice; register one grain per service")]
     Twice(String),
     /// A type cannot be hosted as declared.

@@ -14,12 +14,12 @@ pub(crate) enum LeaseStatus {
     Valid,
     /// Its session is past its local deadline and not known to be dead: wait (R4).
     Frozen,
-    /// Its right has ended: outputs are dropped.
+    /// The lease has ended: outputs are dropped.
     Ended,
 }
 
 impl LeaseStatus {
-    /// The status at `now` of a lease that was granted to `session`. The node's `current` session has no say (R12).
+    /// The status at `now` of a lease granted to `session`. The node's `current` session does not count (R12).
     #[inline]
     pub(crate) fn of(
         session: &SessionLease,

@@ -34,12 +34,12 @@ pub(crate) struct Deps {
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
     pub(crate) start: BootTime,
-    /// Request ids made here: random half, counted half.
+    /// The random high half of the request ids made here. `requests` counts the low half.
     pub(crate) request_prefix: u64,
     pub(crate) requests: [Apart<AtomicU64>; STRIPES],
-    /// A permit per tell that may still go on its way to another node.
+    /// One permit for each tell that may be in flight to another node.
     pub(crate) tells: Arc<Semaphore>,
-    /// By stripe; they end with the runtime.
+    /// One set per stripe. Weak, so that they are dropped with the runtime.
     pub(crate) bindings: OnceLock<Vec<Weak<Bindings>>>,
 }
 
@@ -66,7 +66,7 @@ impl Deps {
 #[derive(Default)]
 pub(crate) struct Bindings {
     hosted: ByType,
-    /// Of services that were called and are not hosted here: at most those of the program.
+    /// Bindings of called services that are not hosted here. The program's number of services bounds the map.
     foreign: Mutex<ByType>,
 }
 

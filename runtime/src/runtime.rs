@@ -19,17 +19,20 @@ use crate::{
     tasks::RunGroup,
 };
 
+/// How often `tells_sent` checks for tells in flight.
+const TELLS_POLL: Duration = Duration::from_millis(10);
+
 /// The hosted types of a runtime.
 #[derive(Default)]
 pub(crate) struct Hosts {
     pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<dyn AnyHost>>,
 }
 
-/// The grains of one node. Dropping it lets go of every activation, without saving.
+/// The grains of one node. Dropping it drops every activation without saving.
 pub struct Runtime {
     pub(crate) deps: Arc<Deps>,
     pub(crate) hosts: Hosts,
-    /// One set of roads for each stripe.
+    /// One set of bindings for each stripe.
     pub(crate) bindings: Vec<Arc<Bindings>>,
     pub(crate) services: Vec<ServiceInfo>,
 }
@@ -76,6 +79,44 @@ impl Runtime {
     pub fn hosts<S: Hosted>(&self) -> bool {
         self.bindings[0].hosts::<Binding<S>>()
     }
+
+    /// Waits until no tell is in flight to another node. A node calls this before it leaves.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn tells_sent(&self) {
+        while self.deps.tells.available_permits() < limits::TELLS {
+            tokio::time::sleep(TELLS_POLL).await;
+        }
+    }
+
+    /// The error for a type that is not hosted here. It lists the hosted types.
+    fn unknown(&self, ty: &GrainType) -> ErrorKind {
+        let mut known: Vec<_> = self.hosts.by_name.keys().map(GrainType::as_str).collect();
+        known.sort_unstable();
+        known.truncate(16);
+        ErrorKind::NoSuchGrain { ty: ty.to_string(), known: known.join(", ") }
+    }
+
+    /// Lets `end` give a guard to every activation that must end, and waits until all guards are dropped. Returns how
+    /// many are left at `until`.
+    pub(crate) async fn ended(&self, until: BootTime, end: impl FnOnce(&EndGuard)) -> usize {
+        let (tx, mut gone) = oneshot::channel();
+        let guard: EndGuard = Arc::new(tx);
+        let left = Arc::downgrade(&guard);
+        end(&guard);
+        drop(guard);
+        loop {
+            let now = self.deps.clock.boottime();
+            let wait = until.since(now);
+            if wait == Duration::ZERO {
+                return left.strong_count();
+            }
+            // Nothing is ever sent: the receiver resolves when the last guard is dropped.
+            if tokio::time::timeout(wait, &mut gone).await.is_ok() {
+                return 0;
+            }
+        }
+    }
 }
 
 impl Drop for Runtime {
@@ -87,7 +128,7 @@ impl Drop for Runtime {
 }
 
 impl Caller for Runtime {
-    /// Takes the directory's road; the envelope names no sender.
+    /// Routes the call through the directory. The envelope names no sender.
     fn call(&self, call: Call) -> BoxFuture<'_, Outcome> {
         let Call { target, method, args, request, deadline, context } = call;
         self.deps.owners.call(Envelope {
@@ -172,51 +213,6 @@ impl Residents for Runtime {
         match self.hosts.by_name.get(&grain.ty) {
             Some(host) => host.overdue(grain, since),
             None => self.unknown(&grain.ty),
-        }
-    }
-}
-
-impl Runtime {
-    /// Says which types there are instead.
-    fn unknown(&self, ty: &GrainType) -> ErrorKind {
-        let mut known: Vec<_> = self.hosts.by_name.keys().map(GrainType::as_str).collect();
-        known.sort_unstable();
-        known.truncate(16);
-        ErrorKind::NoSuchGrain { ty: ty.to_string(), known: known.join(", ") }
-    }
-
-    /// Hands a guard to every activation that is to end and waits until all are dropped. Returns how many
-    /// are left at `until`.
-    pub(crate) async fn ended(&self, until: BootTime, end: impl FnOnce(&EndGuard)) -> usize {
-        let (tx, mut gone) = oneshot::channel();
-        let guard: EndGuard = Arc::new(tx);
-        let left = Arc::downgrade(&guard);
-        end(&guard);
-        drop(guard);
-        loop {
-            let now = self.deps.clock.boottime();
-            let wait = until.since(now);
-            if wait == Duration::ZERO {
-                return left.strong_count();
-            }
-            // The sender is never used: an answer of any kind says that the last guard is gone.
-            if tokio::time::timeout(wait, &mut gone).await.is_ok() {
-                return 0;
-            }
-        }
-    }
-}
-
-/// Between two looks whether all have left.
-const LOOK: Duration = Duration::from_millis(10);
-
-impl Runtime {
-    /// Waits until no tell is on its way to another node: for a node that leaves.
-    ///
-    /// Cancel safety: may be dropped at any time.
-    pub async fn tells_sent(&self) {
-        while self.deps.tells.available_permits() < limits::TELLS {
-            tokio::time::sleep(LOOK).await;
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Copies of what every call touches, so that threads do not pass one cache line to and fro: each thread
-//! keeps to one copy.
+//! Stripes: copies of the data that every call touches. Each thread uses one copy, so threads do not contend for a cache
+//! line.
 
 use std::{
     cell::Cell,
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-/// How many copies. With more threads than this, some share one.
+/// The number of copies. With more threads than this, some share one.
 pub(crate) const STRIPES: usize = 16;
 
 static THREADS: AtomicUsize = AtomicUsize::new(0);
@@ -15,7 +15,7 @@ thread_local! {
     static MINE: Cell<usize> = const { Cell::new(STRIPES) };
 }
 
-/// The copy of this thread, below [`STRIPES`].
+/// The index of this thread's copy, below [`STRIPES`].
 #[inline]
 pub(crate) fn stripe() -> usize {
     let mine = MINE.get();
@@ -32,7 +32,7 @@ fn draw() -> usize {
     drawn
 }
 
-/// Alone on its cache line (and the one that is fetched beside it).
+/// Keeps a value alone on its cache line and on the adjacent line, which the processor prefetches.
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct Apart<T>(pub(crate) T);

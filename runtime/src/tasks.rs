@@ -1,10 +1,11 @@
-//! Runs that begin together: the calls of one frame.
+//! Polls runs that start together, such as the calls of one frame.
 //!
-//! A task for each costs more than most of their turns. So one task polls them for the first time, one after the
-//! other, and what has to wait after that gets a task of its own. A turn that blocks its thread holds up nobody, for
-//! tokio lets other threads take every task that is ready but the one that a thread was given last. So there is always
-//! a task to be taken that goes on with the others; and what a turn has woken by a message or an answer is pushed out of
-//! that place. What it wakes by other means goes on when this thread gets to it.
+//! A task per run costs more than most turns. So one task gives each run its first poll, and only a run that is pending
+//! afterwards gets its own task.
+//!
+//! A turn that blocks its thread must not hold up the others. Tokio lets other threads steal every ready task except the
+//! one woken last (the LIFO slot). So a stealable task always stands by to poll the remaining runs, and a task that a
+//! message or reply woke is pushed out of the slot. A task woken by other means waits for this thread.
 
 use std::{
     cell::{Cell, RefCell},
@@ -17,23 +18,23 @@ use std::{
 use millet_core::{BoxFuture, limits, world::Spawner};
 use parking_lot::Mutex;
 
-/// Runs that nobody has polled.
+/// Runs that wait for their first poll.
 type Runs = Mutex<VecDeque<BoxFuture<'static, ()>>>;
 
-/// Fewer get a task each.
-const WORTH_IT: usize = 4;
+/// The runs of a smaller group get a task each.
+const MIN_GROUP: usize = 4;
 
 thread_local! {
     /// Whether a task was made ready on this thread during the current poll.
     static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
 }
 
-/// A turn has made a task ready that only this thread would take.
+/// Notes that a turn woke a task that other threads cannot steal.
 pub(crate) fn note_woken_task() {
     HAS_WOKEN.set(true);
 }
 
-/// Gathers runs. Dropped, it has them polled: they own their grains, so none may be lost, whatever panics meanwhile.
+/// Collects runs and has them polled when it is dropped. Runs own their grains, so even a panic must not lose one.
 pub(crate) struct RunGroup<'a> {
     runs: RefCell<VecDeque<BoxFuture<'static, ()>>>,
     spawner: &'a Arc<dyn Spawner>,
@@ -51,17 +52,17 @@ impl<'a> RunGroup<'a> {
 impl Drop for RunGroup<'_> {
     fn drop(&mut self) {
         let runs = self.runs.take();
-        if runs.len() < WORTH_IT {
+        if runs.len() < MIN_GROUP {
             return runs.into_iter().for_each(|run| self.spawner.spawn("grain-run", run));
         }
         let runs = Arc::new(Mutex::new(runs));
-        // In this order: others may take the first.
+        // The order matters: other threads can steal only the first task.
         self.spawner.spawn("grain-runs", Box::pin(stand_by(runs.clone(), self.spawner.clone())));
         self.spawner.spawn("grain-runs", Box::pin(work_off(runs, self.spawner.clone())));
     }
 }
 
-/// A thread that gets to this works off what is left, and leaves it to the next one to do the same.
+/// The stealable task. Each poll spawns a worker for the remaining runs, and yields so that the next thread can too.
 async fn stand_by(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
     while !runs.lock().is_empty() {
         spawner.spawn("grain-runs", Box::pin(work_off(runs.clone(), spawner.clone())));
@@ -73,7 +74,7 @@ async fn work_off(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
     loop {
         for _ in 0..limits::TURN_BUDGET {
             let Some(mut run) = runs.lock().pop_front() else { return };
-            // What this thread woke before it got here has had its turn.
+            // Tasks woken before this poll have run or been shared already.
             HAS_WOKEN.set(false);
             if run.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
                 spawner.spawn("grain-run", run);
@@ -83,12 +84,12 @@ async fn work_off(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
                 spawner.share_woken();
             }
         }
-        // What else this thread has to do comes first, then.
+        // The budget is used up: let this thread's other tasks run.
         yield_once().await;
     }
 }
 
-/// Lets other tasks of this worker go first. Unlike tokio's `yield_now`, any worker may go on with it.
+/// Lets this worker's other tasks go first. Unlike with tokio's `yield_now`, any worker may resume the caller.
 pub(crate) async fn yield_once() {
     let mut asked = false;
     poll_fn(|cx| match std::mem::replace(&mut asked, true) {

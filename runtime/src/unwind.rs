@@ -12,7 +12,7 @@ use std::{
 
 use millet_core::PlatformError;
 
-/// A reply whose turn panicked.
+/// Answers a caller whose turn panicked.
 pub(crate) type Orphan = Box<dyn FnOnce(PlatformError) + Send>;
 
 thread_local! {
@@ -22,7 +22,7 @@ thread_local! {
     pub(crate) static ORPHANS: RefCell<Vec<Orphan>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A turn that panicked: what it said, and the callers it left without an answer.
+/// A caught panic: its payload, and the callers it left without an answer.
 pub(crate) struct Panic {
     pub(crate) payload: Box<dyn Any + Send>,
     pub(crate) orphans: Vec<Orphan>,
@@ -33,7 +33,7 @@ pub(crate) async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panic>
     Caught(pin!(work)).await
 }
 
-/// As [`caught`], for a future that lies where it is pinned: nothing is moved or kept twice.
+/// As [`caught`], for a pinned future. It avoids moving the future and storing it twice.
 pub(crate) struct Caught<'a, F>(pub(crate) Pin<&'a mut F>);
 
 impl<F: Future> Future for Caught<'_, F> {
@@ -49,7 +49,7 @@ impl<F: Future> Future for Caught<'_, F> {
     }
 }
 
-/// As [`caught`], for code that is no future.
+/// As [`caught`], for synchronous code.
 pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     TURNS.set(TURNS.get() + 1);
     let done = std::panic::catch_unwind(AssertUnwindSafe(work));
@@ -57,8 +57,8 @@ pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     done.map_err(|payload| Panic { payload, orphans: ORPHANS.take() })
 }
 
-/// What a panic said.
-pub(crate) fn said(payload: &(dyn std::any::Any + Send)) -> &str {
+/// The message of a panic.
+pub(crate) fn panic_message(payload: &(dyn Any + Send)) -> &str {
     payload
         .downcast_ref::<&'static str>()
         .copied()

@@ -1,6 +1,6 @@
 //! What an activation is doing, and since when: for the idle sweep, for callers that time out, and for operators.
 //!
-//! An operator's look takes the activation's lock for a moment. It does not count as use, and saves nothing.
+//! Inspecting an activation takes its lock briefly. It does not count as use, and saves nothing.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -21,14 +21,17 @@ use crate::{
     metrics::meter::Waited,
 };
 
+/// The value of `Activation::turn` while no turn runs.
+pub(crate) const BETWEEN: u64 = 0;
+
 impl<G: Runnable> Activation<G> {
-    /// Notes since when it does what its phase says, where that may take long. No turn: nothing is counted.
+    /// Records the start of a step that may take long and is not a turn, such as loading. Counts nothing.
     pub(crate) fn note_since(&self, now: BootTime) {
-        // Not the value that says "nothing": the first millisecond counts as the second.
+        // Zero means `BETWEEN`, so the first millisecond is recorded as 1.
         self.turn.store(u64::from(self.host.deps.ms(now).max(1)), Ordering::Release);
     }
 
-    /// Notes that what `note_since` was about is over.
+    /// Records the end of the step that `note_since` started.
     pub(crate) fn note_done(&self) {
         self.turn.store(BETWEEN, Ordering::Release);
     }
@@ -38,7 +41,7 @@ impl<G: Runnable> Activation<G> {
         self.taken.store(u16::try_from(messages).unwrap_or(u16::MAX), Ordering::Relaxed);
     }
 
-    /// The turn that runs, or what else it does: name and since when; whether it is an exclusive turn.
+    /// The current turn or step: its name, how long it has run, and whether it excludes other turns.
     fn doing(&self, phase: Phase, now: BootTime) -> Option<(&'static str, Duration, bool)> {
         let turn = self.turn.load(Ordering::SeqCst);
         #[expect(clippy::cast_possible_truncation, reason = "two halves")]
@@ -70,7 +73,7 @@ impl<G: Runnable> Activation<G> {
             (_, Some(doing)) => doing,
             (_, None) => ("(between turns)", Duration::ZERO, false),
         };
-        // Millisecond steps: the turn may have begun up to one later than noted.
+        // Times are rounded to milliseconds: the turn may have begun up to 1 ms later than recorded.
         let since = BootTime(now.0.saturating_sub(u64::try_from(busy_for.as_nanos()).unwrap_or(u64::MAX)));
         let alone_since = match phase {
             Phase::Claiming | Phase::Loading => Some(BootTime(0)),
@@ -79,7 +82,7 @@ impl<G: Runnable> Activation<G> {
         Some(Blocker { grain: self.id(), what, busy_for, alone_since })
     }
 
-    /// What it does, for the record of a failure.
+    /// The name of the current turn or step, for a failure record.
     pub(crate) fn does(&self) -> &'static str {
         let phase = self.inner.lock().phase;
         self.doing(phase, self.host.deps.clock.boottime()).map_or("", |(what, ..)| what)
@@ -125,25 +128,20 @@ impl<G: Runnable> Activation<G> {
             mailbox,
             running,
             idle,
-            session: lease.map(|b| b.session.id()),
-            grant: lease.map(|b| b.grant),
-            activation: lease.map(|b| b.number),
-            shard: lease.and_then(|b| b.shard),
+            session: lease.map(|lease| lease.session.id()),
+            grant: lease.map(|lease| lease.grant),
+            activation: lease.map(|lease| lease.number),
+            shard: lease.and_then(|lease| lease.shard),
             quarantined: None,
         })
     }
 
-    /// Asks it to show its states, between two turns. `None`: it takes no such word now.
+    /// Asks the activation to show its states between two turns. `None` if it refuses the request.
     pub(crate) fn look(self: &Arc<Self>) -> Option<oneshot::Receiver<Shown>> {
         let (look, shown) = oneshot::channel();
         self.push_system(System::Look(look)).then_some(shown)
     }
-}
 
-/// No turn is under way.
-pub(crate) const BETWEEN: u64 = 0;
-
-impl<G: Runnable> Activation<G> {
     /// Notes that the turn of a message starts; some are timed.
     #[inline]
     pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) {
@@ -155,18 +153,18 @@ impl<G: Runnable> Activation<G> {
         }
     }
 
-    /// The turn under way was called for.
+    /// Whether the current turn serves a message, not a timer or continuation.
     pub(super) fn is_called(&self) -> bool {
         self.turn.load(Ordering::Acquire) >> 32 != 0
     }
 
-    /// Notes that a turn starts that nobody called for.
+    /// Notes the start of a timer's or continuation's turn.
     pub(crate) fn mark_background(&self, now: BootTime) {
         self.turn.store(u64::from(self.host.deps.ms(now)), Ordering::Release);
         self.host.meter.background();
     }
 
-    /// Notes that a turn has ended, before the clock is read for the next: a caller that still sees the
+    /// Notes that a turn has ended. Call it before reading the clock for the next turn: then a caller that still sees the
     /// old turn after its deadline knows that its own will not start.
     #[inline]
     pub(crate) fn between_turns(&self) {

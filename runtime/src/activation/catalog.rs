@@ -12,10 +12,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Activation, Runnable};
 
-/// Parts with a lock each; a sweep looks at a few at a time.
+/// The number of parts, each with its own lock. A sweep visits a few at a time.
 pub(crate) const PARTS: usize = 256;
 
-/// The halves of the product with the golden ratio, one over the other: every bit of the number counts.
+/// Multiplies by the golden ratio and XORs the halves of the product, so that every input bit affects the hash.
 fn folded(n: u64) -> u64 {
     let (low, high) = n.carrying_mul(0x9E37_79B9_7F4A_7C15, 0);
     low ^ high
@@ -30,7 +30,7 @@ pub(crate) struct Catalog<G: Runnable> {
 }
 
 impl<G: Runnable> Catalog<G> {
-    /// `seed` is random: whoever chooses keys cannot make them collide.
+    /// `seed` must be random, so that callers cannot choose keys that collide.
     pub(crate) fn new(seed: u64) -> Self {
         Self { seed, closed: AtomicBool::new(false), parts: (0..PARTS).map(|_| Mutex::default()).collect() }
     }
@@ -43,7 +43,7 @@ impl<G: Runnable> Catalog<G> {
         }
     }
 
-    /// Neither the bits that the table probes with nor those it tags with choose the part.
+    /// Picks the part from hash bits that the table uses neither for probing nor for tags.
     fn part(&self, hash: u64) -> &Part<G> {
         &self.parts[(hash >> 40) as usize % PARTS]
     }
@@ -61,8 +61,7 @@ impl<G: Runnable> Catalog<G> {
         f(self.part(hash).lock().find(hash, |a| a.key == *key)?)
     }
 
-    /// The activation of this key, made by `make` if there is none: there is never a second (R12). `None`:
-    /// none is made any more.
+    /// The activation of this key, made by `make` if there is none. A key never has two (R12). `None` after `clear`.
     pub(crate) fn find_or(
         &self,
         key: &Key,
@@ -91,9 +90,9 @@ impl<G: Runnable> Catalog<G> {
         drop(removed);
     }
 
-    /// Removes an activation, or puts its successor into its place, in one step: nothing new gets ahead of
-    /// what the successor takes over. `successor` hears whether the activation is here, and may take its
-    /// lock: the only place where one lock is held under another, always in this order.
+    /// Removes an activation or replaces it with its successor, in one step, so that no new message overtakes the
+    /// inherited ones. `successor` is told whether the activation is in the catalog, and may lock it. This is the only
+    /// place that nests locks, always in this order.
     pub(crate) fn succeed(
         &self,
         act: &Arc<Activation<G>>,
@@ -117,7 +116,7 @@ impl<G: Runnable> Catalog<G> {
         self.parts.iter().map(|p| p.lock().len()).sum()
     }
 
-    /// Those of one part that `wanted` accepts, at most `limit`.
+    /// Up to `limit` activations of one part that `wanted` accepts.
     pub(crate) fn pick(
         &self,
         part: usize,
@@ -127,8 +126,8 @@ impl<G: Runnable> Catalog<G> {
         self.parts[part % PARTS].lock().iter().filter(|a| wanted(a)).take(limit).cloned().collect()
     }
 
-    /// Lets go of everything, for good: references outlive their runtime, and a second activation would run
-    /// beside the turns that are still under way.
+    /// Drops all activations and refuses new ones for good. References outlive their runtime, and a second activation
+    /// would run beside turns that have not ended.
     pub(crate) fn clear(&self) {
         self.closed.store(true, Ordering::Release);
         for part in &self.parts {

@@ -1,5 +1,4 @@
-//! What an activation has beside its mailbox and its turns, and most idle ones do not have: the system lane, timers,
-//! spawned work, those who wait for its end.
+//! The parts of an activation that most idle ones do not need: the system lane, timers, spawned work and end guards.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -20,7 +19,12 @@ use crate::{
     unwind::Panic,
 };
 
-/// Who looks at the states of a grain.
+/// The limit on one activation's unfinished spawned work, and on its timers. More are refused.
+pub(crate) const OFF_TURN: usize = 1024;
+/// The limit on queued `Look` items of one activation. Further operators are told that it is busy.
+const LOOKERS: usize = 8;
+
+/// Where an activation sends its states for an operator.
 pub(crate) type Look = oneshot::Sender<Shown>;
 
 /// The states of one activation, as they are shown to an operator.
@@ -28,17 +32,21 @@ pub(crate) type Look = oneshot::Sender<Shown>;
 pub(crate) struct Shown {
     /// Name and JSON of every state that can be shown.
     pub(crate) states: Vec<(&'static str, String)>,
-    /// What cannot, and why; what differs from the store.
+    /// Why a state is not shown, and which states differ from the store.
     pub(crate) notes: Vec<String>,
 }
 
-/// Work spawned by one activation and not finished, and timers it has; more are refused.
-pub(crate) const OFF_TURN: usize = 1024;
+impl Shown {
+    /// No states, only the reason.
+    pub(crate) fn note(text: &str) -> Self {
+        Self { states: Vec::new(), notes: vec![text.to_owned()] }
+    }
+}
 
-/// Held by whoever ends; when all copies are dropped, the one who waits knows.
+/// Held by each activation that must end. The receiver resolves when the last copy is dropped.
 pub(crate) type EndGuard = Arc<oneshot::Sender<()>>;
 
-/// The system lane: goes ahead of the user lane.
+/// An item of the system lane, which goes ahead of the mailbox.
 pub(crate) enum System<G: Runnable> {
     /// A continuation of spawned work.
     Continue(G::Work),
@@ -48,29 +56,26 @@ pub(crate) enum System<G: Runnable> {
     Tick(SlabKey),
     /// Write-behind states are due.
     Flush,
-    /// End it if nobody has used it since.
+    /// Ends the activation if it is still idle.
     Collect,
     /// Ends the activation, for this reason.
     End(EndReason, Option<EndGuard>),
-    /// End it, and give its lease to another session.
+    /// Ends the activation, and gives its lease to another session.
     Move(Destination),
-    /// Show its states.
+    /// Shows the states to an operator.
     Look(Look),
 }
 
-/// Who looks at one activation at a time; more are told that it is busy.
-const LOOKERS: usize = 8;
-
-/// What most idle activations do not have.
+/// Allocated on first use, so that idle activations stay small.
 pub(crate) struct Cold<G: Runnable> {
     pub(crate) system: VecDeque<System<G>>,
-    /// Messages that the run had taken out of the mailbox when its turn began to wait. They go ahead of those there.
+    /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
     pub(crate) returned: Batch<G>,
     pub(crate) reader_wake: Option<Waker>,
     pub(crate) work: HashMap<u32, AbortHandle>,
     pub(crate) timers: Slab<Timer<G>>,
     next_id: u32,
-    /// When write-behind states are saved next, and what will see to it.
+    /// When write-behind states are saved next, and that timer's entry in the wheel.
     pub(crate) flush: Option<(BootTime, SlabKey)>,
     pub(crate) guards: Vec<EndGuard>,
     pub(crate) no_work: Option<oneshot::Sender<()>>,
@@ -105,7 +110,7 @@ impl<G: Runnable> Cold<G> {
         self.next_id = self.next_id.wrapping_add(1);
         self.next_id
     }
-    /// Whether one more may look; those who do not wait any more make room.
+    /// Whether another `Look` fits. First drops those whose operator has stopped waiting.
     pub(crate) fn may_look(&mut self) -> bool {
         self.system.retain(|item| !matches!(item, System::Look(look) if look.is_closed()));
         self.system.iter().filter(|item| matches!(item, System::Look(_))).count() < LOOKERS
@@ -121,12 +126,11 @@ impl<G: Runnable> Cold<G> {
     }
 }
 
-/// What an ended activation leaves behind: the guards of those who wait for its end, continuations that
-/// never ran.
+/// What an ended activation leaves behind: end guards, and continuations that never ran.
 pub(crate) struct Leftovers<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
 
 impl<G: Runnable> Leftovers<G> {
-    /// Continuations first; then those who wait hear of the end.
+    /// Drops the continuations first, then the guards, which signals the end.
     pub(crate) fn drop_caught(self, act: &Activation<G>) {
         let Some(mut cold) = self.0 else { return };
         for item in cold.system.drain(..) {
@@ -135,10 +139,10 @@ impl<G: Runnable> Leftovers<G> {
     }
 }
 
-/// Where the lease of an activation goes when it has ended, and who hears of it.
+/// The session that gets the lease when the activation has ended.
 pub(crate) struct Destination {
     pub(crate) to: SessionId,
-    /// Gets what will be known of the lease. Dropped where the activation ends in another way.
+    /// Receives the future result of the handover. Dropped if the activation ends for another reason.
     pub(crate) told: oneshot::Sender<BoxFuture<'static, HandedTo>>,
 }
 

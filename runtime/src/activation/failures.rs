@@ -1,6 +1,6 @@
-//! The last failures of the grains of one type, for people who ask what is wrong with one.
+//! The last failures of the grains of one type, for operators.
 //!
-//! Pure: every input carries `now`. Nothing is decided by it; what is, is `trouble`'s.
+//! Pure: every input carries `now`. This is only a record: `trouble` decides on backoff and quarantine.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -8,9 +8,9 @@ use millet_core::{BootTime, Key};
 
 /// Grains remembered per type; beyond it the one that failed longest ago is forgotten.
 const GRAINS: usize = 1024;
-/// Failures remembered of one grain: what happens again and again shows in as many.
+/// Failures remembered per grain: enough to show that one repeats.
 const EACH: usize = 8;
-/// Bytes of what is remembered of one failure: an error may quote what a user sent.
+/// Bytes kept of one failure's text: an error may quote a user's input.
 const TEXT_BYTES: usize = 256;
 
 #[derive(Clone, PartialEq, Eq, Debug)]

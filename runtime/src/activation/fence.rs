@@ -38,12 +38,12 @@ impl<G: Runnable> Activation<G> {
         })
     }
 
-    /// Whether its session is frozen for a caller of this node, who has just read the clock.
+    /// Whether the session is frozen for a local caller, which has just read the clock.
     pub(crate) fn is_frozen_for(&self, poll: FirstPoll<'_>) -> bool {
         matches!(poll, FirstPoll::Inline(now) if self.lease_status_at(now) == LeaseStatus::Frozen)
     }
 
-    /// Waits until an output may leave: false if its right has ended, or at `until` (R4).
+    /// Waits until an output may leave. False if the lease ends or `until` passes first (R4).
     pub(crate) async fn may_leave(&self, until: BootTime) -> bool {
         loop {
             match self.lease_status().for_output() {
@@ -58,7 +58,7 @@ impl<G: Runnable> Activation<G> {
                 return self.fenced();
             }
             let Some(lease) = self.lease.get() else { return false };
-            // Whoever takes the right away wakes the run, too.
+            // Revoking the lease also wakes the run.
             let mut decided = self.host.deps.owners.until_valid(&lease.session, until);
             poll_fn(|cx| match decided.as_mut().poll(cx) {
                 Poll::Pending if self.lease_status() == LeaseStatus::Frozen => Poll::Pending,
@@ -68,14 +68,14 @@ impl<G: Runnable> Activation<G> {
         }
     }
 
-    /// Waits for what becomes of a frozen session; false if it has ended. Calls do not wait behind that: those
-    /// that wait and those that come are refused, as they would be if nothing else were to be done (R4).
+    /// Waits until a frozen session is renewed (true) or has ended (false). Meanwhile queued and new calls are refused,
+    /// as they would be on an idle activation (R4).
     pub(crate) async fn until_unfrozen(&self) -> bool {
         watching_mailbox(self, pin!(self.may_leave(BootTime::NEVER)), || ()).await
     }
 
-    /// In a frozen session nothing starts, and nobody waits for what may (R4): refuses the calls that `take` finds
-    /// waiting. What nobody waits for stays: the session may be renewed. True if there were any.
+    /// If the session is frozen, refuses the calls that `take` returns: no turn starts and no caller waits then (R4).
+    /// Tells stay, because the session may be renewed. True if it refused any.
     pub(crate) fn refuse_if_frozen(&self, take: impl FnOnce(&Self) -> Vec<Message<G::Service>>) -> bool {
         if self.lease_status() != LeaseStatus::Frozen {
             return false;
@@ -93,13 +93,13 @@ impl<G: Runnable> Activation<G> {
         false
     }
 
-    /// Its right has gone (dead session, higher grant seen): nothing of it starts or leaves from now on.
+    /// Marks the lease as ended (dead session, or higher grant seen). No turn starts and no output leaves afterwards.
     pub(crate) fn revoke(&self) {
         self.flags.set(Flag::Revoked);
         self.stop_off_turn();
     }
 
-    /// Revokes it while it is alive. False if that was done before.
+    /// Revokes the lease of a live activation. False if it was lost already.
     pub(crate) fn lose(&self) -> bool {
         let is_first = self.flags.set(Flag::Lost);
         self.revoke();
@@ -107,12 +107,12 @@ impl<G: Runnable> Activation<G> {
     }
 
     pub(crate) fn session(&self) -> Option<SessionId> {
-        self.lease.get().map(|b| b.session.id())
+        self.lease.get().map(|lease| lease.session.id())
     }
 }
 
-/// Does what may last while others wait. As soon as it waits itself, `return_to_mailbox` puts down where others can reach it
-/// what the run has taken out of the mailbox, and in a frozen session calls are refused.
+/// Awaits `work` and looks after waiting messages. Whenever `work` is pending, this calls `return_to_mailbox` so that
+/// other tasks can reach the run's batch, and refuses calls if the session is frozen.
 pub(crate) async fn watching_mailbox<G: Runnable, T>(
     act: &Activation<G>,
     mut work: Pin<&mut (impl Future<Output = T> + Send)>,
@@ -122,9 +122,9 @@ pub(crate) async fn watching_mailbox<G: Runnable, T>(
         let done = work.as_mut().poll(cx);
         if done.is_pending() {
             return_to_mailbox();
-            // Whatever comes wakes the run.
+            // A new message wakes the run.
             if act.refuse_if_frozen(|act| act.more_readers(cx.waker(), calls_of)) {
-                // More may have come meanwhile. Others on this thread go first.
+                // More calls may have arrived. Check again after this thread's other tasks.
                 cx.waker().wake_by_ref();
             }
         }
@@ -142,9 +142,9 @@ impl<G: Runnable> Fence for Activation<G> {
     }
 }
 
-/// Why a right has gone.
+/// Why the lease of an activation has ended.
 pub(crate) fn why_lease_ended<G: Runnable>(act: &Activation<G>) -> EndReason {
-    if act.lease.get().is_some_and(|b| b.session.is_dead()) {
+    if act.lease.get().is_some_and(|lease| lease.session.is_dead()) {
         EndReason::SessionEnded
     } else {
         EndReason::Outranked

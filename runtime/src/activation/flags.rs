@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
+const SYSTEM_LANE: u8 = Flag::System as u8 | Flag::Look as u8;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Flag {
@@ -18,8 +20,6 @@ pub(crate) enum Flag {
     /// The grain asked to end when it is idle.
     EndWhenIdle = 32,
 }
-
-const SYSTEM_LANE: u8 = Flag::System as u8 | Flag::Look as u8;
 
 #[derive(Default)]
 pub(crate) struct Flags(AtomicU8);

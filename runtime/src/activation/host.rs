@@ -17,6 +17,10 @@ use super::{
 };
 use crate::{GrainOptions, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter};
 
+/// The limit on remembered keys whose last write has an unknown outcome. Beyond it, every activation of the type opens
+/// its states instead of only loading them.
+const UNSETTLED: usize = 16_384;
+
 pub(crate) struct Host<G: Runnable> {
     pub(crate) me: Weak<Self>,
     pub(crate) ty: GrainType,
@@ -70,7 +74,7 @@ impl<G: Runnable> Host<G> {
         n.checked_add(1)
     }
 
-    /// Activates a grain that nobody has called, unless it is active.
+    /// Activates a grain without a message, unless it is active.
     pub(crate) fn begin(&self, key: &Key) {
         let Some(me) = self.me.upgrade() else { return };
         let mut is_new = false;
@@ -83,9 +87,7 @@ impl<G: Runnable> Host<G> {
         }
     }
 
-    // ------------------------------------------------------------ trouble
-
-    /// Not in quarantine, not waiting for its next try.
+    /// Fails while the grain is in quarantine or in backoff after a failed activation.
     pub(crate) fn may_activate(&self, key: &Key) -> Result<(), ErrorKind> {
         if self.troubled.load(Ordering::Acquire) == 0 {
             return Ok(());
@@ -109,7 +111,7 @@ impl<G: Runnable> Host<G> {
             tracing::error!(grain = %GrainId::new(self.ty.clone(), key.clone()), "panicked too often: in quarantine");
         }
     }
-    /// Remembers a failure for those who ask.
+    /// Records a failure for operators.
     pub(crate) fn failed(&self, key: &Key, method: &'static str, what: &str) {
         let now = self.deps.clock.boottime();
         self.failures.lock().note(key, now, method, what);
@@ -126,15 +128,7 @@ impl<G: Runnable> Host<G> {
         self.troubles.lock().quarantined(now).count()
     }
 
-    // ------------------------------------------------------------ unknown outcomes (R3)
-
-    // ------------------------------------------------------------ ends
-}
-
-/// Keys remembered whose last write has an unknown outcome; beyond it every activation of the type opens.
-const UNSETTLED: usize = 16_384;
-
-impl<G: Runnable> Host<G> {
+    /// Records that the grain's last write has an unknown outcome, so that its next activation fences it (R3).
     pub(crate) fn mark_unsettled(&self, key: &Key) {
         let mut unsettled = self.unsettled.lock();
         if unsettled.len() < UNSETTLED {

@@ -1,6 +1,6 @@
 //! The two lanes of an activation: the mailbox for messages, and the system lane, which goes first.
 //!
-//! Senders push, and are refused here when the mailbox is full. The run that owns the grain takes.
+//! Senders push, and are refused here when the mailbox is full. Only the run that owns the grain takes from the lanes.
 
 use std::{collections::VecDeque, sync::Arc, task::Waker};
 
@@ -15,11 +15,11 @@ use super::{
 };
 use crate::calling::message::{FirstPoll, Message, calls_of};
 
-/// Why a mailbox did not take a message, which comes back.
+/// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken<G: Runnable> {
-    /// The activation has ended: look again.
+    /// The activation has ended: look the grain up again.
     Gone(Arc<Activation<G>>, Message<G::Service>),
-    /// Its right has gone while its last turn still runs: the grain is elsewhere.
+    /// The lease has ended while the last turn still runs: the grain is elsewhere.
     Lost(Message<G::Service>),
     /// Its session is frozen (R4).
     Frozen(Message<G::Service>),
@@ -27,18 +27,18 @@ pub(crate) enum NotTaken<G: Runnable> {
     Full(Arc<Activation<G>>, Message<G::Service>),
 }
 
-/// What is left when both lanes were looked at.
+/// The result of [`Activation::refill`].
 pub(crate) enum Next<G: Runnable> {
     /// The grain was put back; the run is over.
     Idle,
     /// There is more to do.
     More(Box<G>),
-    /// There is nothing at the moment.
+    /// Both lanes are empty, but the run lingers.
     Nothing(Box<G>),
 }
 
 impl<G: Runnable> Activation<G> {
-    /// Takes a message: an idle activation starts to run with it, a busy one queues it. `host` is its own.
+    /// Takes a message: an idle activation starts a run with it, a busy one queues it. `host` is `self.host`.
     #[inline]
     pub(crate) fn push(
         self: Arc<Self>,
@@ -62,7 +62,7 @@ impl<G: Runnable> Activation<G> {
                     inner.go(Event::Woken);
                     inner.grain.take()
                 }
-                // It would wait for something that may last, and then go elsewhere.
+                // Do not queue it behind a turn that may be long, only to send it elsewhere afterwards.
                 Phase::Loading | Phase::Running | Phase::Draining if self.flags.has(Flag::Lost) => {
                     return Err(NotTaken::Lost(message));
                 }
@@ -92,7 +92,7 @@ impl<G: Runnable> Activation<G> {
         self.push_system_with(item, FirstPoll::Spawned)
     }
 
-    /// The same, where others begin, too.
+    /// As `push_system`; `poll` says how a new run gets its first poll.
     pub(crate) fn push_system_with(self: &Arc<Self>, item: System<G>, poll: FirstPoll<'_>) -> bool {
         let flag = if matches!(item, System::Look(_)) { Flag::Look } else { Flag::System };
         let grain = {
@@ -100,12 +100,12 @@ impl<G: Runnable> Activation<G> {
             match inner.phase {
                 Phase::New | Phase::Gone => return false,
                 Phase::Draining => {
-                    // It ends already: who waits for the end waits for this one.
+                    // It is ending already, so the guard waits for that end.
                     let System::End(_, Some(guard)) = item else { return false };
                     inner.cold().guards.push(guard);
                     return true;
                 }
-                // A called one is not idle; it need not be told. One that has timers is, also while they are due.
+                // An activation that serves a call is not idle. One that only runs timers is.
                 Phase::Claiming | Phase::Loading if matches!(item, System::Collect) => return false,
                 Phase::Running if matches!(item, System::Collect) && self.is_called() => return false,
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Idle => {}
@@ -141,7 +141,7 @@ impl<G: Runnable> Activation<G> {
         inner.cold.as_mut().map(|c| std::mem::take(&mut c.system)).unwrap_or_default()
     }
 
-    /// After a turn that came alone: puts the grain back, unless there is more to do.
+    /// After a run's first turn: puts the grain back, or returns it if there is more to do.
     #[inline]
     pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {
         let mut inner = self.inner.lock();
@@ -154,8 +154,7 @@ impl<G: Runnable> Activation<G> {
         None
     }
 
-    /// Fills `batch`, which is empty, with what has gathered, or puts the grain back if nothing has. Who would
-    /// `linger` keeps the grain.
+    /// Fills the empty `batch` with waiting messages. If there are none, puts the grain back, unless `linger` is set.
     pub(crate) fn refill(&self, grain: Box<G>, batch: &mut Batch<G>, linger: bool) -> Next<G> {
         let mut old_waker = None;
         let mut inner = self.inner.lock();
@@ -174,10 +173,10 @@ impl<G: Runnable> Activation<G> {
             }
             drop(inner.queue.take());
             if let Some(cold) = inner.cold.take_if(|c| c.is_empty()) {
-                inner.timers_set = cold.timers.turns();
+                inner.timers_set = cold.timers.inserted();
             }
             if let Some(cold) = inner.cold.as_mut() {
-                // It has timers, and may have them for long.
+                // Timers may keep `cold` alive for long, so free what only a run needs.
                 cold.returned = Batch::<G>::new();
                 old_waker = cold.reader_wake.take();
             }
@@ -191,8 +190,8 @@ impl<G: Runnable> Activation<G> {
         Next::More(grain)
     }
 
-    /// Where others can reach it, the run lays down what it has taken out of the mailbox while it waits for a turn:
-    /// if the right to the grain goes meanwhile, that goes elsewhere at once. [`Self::refill`] gives it back.
+    /// Gives the run's batch back while a turn waits, so that the messages can be sent elsewhere at once if the lease
+    /// ends. [`Self::refill`] takes them again.
     pub(crate) fn return_to_mailbox(&self, batch: &mut Batch<G>) {
         if batch.is_empty() {
             return;
@@ -204,13 +203,13 @@ impl<G: Runnable> Activation<G> {
             std::mem::swap(returned, batch);
             self.note_taken(returned.len());
         }
-        // Whoever took the right away has looked here already, or will.
+        // The task that revoked the lease may have emptied the mailbox before these came back.
         if self.flags.has(Flag::Lost) {
             self.refuse_waiting();
         }
     }
 
-    /// For an activation whose right has gone: what waits goes elsewhere.
+    /// Sends waiting messages elsewhere, after the lease has ended.
     pub(crate) fn refuse_waiting(&self) {
         let waiting = {
             let mut inner = self.inner.lock();
@@ -222,8 +221,7 @@ impl<G: Runnable> Activation<G> {
         }
     }
 
-    /// Readers wait here for more readers: takes those that may join from what was laid down and from the queue, or
-    /// leaves a waker.
+    /// Takes the returned and queued messages that `take` picks. If it picks none, registers `waker` for the next one.
     pub(crate) fn more_readers(
         &self,
         waker: &Waker,
@@ -244,10 +242,8 @@ impl<G: Runnable> Activation<G> {
         let wake = self.inner.lock().reader_wake();
         drop(wake);
     }
-}
 
-impl<G: Runnable> Activation<G> {
-    /// The calls that wait for their turn, where others than the run can reach them.
+    /// Takes the calls that are queued or were returned. Tells stay.
     pub(crate) fn take_calls(&self) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
         let Inner { queue, cold, .. } = &mut *inner;

@@ -1,10 +1,9 @@
-//! What waits for one reader: a vector that senders push to and its reader swaps for an empty one, under the
-//! lock of whoever owns it. Whether a message may wait, and who is woken by it, is `activation`'s.
+//! A queue with one reader: senders push to a vector, and the reader swaps it for an empty one. The owner provides the
+//! lock. `lanes` decides whether a message may wait, and which task it wakes.
 
 use std::collections::VecDeque;
 
-/// Messages in the order in which they were pushed. One that was never pushed to, or whose messages were
-/// taken, holds no memory: idle grains have one each.
+/// Messages in the order of their arrival. A new or taken mailbox holds no memory, because every idle grain has one.
 #[derive(Debug)]
 pub struct Mailbox<T>(Vec<T>);
 
@@ -12,7 +11,7 @@ impl<T> Mailbox<T> {
     /// Puts a message behind the others.
     ///
     /// # Errors
-    /// The message, where `limit` wait already.
+    /// Returns the message if `limit` messages wait already.
     #[inline]
     pub fn push(&mut self, message: T, limit: usize) -> Result<(), T> {
         if self.0.len() >= limit {
@@ -33,20 +32,20 @@ impl<T> Mailbox<T> {
         self.0.len()
     }
 
-    /// Fills `batch`, which is empty, with what waits, at most `limit`. What is pushed next lies in the memory that
-    /// the last batch was in: a stream of messages allocates nothing.
+    /// Fills the empty `batch` with at most `limit` messages. The mailbox reuses the memory of the previous batch, so a
+    /// stream of messages allocates nothing.
     #[inline]
     pub fn swap(&mut self, batch: &mut VecDeque<T>, limit: usize) {
         debug_assert!(batch.is_empty(), "a batch is worked off before the next");
         if self.0.len() > limit {
-            // Inherited: with all of them in the batch, as many again would be let in.
+            // The excess was inherited. It stays, or the emptied mailbox would admit `limit` more.
             return batch.extend(self.0.drain(..limit));
         }
         let emptied = std::mem::take(batch).into();
         *batch = std::mem::replace(&mut self.0, emptied).into();
     }
 
-    /// Takes what waits, and the memory.
+    /// Takes all messages, and their memory.
     pub fn take(&mut self) -> Vec<T> {
         std::mem::take(&mut self.0)
     }

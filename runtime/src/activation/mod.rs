@@ -2,6 +2,11 @@
 //!
 //! An idle activation is this object and the boxed grain: no task, no channel, no buffer. `turns` runs it, and
 //! `lifecycle` starts and ends it.
+//!
+//! - Messages: `lanes` queues them in a `mailbox`, `refuse` answers those that will not run.
+//! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
+//! - Rarely used parts: `cold` holds them, `off_turn` runs timers and spawned work, `panics` answers panics.
+//! - Per grain type: `host`, with its `options`, `catalog`, state `slots`, `orders`, `trouble` and `failures`.
 
 pub(crate) mod activity;
 pub(crate) mod catalog;
@@ -66,7 +71,7 @@ pub(crate) trait Runnable: Sized + Send + Sync + 'static {
 
 pub(crate) type Batch<G> = VecDeque<Message<<G as Runnable>::Service>>;
 
-/// The right under which an activation lives, for ever (R12).
+/// The lease of an activation. It never changes (R12).
 pub(crate) struct Lease {
     pub(crate) session: Arc<SessionLease>,
     pub(crate) grant: Grant,
@@ -86,16 +91,16 @@ impl Lease {
     }
 }
 
-/// In this order: what senders write lies more than a cache line before what a run writes, so that a sender
-/// and a run on two cores do not take the line from each other with every message.
+/// The field order keeps what senders write more than a cache line before what a run writes. Otherwise a sender and a run
+/// on two cores would contend for the line with every message.
 #[repr(C)]
 pub(crate) struct Activation<G: Runnable> {
     pub(crate) inner: Mutex<Inner<G>>,
     pub(crate) key: Key,
     pub(crate) host: Arc<Host<G>>,
     pub(crate) lease: OnceLock<Lease>,
-    /// The turn that started last: method id in the high half, when in the low (milliseconds since the
-    /// runtime's start). Tells timed-out callers what was in their way.
+    /// The turn that started last: its method id in the high half, its start in the low half (milliseconds since the
+    /// runtime's start). Tells timed-out callers what blocked them.
     pub(crate) turn: AtomicU64,
     /// When it was last called, in milliseconds since the runtime's start.
     pub(crate) last_used: AtomicU32,
@@ -108,9 +113,85 @@ pub(crate) struct Inner<G: Runnable> {
     grain: Option<Box<G>>,
     pub(crate) queue: Mailbox<Message<G::Service>>,
     pub(crate) phase: Phase,
-    /// Timers set so far, when `cold` was last let go of: a handle may be older than that, and is of none since.
+    /// How many timers had been set when `cold` was last dropped. Keeps an old handle from matching a new timer.
     timers_set: u32,
     pub(crate) cold: Option<Box<Cold<G>>>,
+}
+
+impl<G: Runnable> Activation<G> {
+    pub(crate) fn new(key: Key, host: Arc<Host<G>>) -> Self {
+        Self {
+            key,
+            host,
+            lease: OnceLock::new(),
+            turn: AtomicU64::new(0),
+            last_used: AtomicU32::new(0),
+            flags: Flags::default(),
+            taken: AtomicU16::new(0),
+            inner: Mutex::new(Inner {
+                grain: None,
+                queue: Mailbox::default(),
+                phase: Phase::New,
+                timers_set: 0,
+                cold: None,
+            }),
+        }
+    }
+
+    /// An activation that starts without a first message.
+    pub(crate) fn called(key: Key, host: Arc<Host<G>>) -> Self {
+        let next = Self::new(key, host);
+        next.go(Event::Called);
+        next
+    }
+
+    /// The next activation of the same grain, with what waited for the last one.
+    pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
+        let next = Self::called(of.key.clone(), of.host.clone());
+        next.inner.lock().queue = Vec::from(waiting).into();
+        next
+    }
+
+    pub(crate) fn id(&self) -> GrainId {
+        GrainId::new(self.host.ty.clone(), self.key.clone())
+    }
+
+    /// Whether it has been unused for `idle_ms`, with nothing queued or spawned. Called by the run that holds the grain.
+    pub(crate) fn may_be_collected(&self, now_ms: u32, idle_ms: u32) -> bool {
+        let inner = self.inner.lock();
+        inner.queue.is_empty()
+            && !inner.has_returned()
+            && inner.cold.as_ref().is_none_or(|c| c.work.is_empty() && c.system.is_empty())
+            && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
+    }
+
+    pub(crate) fn go(&self, event: Event) {
+        self.inner.lock().go(event);
+    }
+
+    /// The last transition: no message is accepted afterwards. Returns the waiting messages and the leftovers. Drop those
+    /// without a lock: users' closures may have their own `Drop`.
+    pub(crate) fn close(&self, event: Event) -> (Batch<G>, Leftovers<G>) {
+        let mut inner = self.inner.lock();
+        inner.go(event);
+        (inner.take_waiting(), Leftovers(inner.cold.take()))
+    }
+
+    pub(crate) fn keep_guard(&self, guard: Option<EndGuard>) {
+        if let Some(guard) = guard {
+            self.inner.lock().cold().guards.push(guard);
+        }
+    }
+
+    /// Starts ending an idle activation whose lease has ended, and takes its grain. `None` if it is not idle.
+    pub(crate) fn seize_idle(&self) -> Option<Box<G>> {
+        let mut inner = self.inner.lock();
+        if inner.phase != Phase::Idle {
+            return None;
+        }
+        inner.go(Event::Ending);
+        inner.grain.take()
+    }
 }
 
 impl<G: Runnable> Inner<G> {
@@ -124,7 +205,7 @@ impl<G: Runnable> Inner<G> {
             Err(illegal) => out_of_order(illegal),
         }
     }
-    /// Wakes a run that waits among its readers.
+    /// Takes the waker of a run that waits for more messages.
     fn reader_wake(&mut self) -> Option<Waker> {
         self.cold.as_mut()?.reader_wake.take()
     }
@@ -149,81 +230,4 @@ impl<G: Runnable> Inner<G> {
 fn out_of_order(illegal: Illegal) {
     debug_assert!(false, "{illegal}");
     tracing::error!(%illegal, "activation phase");
-}
-
-impl<G: Runnable> Activation<G> {
-    pub(crate) fn new(key: Key, host: Arc<Host<G>>) -> Self {
-        Self {
-            key,
-            host,
-            lease: OnceLock::new(),
-            turn: AtomicU64::new(0),
-            last_used: AtomicU32::new(0),
-            flags: Flags::default(),
-            taken: AtomicU16::new(0),
-            inner: Mutex::new(Inner {
-                grain: None,
-                queue: Mailbox::default(),
-                phase: Phase::New,
-                timers_set: 0,
-                cold: None,
-            }),
-        }
-    }
-
-    /// One that is to begin though nobody has called it.
-    pub(crate) fn called(key: Key, host: Arc<Host<G>>) -> Self {
-        let next = Self::new(key, host);
-        next.go(Event::Called);
-        next
-    }
-
-    /// The next activation of the same grain, with what waited for the last one.
-    pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
-        let next = Self::called(of.key.clone(), of.host.clone());
-        next.inner.lock().queue = Vec::from(waiting).into();
-        next
-    }
-
-    pub(crate) fn id(&self) -> GrainId {
-        GrainId::new(self.host.ty.clone(), self.key.clone())
-    }
-
-    /// As a run sees it while it holds the grain: has it been unused for so long, with no work under way?
-    pub(crate) fn may_be_collected(&self, now_ms: u32, idle_ms: u32) -> bool {
-        let inner = self.inner.lock();
-        inner.queue.is_empty()
-            && !inner.has_returned()
-            && inner.cold.as_ref().is_none_or(|c| c.work.is_empty() && c.system.is_empty())
-            && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
-    }
-
-    pub(crate) fn go(&self, event: Event) {
-        self.inner.lock().go(event);
-    }
-
-    /// The last step: nothing is taken any more. Returns what was waiting, and what is to be let go of
-    /// without a lock: users' closures may have a `Drop` of their own.
-    pub(crate) fn close(&self, event: Event) -> (Batch<G>, Leftovers<G>) {
-        let mut inner = self.inner.lock();
-        inner.go(event);
-        (inner.take_waiting(), Leftovers(inner.cold.take()))
-    }
-
-    pub(crate) fn keep_guard(&self, guard: Option<EndGuard>) {
-        if let Some(guard) = guard {
-            self.inner.lock().cold().guards.push(guard);
-        }
-    }
-
-    /// Takes the grain of an idle activation whose right has gone; its queue is empty then. With it goes
-    /// everything else.
-    pub(crate) fn seize_idle(&self) -> Option<Box<G>> {
-        let mut inner = self.inner.lock();
-        if inner.phase != Phase::Idle {
-            return None;
-        }
-        inner.go(Event::Ending);
-        inner.grain.take()
-    }
 }

@@ -23,8 +23,7 @@ use crate::{
 };
 
 impl<G: Runnable> Activation<G> {
-    /// Stops timers and aborts spawned work. What timers would have run is dropped without a lock: it may
-    /// have a `Drop` of its own, which may call grains.
+    /// Stops timers and aborts spawned work. Drops timer callbacks without the lock: their `Drop` may call grains.
     pub(crate) fn stop_off_turn(&self) {
         let (timers, work) = {
             let mut inner = self.inner.lock();
@@ -99,18 +98,12 @@ impl<G: Runnable> Activation<G> {
     fn arm(self: &Arc<Self>, id: SlabKey, after: Duration) {
         let weak = Arc::downgrade(self);
         let armed = self.host.deps.timers.after(after, weak, What::Tick(id));
-        let orphan = {
-            let mut inner = self.inner.lock();
-            match inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
-                Some(t) => {
-                    t.armed = Some(armed);
-                    None
-                }
-                None => Some(armed),
-            }
-        };
-        if let Some(t) = orphan {
-            self.host.deps.timers.cancel(t);
+        let mut inner = self.inner.lock();
+        if let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
+            timer.armed = Some(armed);
+        } else {
+            drop(inner);
+            self.host.deps.timers.cancel(armed);
         }
     }
 
@@ -127,27 +120,21 @@ impl<G: Runnable> Activation<G> {
         Some(DueTimer { fire, every })
     }
 
-    /// Arms a periodic timer again, after its turn: firings never pile up. What it ran comes back if that was the
-    /// last time.
+    /// Arms a periodic timer again after its turn, so that firings never pile up. Returns the callback if the timer will
+    /// not fire again.
     pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<G::Fire> {
         let Some(every) = due.every else { return Some(due.fire) };
-        let cancelled = {
-            let mut inner = self.inner.lock();
-            match inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
-                Some(timer) => {
-                    timer.fire = Some(due.fire);
-                    None
-                }
-                None => Some(due.fire),
-            }
+        let mut inner = self.inner.lock();
+        let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else {
+            return Some(due.fire);
         };
-        if cancelled.is_none() {
-            self.arm(id, every);
-        }
-        cancelled
+        timer.fire = Some(due.fire);
+        drop(inner);
+        self.arm(id, every);
+        None
     }
 
-    /// Arranges for a flush of write-behind states within this time, if there is none so soon.
+    /// Schedules a flush of write-behind states within `after`, unless an earlier one is scheduled.
     pub(crate) fn arm_flush(self: &Arc<Self>, after: Duration) {
         let (timers, due) = (&self.host.deps.timers, self.host.deps.clock.boottime().after(after));
         if self.inner.lock().cold().flush.is_some_and(|(armed, _)| armed <= due) {
@@ -185,7 +172,7 @@ impl<G: Runnable> Timed for Activation<G> {
     }
 }
 
-/// Who has timers that can be cancelled.
+/// An activation without its type, as a timer handle needs it.
 pub(crate) trait HasTimers: Send + Sync {
     fn cancel_timer(&self, id: SlabKey);
 }

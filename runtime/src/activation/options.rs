@@ -106,8 +106,8 @@ impl EndReason {
         }
     }
 
-    /// Whether the right to run the grain has gone, so that calls which wait go elsewhere. After a move they
-    /// wait for the next activation, whose claim learns where the grain is now.
+    /// Whether this node may no longer run the grain, so that waiting calls go elsewhere. After a migration they wait for
+    /// the next activation instead, whose claim learns where the grain is.
     pub(crate) fn loses_claim(self) -> bool {
         match self {
             Self::Drain | Self::ShardMoved | Self::SessionEnded | Self::Outranked => true,

@@ -14,27 +14,27 @@ use tokio::sync::oneshot;
 /// Orders that wait for activations of one type; more are refused.
 const ORDERS: usize = 256;
 
-/// What is to be written.
+/// An operator's write to one stored state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StateWrite {
     /// The state's name.
     pub state: String,
     /// JSON; `None`: the state is cleared.
     pub value: Option<Bytes>,
-    /// Only if this is the version that is stored.
+    /// Write only if the store has this version.
     pub if_version: Option<Version>,
-    /// Also if the grain cannot load it.
+    /// Write even if the grain cannot load the value.
     pub unread: bool,
 }
 
 /// What a write did.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StateWritten {
-    /// The version that it replaced: of whatever the last activation saved at its end.
+    /// The version that the write replaced, which includes the last activation's final save.
     pub was: Version,
-    /// How long that was; `None`: nothing was stored.
+    /// The size of the replaced value; `None`: nothing was stored.
     pub was_bytes: Option<usize>,
-    /// The version that it made.
+    /// The new version.
     pub version: Version,
 }
 
@@ -49,7 +49,7 @@ pub enum NotWritten {
         /// The names of the grain's states, separated by commas, or `none`.
         known: String,
     },
-    /// Somebody has written meanwhile.
+    /// Another write came first.
     #[error("version {} is stored, not {}: look again, and decide anew", .stored.0, .wanted.0)]
     Version {
         /// The version in the store.
@@ -85,7 +85,7 @@ pub(crate) struct Accepted {
     pub(crate) heard: oneshot::Receiver<Outcome>,
 }
 
-/// The orders of one grain type: at most one a grain. Who asked takes theirs back when they go: see [`LeaseStatus`].
+/// The orders of one grain type, at most one per grain. `operate::stored` takes an order back when its caller leaves.
 #[derive(Default)]
 pub(crate) struct Orders {
     waiting: AtomicUsize,
@@ -107,7 +107,7 @@ impl Orders {
         Ok(Accepted { number, heard })
     }
 
-    /// There are none, as a rule: every activation asks.
+    /// Every activation calls this, so it takes no lock while there are no orders.
     pub(crate) fn take(&self, key: &Key) -> Option<Order> {
         self.take_if(key, |_| true)
     }
@@ -122,7 +122,7 @@ impl Orders {
         order
     }
 
-    /// An activation that could have carried it out did not come to life.
+    /// Fails the grain's order, because the activation that would carry it out did not start.
     pub(crate) fn refuse(&self, key: &Key, why: &ErrorKind) {
         let Some(order) = self.take(key) else { return };
         let _gone = order.told.send(Err(NotWritten::Refused(why.clone())));

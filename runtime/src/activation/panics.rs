@@ -6,10 +6,10 @@ use millet_core::{ErrorKind, PlatformError};
 use super::{Activation, Runnable};
 use crate::{
     checks::LeaseStatus,
-    unwind::{Panic, caught_now, said},
+    unwind::{Panic, caught_now, panic_message},
 };
 
-/// Lets go of one thing that a grain's code left, whose `Drop` may panic. True if it did.
+/// Drops a user's value and catches a panic of its `Drop`. True if it panicked.
 pub(crate) fn drop_caught<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
     let panicked = caught_now(|| drop(left)).map_err(|panic| answer_panic(act, panic, "drop"));
     panicked.is_err()
@@ -19,7 +19,7 @@ pub(crate) fn drop_caught<G: Runnable, T>(act: &Activation<G>, left: T) -> bool 
 pub(crate) fn answer_panic<G: Runnable>(act: &Activation<G>, panic: Panic, what: &'static str) {
     let deps = &act.host.deps;
     let id = deps.entropy.next_u64();
-    let said = said(&*panic.payload);
+    let said = panic_message(&*panic.payload);
     tracing::error!(grain = %act.id(), turn = what, id = format!("{id:016x}"), said, "grain panicked");
     act.host.meter.panics.add(1);
     act.host.failed(&act.key, what, &format!("panicked: {said} (id {id:016x})"));

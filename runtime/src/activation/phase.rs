@@ -1,13 +1,13 @@
-//! The life of an activation as a table: every legal transition is a row, everything else is an error.
+//! The phases of an activation as a table: every legal transition is a row, everything else is an error.
 //!
 //! Pure. `activation` holds a phase under its lock and moves it through [`Phase::step`].
 
-/// Where an activation stands.
+/// The phase of an activation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Phase {
     /// In the catalog, nothing started.
     New,
-    /// Obtaining the right to run the grain.
+    /// Acquiring the lease.
     Claiming,
     /// Making the grain, loading its state, running `activate`.
     Loading,
@@ -17,7 +17,7 @@ pub enum Phase {
     Running,
     /// Ending: no turn starts; calls wait for the next activation, or are sent elsewhere.
     Draining,
-    /// Ended: whoever meets it removes it from the catalog and looks again.
+    /// Ended. A sender that finds it removes it from the catalog and looks the grain up again.
     Gone,
 }
 
@@ -38,7 +38,7 @@ pub enum Event {
     Woken,
     /// Both lanes are empty.
     Emptied,
-    /// It is to end.
+    /// The activation starts to end.
     Ending,
     /// It has ended.
     Ended,
@@ -69,7 +69,7 @@ pub const TABLE: &[(Event, Phase, Phase)] = &[
     (Event::Ended, Phase::New, Phase::Gone),
 ];
 
-/// [`TABLE`] by event and phase: two steps are in every call.
+/// [`TABLE`] indexed by event and phase, because every call takes two steps.
 const NEXT: [[Option<Phase>; Phase::Gone as usize + 1]; Event::Ended as usize + 1] = {
     let mut next = [[None; Phase::Gone as usize + 1]; Event::Ended as usize + 1];
     let mut row = 0;

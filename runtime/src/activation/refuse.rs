@@ -8,16 +8,16 @@ use super::{Activation, Runnable, panics::answer_panic};
 use crate::{
     Hosted,
     calling::message::Message,
-    unwind::{caught_now, said},
+    unwind::{caught_now, panic_message},
 };
 
-/// A tell that came from another node and follows its grain waits so long: two nodes that each believe the other to
-/// have it, until they have heard the same, or a store that refuses every owner, would send it to and fro all the time.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The pause before forwarding a tell that came from another node. Without it, the tell would bounce in a tight loop
+/// while two nodes each believe that the other has the grain, or while a store refuses every owner.
+const FORWARD_PAUSE: Duration = Duration::from_millis(100);
 
 impl<G: Runnable> Activation<G> {
-    /// Answers a message that has not run and will not run here. A tell whose grain is elsewhere follows it there, as
-    /// a call does by its caller's hand (R13).
+    /// Answers a message that has not run and will not run here. If the grain is elsewhere, a tell is forwarded and a
+    /// call is resent by its caller (R13).
     pub(crate) fn refuse(&self, message: Message<G::Service>, error: impl Into<PlatformError>) {
         let error = error.into().at(&self.id());
         if !message.header.one_way {
@@ -40,7 +40,7 @@ impl<G: Runnable> Activation<G> {
 
     fn send_on(&self, message: Message<G::Service>) -> Result<(), ErrorKind> {
         let deps = &self.host.deps;
-        // What a session has taken in is an output of it from here on, and ends with it (G1c).
+        // A forwarded tell is an output of the session that accepted it, and ends with that session (G1c).
         let session = match self.lease.get() {
             Some(lease) => Some(lease.session.clone()),
             None => deps.owners.own_session(),
@@ -48,11 +48,11 @@ impl<G: Runnable> Activation<G> {
         let session = session.filter(|session| !session.is_dead()).ok_or(ErrorKind::Fenced)?;
         let Message { header, msg, .. } = message;
         let (method, args) = caught_now(|| G::Service::encode(msg)).unwrap_or_else(|panic| {
-            let why = format!("its arguments cannot be encoded: {}", said(&*panic.payload));
+            let why = format!("its arguments cannot be encoded: {}", panic_message(&*panic.payload));
             Err(ErrorKind::BadArgument { why })
         })?;
-        // Whoever sent it here believed that the grain is here: it may say so again.
-        let pause = if header.is_routed { AGAIN } else { Duration::ZERO };
+        // The node that routed it here may route it here again.
+        let pause = if header.is_routed { FORWARD_PAUSE } else { Duration::ZERO };
         let envelope = Envelope {
             target: self.id(),
             method,

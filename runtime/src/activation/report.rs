@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet_core::{GrainId, GrainType, Grant, SessionId, ShardId};
 
-/// Which grains are meant. Everything empty: all that are active.
+/// Selects grains. The default selects all active ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GrainFilter {
     /// Of this type only.
@@ -13,23 +13,23 @@ pub struct GrainFilter {
     pub idle: Duration,
     /// At least this many messages wait.
     pub mailbox: usize,
-    /// What it does lasts at least this long: a turn, an activation, an end.
+    /// The current turn, start or end has lasted at least this long.
     pub running: Duration,
-    /// Grains in quarantine instead: those are not active.
+    /// Selects grains in quarantine instead of active ones.
     pub quarantined: bool,
 }
 
 impl GrainFilter {
-    /// Every activation (of its type) passes.
+    /// Whether every activation of the selected types passes.
     pub(crate) fn is_open(&self) -> bool {
         self.idle.is_zero() && self.mailbox == 0 && self.running.is_zero()
     }
 }
 
-/// Where a grain stands, as people see it.
+/// The phase of a grain, as operators see it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GrainPhase {
-    /// Obtaining the right to run.
+    /// Acquiring the lease.
     Claiming,
     /// Being made: states are loaded, `activate` runs.
     Loading,
@@ -60,7 +60,7 @@ impl GrainPhase {
 /// What a grain does at the moment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Running {
-    /// The method, or what else.
+    /// The method's name, or another step such as `(being activated)`.
     pub what: &'static str,
     /// For how long; of shared turns, the one that began last.
     pub lasts: Duration,
@@ -79,7 +79,7 @@ pub struct GrainRow {
     pub running: Option<Running>,
     /// How long nobody has called it; zero unless it is idle.
     pub idle: Duration,
-    /// The session it runs under; `None` before it has the right to run. So for the next three.
+    /// The session it runs under. This and the next three fields are `None` until it has its lease.
     pub session: Option<SessionId>,
     /// The grant it runs under.
     pub grant: Option<Grant>,
@@ -96,7 +96,7 @@ pub struct GrainRow {
 pub struct GrainFailure {
     /// How long ago the failure happened.
     pub ago: Duration,
-    /// In what: a method, or what else it did.
+    /// The method or step that failed.
     pub method: &'static str,
     /// The text of the failure.
     pub what: String,

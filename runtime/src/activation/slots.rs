@@ -5,14 +5,14 @@ use std::{collections::BTreeSet, sync::Arc};
 use millet_core::store::StateStore;
 use parking_lot::Mutex;
 
-/// Names of fields that a state remembers to have told of.
+/// The limit on field names that a slot remembers having logged.
 const TOLD: usize = 64;
 
 /// A named state of a grain type: which store it lives in. One per type and name, shared by all grains.
 pub(crate) struct Slot {
     pub(crate) name: &'static str,
     pub(crate) store: Arc<dyn StateStore>,
-    /// Stored fields that were told of: millions of grains have the same ones.
+    /// Unknown stored fields that were logged already: millions of grains have the same ones.
     told: Mutex<BTreeSet<String>>,
 }
 
@@ -21,7 +21,7 @@ impl Slot {
         Arc::new(Self { name, store, told: Mutex::default() })
     }
 
-    /// Those of `fields` that are told of for the first time, under `what` becomes of them.
+    /// Lists those `fields` that were not yet logged with the outcome `what`, and remembers them.
     pub(crate) fn untold(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
         let mut told = self.told.lock();
         let mut new = Vec::new();

@@ -49,7 +49,7 @@ impl Troubles {
         t.retry_at = now.after(wait);
     }
 
-    /// It has been activated: failures are over, panics still count.
+    /// Resets the backoff after a successful activation. Panics still count.
     pub(crate) fn activated(&mut self, key: &Key) {
         if let Some(t) = self.0.get_mut(key) {
             t.failures = 0;
@@ -59,7 +59,7 @@ impl Troubles {
         }
     }
 
-    /// It panicked. True if that was once too often.
+    /// Notes a panic. True if it puts the grain in quarantine.
     pub(crate) fn panicked(&mut self, key: &Key, now: BootTime) -> bool {
         let t = self.entry(key, now);
         t.panics.retain(|p| now.since(*p) < limits::PANIC_WINDOW);
@@ -88,7 +88,7 @@ impl Troubles {
         Some(self.0.get(key)?.quarantined_until.since(now)).filter(|left| !left.is_zero())
     }
 
-    /// Forgets what a grain did. False: nothing kept it from being activated.
+    /// Ends a grain's quarantine or backoff. False if it had neither.
     pub(crate) fn release(&mut self, key: &Key, now: BootTime) -> bool {
         let kept = self.check(key, now).is_err();
         if kept {
@@ -97,7 +97,7 @@ impl Troubles {
         kept
     }
 
-    /// Forgets what is over.
+    /// Drops expired entries.
     pub(crate) fn forget(&mut self, now: BootTime) {
         self.0.retain(|_, t| now < t.over_at());
     }
@@ -116,8 +116,7 @@ impl Troubles {
 }
 
 impl Trouble {
-    /// When nothing is left to remember. A failed activation is kept for a while after its wait, so that
-    /// the next failure waits longer.
+    /// When the entry expires. A failed activation is kept beyond its backoff, so that the next failure waits longer.
     fn over_at(&self) -> BootTime {
         let panics = self.panics.last().map_or(BootTime(0), |p| p.after(limits::PANIC_WINDOW));
         let failures = if self.failures == 0 { BootTime(0) } else { self.retry_at.after(LONGEST * 2) };

@@ -1,5 +1,5 @@
-//! What every reference to the grains of one service needs: where they are hosted, and under which name.
-//! There is a copy for each stripe, because every reference counts itself in one.
+//! Binds the references of one service to its type name and its host on this node.
+//! There is one copy per stripe, because every reference increments the copy's reference count.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use millet_core::{ErrorKind, GrainType, Key};
 use super::message::{Blocker, FirstPoll, Message};
 use crate::{Hosted, deps::Deps, stripe::stripe};
 
-/// Who may be made to take a message.
+/// When a delivery may activate a grain that is not active.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Activate {
-    /// An activation is made if there is none.
+    /// Always.
     Yes,
-    /// Only where the directory would put the grain here.
+    /// Only if the directory would place the grain on this node.
     IfPreferred,
 }
 
@@ -28,7 +28,7 @@ pub(crate) enum NotDelivered {
 /// A message that was not taken, and why.
 pub(crate) type Undelivered<S> = Box<(NotDelivered, Message<S>)>;
 
-/// The way to grains of a service on this node, blind to the type that implements them.
+/// Delivers to this node's grains of a service, without knowing the type that implements them.
 pub(crate) trait Deliver<S: Hosted>: Send + Sync {
     fn deliver(
         &self,
@@ -49,14 +49,14 @@ pub(crate) struct Binding<S: Hosted> {
 }
 
 impl<S: Hosted> Binding<S> {
-    /// To a service that is not hosted here.
+    /// The binding of a service that is not hosted here.
     pub(crate) fn foreign(deps: &Arc<Deps>) -> Self {
         Self { deps: deps.clone(), host: None, ty: GrainType::of_service(S::NAME) }
     }
 }
 
 impl Deps {
-    /// The road to the grains of a service, hosted here or not.
+    /// The binding of a service, hosted here or not.
     pub(crate) fn binding<S: Hosted>(self: &Arc<Self>) -> Arc<Binding<S>> {
         match self.bindings.get().and_then(|bindings| bindings[stripe()].upgrade()) {
             Some(bindings) => bindings.get_or(|| Binding::foreign(self)),

@@ -1,4 +1,4 @@
-//! An activation's way out for work that belongs to no turn, and that does not know the types of what it calls.
+//! Lets work outside a turn call grains without knowing their types, under its activation's lease.
 
 use std::{
     sync::{Arc, Weak},

@@ -1,5 +1,4 @@
-//! One message on its way to a turn, what rides along with it, and the check that keeps call chains
-//! from waiting for themselves.
+//! A message, its header, and the check that keeps a call chain from waiting for itself.
 
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
@@ -9,16 +8,16 @@ use crate::{
     Hosted,
     metrics::meter::Waited,
     tasks::RunGroup,
-    unwind::{caught_now, said},
+    unwind::{caught_now, panic_message},
 };
 
 /// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;
 
-/// What rides along with a message.
+/// The metadata of a message.
 #[derive(Clone)]
 pub(crate) struct Header {
-    /// When it came: from a caller here, or from the wire.
+    /// When the message was sent on this node, or arrived from the wire.
     pub(crate) sent: BootTime,
     /// No turn starts at or after this.
     pub(crate) deadline: BootTime,
@@ -28,21 +27,19 @@ pub(crate) struct Header {
     pub(crate) context: Option<Context>,
     /// Nobody waits for a reply.
     pub(crate) one_way: bool,
-    /// It came by the directory's road: a lane waits for the reply, not the caller.
+    /// The directory delivered it: a connection task waits for the reply, not the caller.
     pub(crate) is_routed: bool,
-    /// If its turn is timed.
+    /// How long the message waited, if its turn is timed.
     pub(crate) waited: Waited,
 }
 
 impl Header {
-    /// Its reply wakes somebody whom others need, too.
+    /// Whether the reply wakes a connection task that serves other calls as well.
     pub(crate) fn wakes_a_lane(&self) -> bool {
         self.is_routed && !self.one_way
     }
-}
 
-impl Header {
-    /// For work that nobody called for: timers, continuations, `activate`.
+    /// The header of a turn that has no caller: a timer, a continuation, `activate`.
     pub(crate) fn background(now: BootTime, request: RequestId) -> Self {
         Self {
             sent: now,
@@ -57,7 +54,7 @@ impl Header {
     }
 }
 
-/// A message and its way back.
+/// A call or tell, with its header.
 pub(crate) struct Message<S: Hosted> {
     pub(crate) header: Header,
     pub(crate) msg: S::Msg,
@@ -66,10 +63,10 @@ pub(crate) struct Message<S: Hosted> {
 }
 
 impl<S: Hosted> Message<S> {
-    /// Answers it. If the caller has gone, its arguments are dropped here, and a panic of theirs ends here.
+    /// Answers with an error. If the caller has gone, this drops the arguments and catches a panic of their `Drop`.
     pub(crate) fn reject(self, error: PlatformError) {
         let Err(panic) = caught_now(|| (self.bounce)(self.msg, error)) else { return };
-        let why = format!("dropping its arguments panicked: {}", said(&*panic.payload));
+        let why = format!("dropping its arguments panicked: {}", panic_message(&*panic.payload));
         tracing::error!(why, "a refused call");
         for orphan in panic.orphans {
             orphan(ErrorKind::BadArgument { why: why.clone() }.into());
@@ -77,7 +74,7 @@ impl<S: Hosted> Message<S> {
     }
 }
 
-/// Takes the calls out of what waits in a mailbox; what nobody waits for stays, in its order.
+/// Takes the calls out of a mailbox. Tells stay, in their order.
 pub(crate) fn calls_of<S: Hosted>(
     returned: &mut VecDeque<Message<S>>,
     queue: &mut Vec<Message<S>>,
@@ -96,9 +93,9 @@ pub(crate) enum FirstPoll<'a> {
     /// On the caller's stack, if not too deep. The clock was read just before: a turn that starts at once
     /// is checked against that.
     Inline(BootTime),
-    /// By the spawner: the caller is a transport, a timer, or someone else who must not run turns.
+    /// By the spawner: the sender must not run turns, for example because it is a transport or a timer.
     Spawned,
-    /// With the others of its frame.
+    /// Together with the other runs of a group.
     With(&'a RunGroup<'a>),
 }
 
@@ -109,7 +106,7 @@ pub(crate) struct Blocker {
     /// The method's name, or what else it does.
     pub(crate) what: &'static str,
     pub(crate) busy_for: Duration,
-    /// Nothing else can have started since then.
+    /// Since when no other turn can have started.
     pub(crate) alone_since: Option<BootTime>,
 }
 
@@ -139,7 +136,7 @@ pub(crate) fn check_chain(
     Err(ErrorKind::CallCycle { chain: shown })
 }
 
-/// Whether this grain waits in the chain: a shared call that must not queue behind a waiting writer.
+/// Whether this grain already waits in the chain. Such a shared call must not queue behind an exclusive one.
 pub(crate) fn is_reentrant(chain: &Chain, ty: &str, key: &Key) -> bool {
     chain.frames().iter().any(|f| f.grain.key == *key && f.grain.ty.as_str() == ty)
 }

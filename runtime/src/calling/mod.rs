@@ -1,4 +1,7 @@
-//! How a grain is called: references, messages and replies, and the traits that generated code implements.
+//! How a grain is called, and the traits that generated code implements.
+//!
+//! `refs` sends a `message` through a `binding`, `wait` waits for its `reply`, and `slot` packs its arguments. `origin`
+//! is what a nested call inherits, `tell` sends tells to other nodes, and `detached` calls from outside a turn.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and

@@ -13,13 +13,13 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::message::Context;
 use crate::checks::LeaseStatus;
 
-/// What a call hears that comes to a frozen session.
+/// The error for a call that meets a frozen session.
 #[cold]
 pub(crate) fn frozen() -> ErrorKind {
     ErrorKind::Unavailable { what: "this node's session is frozen".into() }
 }
 
-/// An activation without its type: what its outputs are checked against after they have left the turn.
+/// An activation without its type. Outputs that have left their turn are checked against its lease.
 pub(crate) trait Fence: Send + Sync {
     fn now(&self) -> LeaseStatus;
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;

@@ -8,7 +8,7 @@ use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
     PlatformError, Service, envelope::no_context, limits,
 };
-use tokio::sync::{oneshot, oneshot::error::TryRecvError};
+use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
     binding::{Activate, Binding, NotDelivered},
@@ -119,9 +119,9 @@ impl<S: Hosted> GrainRef<S> {
             if self.leaves_now() { now } else { Box::pin(self.until_it_leaves(header.deadline)).await? };
         match self.call_here::<M>(to, args, header, now) {
             Ok(answer) => {
-                // A call that is answered on its caller's stack never waits: a loop of such calls would keep its
-                // thread from everything else, timers and the session's probe among it (R26). Not before it is
-                // delivered: a later tell would overtake it.
+                // A call that is answered on its caller's stack never waits. A loop of such calls would starve its
+                // thread's other tasks, including timers and the session probe (R26). Yield only after delivery, or a
+                // later tell could overtake the call.
                 tokio::task::coop::consume_budget().await;
                 answer.map_err(|e| e.at(&to.id()))
             }
@@ -129,7 +129,7 @@ impl<S: Hosted> GrainRef<S> {
                 let outcome = self.send_elsewhere::<M>(to, args, header)?.await;
                 M::decode_result(outcome).map_err(|e| e.at(&to.id()))
             }
-            // Boxed: most calls need no room for it.
+            // Boxed, so that the futures of all other calls stay small.
             Err(Unanswered::Waits(answer, header, pushed)) => {
                 let answered = self.answered_later::<M>(to, answer, header, pushed);
                 Box::pin(answered).await.map_err(|e| e.at(&to.id()))
@@ -137,7 +137,7 @@ impl<S: Hosted> GrainRef<S> {
         }
     }
 
-    /// The short road: an idle grain that is active here runs on this stack, until its turn first waits.
+    /// The fast path: an idle grain that is active here runs on this stack until its turn first waits.
     #[inline]
     fn call_here<M: HostedMethod<Service = S>>(
         &self,
@@ -194,7 +194,7 @@ impl<S: Hosted> GrainRef<S> {
         }
     }
 
-    /// The directory's road, which ends the call at its deadline.
+    /// Sends the call through the directory, which enforces its deadline.
     #[inline(never)]
     fn send_elsewhere<M: HostedMethod<Service = S>>(
         &self,
@@ -206,12 +206,12 @@ impl<S: Hosted> GrainRef<S> {
         Ok(self.binding.deps.owners.call(envelope))
     }
 
-    /// Sends without waiting for a reply: at most once. `Ok` means that it was accepted here or is on its
-    /// way; what is lost later is counted and logged (R29). To a grain that is active here, tells and calls of
-    /// one sender come in their order; elsewhere a later call may overtake a tell.
+    /// Sends without waiting for a reply, at most once. `Ok` means that the tell was accepted here or is on its way. A
+    /// later loss is counted and logged (R29). A grain that is active here gets one sender's tells and calls in order. On
+    /// another node, a later call may overtake a tell.
     ///
     /// # Errors
-    /// What refused it before it left: it will not run.
+    /// Why the tell was refused before it left. It will not run.
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
@@ -246,7 +246,7 @@ impl<S: Hosted> GrainRef<S> {
             .map_err(|kind| to.refused(kind))
     }
 
-    /// What rides along: deadline, request, chain, context. Refuses cycles and too much context.
+    /// Builds the header. Refuses a call cycle and a context that is too large.
     #[inline]
     fn header<M: HostedMethod<Service = S>>(
         &self,
@@ -290,7 +290,7 @@ impl<S: Hosted> GrainRef<S> {
         self.origin.as_ref().is_none_or(|origin| origin.lease_status() == LeaseStatus::Valid)
     }
 
-    /// Waits until it may leave; the time then.
+    /// Waits until the call may leave. Returns the time at that point.
     async fn until_it_leaves(&self, until: BootTime) -> Result<BootTime, PlatformError> {
         match &self.origin {
             Some(origin) if !origin.leave(until).await => Err(self.fenced()),
@@ -332,13 +332,13 @@ type Ended<M> = Result<<M as Method>::Res, CallError<<M as Method>::Error>>;
 
 /// A call that was not answered on its caller's stack.
 enum Unanswered<M: HostedMethod> {
-    /// It is in the grain's mailbox since then.
+    /// The call has been in the grain's mailbox since this time.
     Waits(oneshot::Receiver<Answer<M>>, Header, BootTime),
-    /// The grain is to be looked for elsewhere.
+    /// The grain is not here: the directory must route the call.
     Elsewhere(M::Args, Header),
 }
 
-/// A grain, as far as a call needs it: its name is put together only to be said.
+/// The called grain, borrowed. Its `GrainId` is built only for an error or an envelope.
 #[derive(Clone, Copy)]
 struct Target<'a> {
     ty: &'a GrainType,
@@ -354,7 +354,7 @@ impl Target<'_> {
     }
 }
 
-/// The caller's context with this reference's entries over it, within the limits.
+/// The inherited context, overridden by this reference's entries. Fails if that exceeds the limits.
 #[inline]
 fn merged(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
     if own.is_empty() { Ok(inherited.cloned()) } else { over(inherited, own) }
@@ -373,8 +373,8 @@ fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<
     Ok(Some(Arc::new(all)))
 }
 
-/// Answers a message of a local caller that will not run: `Moved` and `Fenced` give the arguments back,
-/// so that the caller takes the road to wherever the grain is now.
+/// Answers a local caller's message that will not run. `Moved` and `Fenced` give the arguments back, so that the caller
+/// can resend them through the directory.
 pub(crate) fn bounce<M: HostedMethod>(msg: <M::Service as Hosted>::Msg, error: PlatformError) {
     if !error.kind().is_followed() {
         return <M::Service as Hosted>::reject(msg, error);

@@ -1,4 +1,4 @@
-//! Where the result of a call goes: to a caller in this process, to a lane, or to nobody.
+//! Where the result of a call goes: to a caller in this process, to a connection, or nowhere.
 
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ use crate::{
     unwind::{ORPHANS, TURNS},
 };
 
-/// Where an encoded outcome goes. Dropping it says `Unknown`.
+/// Where an encoded outcome goes. If it is dropped unanswered, the caller gets `Unknown`.
 pub struct WireReply(WireTo);
 
 enum WireTo {
-    /// Whoever waits for this one call.
+    /// A receiver that waits for this call only.
     One(oneshot::Sender<Outcome>),
-    /// A lane that has many under way, and the call's id there. Boxed: every local message has room for it.
+    /// A connection with many calls in flight, and this call's id on it. Boxed, to keep local messages small.
     Lane(Box<(Arc<dyn Answers>, u64)>),
-    /// Nobody, or nobody any more.
+    /// A tell, or a reply that has been sent.
     Nobody,
 }
 
@@ -38,7 +38,7 @@ impl WireReply {
         Self(WireTo::Nobody)
     }
 
-    /// Says how the call has ended.
+    /// Sends the outcome of the call.
     pub fn send(mut self, outcome: Outcome) {
         match std::mem::replace(&mut self.0, WireTo::Nobody) {
             // A caller that has gone away is no error: the turn ran all the same.
@@ -57,7 +57,7 @@ fn answer((lane, id): &(Arc<dyn Answers>, u64), outcome: Outcome) {
 
 impl Drop for WireReply {
     fn drop(&mut self) {
-        // Whoever waits for one sees by itself that nothing comes.
+        // The receiver of `One` notices the dropped sender by itself.
         if let WireTo::Lane(to) = std::mem::replace(&mut self.0, WireTo::Nobody) {
             let say = move |error: PlatformError| answer(&to, Err(error.into()));
             match std::thread::panicking() && TURNS.get() > 0 {
@@ -83,11 +83,11 @@ enum ReplyTo<M: Method> {
     Nobody,
 }
 
-/// What a local caller hears.
+/// What a local caller receives.
 pub(crate) enum Answer<M: Method> {
     /// The call has ended.
     Done(Result<M::Res, CallError<M::Error>>),
-    /// The turn did not start, and the grain is to be looked for elsewhere.
+    /// The turn did not start: the caller resends the arguments through the directory.
     Back(M::Args),
 }
 
@@ -113,7 +113,7 @@ impl<M: Method> Reply<M> {
         self.take().send(result);
     }
 
-    /// Whether anybody hears it.
+    /// Whether the reply has no receiver.
     #[inline]
     pub(crate) fn is_to_nobody(&self) -> bool {
         matches!(self.0, ReplyTo::Nobody)

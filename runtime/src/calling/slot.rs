@@ -13,7 +13,7 @@ pub trait Carry<T> {
     type As: Send;
     /// Turns the arguments into the form that the message carries.
     fn pack(args: T) -> Self::As;
-    /// Out of the message.
+    /// Takes the arguments out of the message.
     fn unpack(args: Self::As) -> T;
 }
 

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 use super::message::Blocker;
 use crate::deps::Deps;
 
-/// What a waiting caller hears.
+/// How the wait for an answer ended.
 pub(crate) enum Heard<T> {
     Answer(T),
     /// The other side was dropped.
@@ -30,7 +30,7 @@ pub(crate) async fn hear<T>(deps: &Deps, rx: &mut oneshot::Receiver<T>, deadline
         match tokio::time::timeout(deadline.since(now), &mut *rx).await {
             Ok(Ok(answer)) => return Heard::Answer(answer),
             Ok(Err(_)) => return Heard::Nothing,
-            // The boot clock decides.
+            // Tokio's timer fired, but only the boot clock decides the deadline.
             Err(_) => {}
         }
     }
@@ -40,8 +40,8 @@ pub(crate) fn unanswered() -> ErrorKind {
     ErrorKind::Unknown { why: "the activation ended without an answer".into() }
 }
 
-/// What a caller hears whose deadline has passed. The answer is looked for after what keeps the grain
-/// busy: a turn that had ended by then has answered, so it is never said not to have started (R13).
+/// The result of a call whose deadline has passed. Reads the blocker first and the answer second: a turn that had ended
+/// by then has answered, so it is never reported as not started (R13).
 pub(crate) fn too_late<T>(
     rx: &mut oneshot::Receiver<T>,
     blocker: impl FnOnce() -> Option<Blocker>,
@@ -55,8 +55,8 @@ pub(crate) fn too_late<T>(
     }
 }
 
-/// No answer by the deadline. If an exclusive turn that began before the call still runs, the call has
-/// not started, and will not.
+/// The error for a call with no answer at its deadline. If an exclusive turn that began before the call still runs, the
+/// call has not started and never will.
 pub(crate) fn late(blocker: Option<Blocker>, pushed: BootTime) -> ErrorKind {
     match blocker {
         Some(b) if b.alone_since.is_some_and(|since| since <= pushed) => {

@@ -26,14 +26,10 @@ pub struct Create<'a, G: Grain> {
 /// Where slots and resources come from.
 pub(crate) trait Source: Sync {
     fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String>;
-    fn resource(
-        &self,
-        ty: std::any::TypeId,
-        name: &'static str,
-    ) -> Result<Arc<dyn Any + Send + Sync>, String>;
+    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String>;
 }
 
-/// Thrown (without a panic message) by `Create` where the grain cannot be made; answered as `ActivateFailed`.
+/// The unwind payload with which `Create` aborts, without a panic message. Callers get `ActivateFailed`.
 pub(crate) struct CannotCreate(pub(crate) String);
 
 impl<'a, G: Grain> Create<'a, G> {
@@ -75,7 +71,7 @@ fn refuse(why: String) -> ! {
 
 pub(crate) fn find_resource<T: Send + Sync + 'static>(source: &dyn Source) -> Result<Arc<T>, String> {
     let name = std::any::type_name::<T>();
-    let found = source.resource(std::any::TypeId::of::<T>(), name)?;
+    let found = source.resource(TypeId::of::<T>(), name)?;
     found.downcast().map_err(|_| format!("the resource under {name} is of another type"))
 }
 

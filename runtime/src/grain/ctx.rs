@@ -1,4 +1,4 @@
-//! What a turn knows and can do beside its grain.
+//! The context of a turn: what it can read and do beyond its grain's own fields.
 //!
 //! Every output (reply, call, save) passes the exit check on its way out: a fresh clock read against the
 //! activation's own session (R12). A frozen session makes it wait, a dead one drops it (R4, R13).
@@ -29,8 +29,7 @@ use crate::{
     checks::LeaseStatus,
     state::{
         persistent::Field as _,
-        saving,
-        saving::{Changed, encoded, save, write},
+        saving::{self, Changed, encoded, save, write},
     },
     tasks::note_woken_task,
     time::slab::SlabKey,
@@ -51,8 +50,8 @@ pub struct Ctx<G: Grain> {
     origin: OnceLock<Arc<Origin>>,
 }
 
-/// Names one outside effect of one request: the same whenever the request is retried, so that receivers
-/// can tell a repetition (R14).
+/// Identifies one external effect of one request. It is the same on every retry, so receivers can detect duplicates
+/// (R14).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct EffectKey {
     /// The grain that causes the effect.
@@ -69,7 +68,7 @@ impl fmt::Display for EffectKey {
     }
 }
 
-/// The end of a turn: over at once where nothing is to be saved and the lease is valid.
+/// The end of a turn. Ready at once if nothing needs saving and the lease is valid.
 #[must_use = "the turn ends when this has ended"]
 pub struct Ending<'a>(Option<BoxFuture<'a, ()>>);
 
@@ -88,10 +87,10 @@ pub struct TimerHandle(Option<(Weak<dyn HasTimers>, SlabKey)>);
 impl TimerHandle {
     /// Stops the timer. A firing that is already queued does not run.
     pub fn cancel(self) {
-        if let Some((whose, id)) = self.0
-            && let Some(whose) = whose.upgrade()
+        if let Some((owner, id)) = self.0
+            && let Some(owner) = owner.upgrade()
         {
-            whose.cancel_timer(id);
+            owner.cancel_timer(id);
         }
     }
 
@@ -106,7 +105,7 @@ impl<G: Grain> Ctx<G> {
         Self { act, header, shared, origin: OnceLock::new() }
     }
 
-    /// The same activation's next turn, an exclusive one.
+    /// Reuses this context for the activation's next exclusive turn.
     pub(crate) fn next(&mut self, header: Header) {
         self.header = header;
         self.shared = false;
@@ -117,13 +116,13 @@ impl<G: Grain> Ctx<G> {
         &self.act
     }
 
-    /// Its reply wakes somebody whom others need, too.
+    /// Whether the reply wakes a connection task that serves other calls as well.
     pub(crate) fn wakes_a_lane(&self) -> bool {
         self.header.wakes_a_lane()
     }
 
     fn lease(&self) -> &Lease {
-        self.act.lease.get().expect("turns run only on activations that were born")
+        self.act.lease.get().expect("turns run only on activations that have a lease")
     }
 
     /// The grain's key.
@@ -136,7 +135,7 @@ impl<G: Grain> Ctx<G> {
         self.act.id()
     }
 
-    /// This activation's token: for receivers that can refuse lower ones.
+    /// This activation's fencing token, for receivers that can refuse lower ones.
     pub fn epoch(&self) -> Epoch {
         self.lease().epoch()
     }
@@ -176,8 +175,8 @@ impl<G: Grain> Ctx<G> {
         find_resource(&*self.act.host).map_err(|what| ErrorKind::Unavailable { what }.into())
     }
 
-    /// A reference to another grain. Its calls inherit what is left of this turn's deadline and carry its
-    /// chain, so it is for this turn: for a field or for spawned work take `.detached()`.
+    /// A reference to another grain, for use in this turn: its calls inherit the turn's deadline and call chain. To keep
+    /// it in a field or in spawned work, call `.detached()`.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
         self.reference::<S>(key.into()).into()
     }
@@ -187,7 +186,7 @@ impl<G: Grain> Ctx<G> {
         self.reference::<S>(key.into()).with_deadline(deadline).into()
     }
 
-    /// What work off the turn needs of this activation: calls by name, the clock, ends of node sessions.
+    /// A handle for work outside the turn: it calls grains by name, reads the clock and waits for sessions to end.
     pub fn detached(&self) -> Detached {
         let fence: Arc<dyn Fence> = self.act.clone();
         let sender = Sender { session: self.session(), epoch: Some(self.epoch()) };
@@ -241,7 +240,7 @@ impl<G: Grain> Ctx<G> {
             return reply.send(Err(self.error(ErrorKind::Unknown { why })));
         }
         if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
-            // The turn ran, other states of it may be stored: no kind that says it did not run (R13).
+            // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
             let why = match kind {
                 ErrorKind::Unknown { why } => why,
                 kind => format!("a save of this turn failed: {kind}"),
@@ -266,8 +265,8 @@ impl<G: Grain> Ctx<G> {
         Ending(Some(Box::pin(self.wait_and_reply(reply, result))))
     }
 
-    /// The exit check, with a clock read of its own (R12). Where nobody hears the reply nothing leaves, and
-    /// the clock is read for a turn that is timed only.
+    /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
+    /// turn is timed.
     #[inline]
     fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
         let waited = self.header.waited.read();
@@ -281,7 +280,7 @@ impl<G: Grain> Ctx<G> {
         self.act.lease_status_at(now) == LeaseStatus::Valid
     }
 
-    /// Waits until the output may leave, or is known never to.
+    /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
     async fn wait_and_reply<M: Method>(&self, reply: Reply<M>, result: Result<M::Res, M::Error>) {
         reply.send(if self.act.may_leave(self.header.deadline).await {
             result.map_err(CallError::App)
@@ -306,12 +305,7 @@ impl<G: Grain> Ctx<G> {
         work: impl Future<Output = R> + Send + 'static,
         then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
     ) -> bool {
-        self.launch(work, move |r| -> Work<G> {
-            Box::new(move |g, ctx| {
-                then(g, ctx, r);
-                Box::pin(std::future::ready(()))
-            })
-        })
+        self.launch(work, move |r| continuation(then, r))
     }
 
     /// As [`spawn`](Self::spawn), with an async continuation: `|g, ctx, r| Box::pin(async move { … })`.
@@ -336,12 +330,7 @@ impl<G: Grain> Ctx<G> {
         let Some(ticket) = self.ticket(AbortHandle::new_pair().0) else { return false };
         let job = Box::new(move || {
             let done = caught_now(work);
-            ticket.done(done.map(|r| -> Work<G> {
-                Box::new(move |g, ctx| {
-                    then(g, ctx, r);
-                    Box::pin(std::future::ready(()))
-                })
-            }));
+            ticket.done(done.map(|r| continuation(then, r)));
         });
         self.act.host.deps.spawner.spawn_blocking("grain-blocking-work", job);
         true
@@ -381,14 +370,25 @@ impl<G: Grain> Ctx<G> {
         F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
     {
         let id = self.act.add_timer(after, every, Box::new(fire));
-        let whose: Weak<dyn HasTimers> = Arc::downgrade(&self.act) as _;
-        TimerHandle(id.map(|id| (whose, id)))
+        let owner: Weak<dyn HasTimers> = Arc::downgrade(&self.act) as _;
+        TimerHandle(id.map(|id| (owner, id)))
     }
 
-    /// Ends the activation in good order once nothing waits for it and no spawned work is under way.
+    /// Ends the activation in good order once no message waits and no spawned work is running.
     pub fn deactivate_when_idle(&self) {
         self.act.flags.set(Flag::EndWhenIdle);
     }
+}
+
+/// The turn that passes the result of spawned work to a synchronous `then`.
+fn continuation<G: Grain, R: Send + 'static>(
+    then: impl FnOnce(&mut G, &Ctx<G>, R) + Send + 'static,
+    result: R,
+) -> Work<G> {
+    Box::new(move |g, ctx| {
+        then(g, ctx, result);
+        Box::pin(std::future::ready(()))
+    })
 }
 
 /// Held by a piece of spawned work; dropping it tells the activation that the work is gone.
@@ -398,10 +398,10 @@ struct Ticket<G: Grain> {
 }
 
 impl<G: Grain> Ticket<G> {
-    /// Brings the result back as a turn.
+    /// Queues the result as a turn.
     fn done(self, result: Result<Work<G>, crate::unwind::Panic>) {
         if let Some(act) = self.act.upgrade() {
-            // The item first: without work and without items an activation may be collected.
+            // Queue before the ticket drops: an activation with no work and no queued item may be collected.
             act.push_system(match result {
                 Ok(work) => System::Continue(work),
                 Err(panic) => System::WorkPanicked(panic),
@@ -415,7 +415,7 @@ impl<G: Grain> Drop for Ticket<G> {
         if let Some(act) = self.act.upgrade() {
             act.remove_work(self.id);
             if act.flags.has(Flag::EndWhenIdle) {
-                // It may be idle by now, and has not ended because of this work.
+                // This work may have been all that kept it active. An empty turn makes the run check again.
                 let nothing: Work<G> = Box::new(|_, _| Box::pin(std::future::ready(())));
                 act.push_system(System::Continue(nothing));
             }
@@ -424,8 +424,8 @@ impl<G: Grain> Drop for Ticket<G> {
 }
 
 impl<T: Storable> Persistent<T> {
-    /// Saves now, whatever the mode, changed or not. An error has ended the activation: return, nothing
-    /// leaves it any more and its caller gets `Unknown`.
+    /// Saves now, in any mode, even if nothing changed. An error ends the activation, so return from the turn: no more
+    /// output leaves, and the caller gets `Unknown`.
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {

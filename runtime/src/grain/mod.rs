@@ -1,4 +1,4 @@
-//! What users write against: the [`Grain`] trait, and the contexts that its methods get.
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`), and the `exclusive` wrapper.
 
 pub(crate) mod create;
 pub(crate) mod ctx;
@@ -22,8 +22,8 @@ pub trait Dispatch<G: Grain>: Hosted {
     fn read(g: &G, ctx: &Ctx<G>, msg: Self::Msg) -> impl Future<Output = ()> + Send;
 }
 
-/// A grain type: the state of one grain, and how it begins and ends. What it answers to is the
-/// generated trait of its service.
+/// A grain type: the state of one grain, and how it starts and ends. Its methods are in the generated trait of its
+/// service.
 ///
 /// Grains are `Send + Sync`: `&self` turns overlap on one task. Wrap a field that is not `Sync`
 /// (`RefCell`, a SQLite connection) in [`crate::Exclusive`].

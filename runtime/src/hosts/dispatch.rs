@@ -17,11 +17,11 @@ use crate::{
         binding::{Activate, Deliver, NotDelivered},
         message::{FirstPoll, Header, Message, check_chain},
         reply::WireReply,
-        wait::{Heard, hear, late, too_late, unanswered},
+        wait::{Heard, hear, too_late, unanswered},
     },
     metrics::meter::Waited,
     tasks::RunGroup,
-    unwind::{caught_now, said},
+    unwind::{caught_now, panic_message},
 };
 
 /// Runs an envelope on this node. The message is in the mailbox (or refused) when this returns; the
@@ -47,8 +47,7 @@ pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, envelope: Envelope) -> BoxF
     }
 }
 
-/// As [`dispatch`], with the outcome for a lane, which looks after the deadline. A turn that can start does so with
-/// those of `runs`.
+/// As [`dispatch`], but the outcome goes to a connection, which enforces the deadline. A new run joins `runs`.
 pub(crate) fn deliver<G: Grain>(
     host: &Host<G>,
     envelope: Envelope,
@@ -71,7 +70,7 @@ pub(crate) fn deliver<G: Grain>(
     }
 }
 
-/// Puts a message into its mailbox. With the reason why it is not there comes the reply, unless that was said to it.
+/// Puts a message into its mailbox. An error returns the reply handle, unless it has been answered already.
 fn accept<G: Grain>(
     host: &Host<G>,
     envelope: Envelope,
@@ -87,7 +86,7 @@ fn accept<G: Grain>(
     let msg = match caught_now(|| G::Service::decode(info.id, args, reply)) {
         Ok(msg) => msg?,
         Err(panic) => {
-            let why = format!("reading it panicked: {}", said(&*panic.payload));
+            let why = format!("reading it panicked: {}", panic_message(&*panic.payload));
             let kind = ErrorKind::BadArgument { why };
             panic.orphans.into_iter().for_each(|answer| answer(kind.clone().into()));
             return Err((kind, WireReply::nobody()));
@@ -116,7 +115,7 @@ fn accept<G: Grain>(
     })
 }
 
-/// What is called, if this node may take the call.
+/// The called method, if this node may take the call.
 fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static MethodInfo, ErrorKind> {
     let Envelope { target, method, chain, grant, .. } = envelope;
     let keys = <G::Service as Service>::KEYS;
@@ -129,12 +128,13 @@ fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static 
         .method(*method)
         .ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", host.ty, method.0) })?;
     check_chain(chain, (&target.ty, &target.key), info.shared)?;
-    let held = |act: &Activation<G>| act.lease.get().map(|b| (b.grant, b.shard, b.session.id()));
+    let held =
+        |act: &Activation<G>| act.lease.get().map(|lease| (lease.grant, lease.shard, lease.session.id()));
     if let Some(shown) = *grant
         && let Some((grant, shard, session)) = host.catalog.look(&target.key, held)
     {
         if shown > grant {
-            // R30: someone has seen a higher grant; this activation is over.
+            // R30: the sender has seen a higher grant, so this activation is over.
             host.outranked(&target.key, shown);
             return Err(ErrorKind::Fenced);
         }
@@ -152,9 +152,4 @@ pub(crate) fn failed(kind: ErrorKind, grain: &GrainId) -> BoxFuture<'static, Out
 
 fn fail(kind: ErrorKind, grain: &GrainId) -> Outcome {
     Err(CallError::Platform(PlatformError::new(kind).at(grain)))
-}
-
-/// What a call hears that was delivered at `since` and has no answer at its deadline.
-pub(crate) fn overdue<G: Grain>(host: &Host<G>, grain: &GrainId, since: BootTime) -> ErrorKind {
-    late(host.blocker(&grain.key), since)
 }

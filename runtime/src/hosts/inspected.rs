@@ -1,4 +1,4 @@
-//! What a host without its type shows of its grains, and lets operators do to one.
+//! What operators can see of a host's grains and do to one, without knowing the Rust type.
 
 use std::time::Duration;
 
@@ -17,12 +17,12 @@ use crate::{
 
 pub(crate) trait Inspected {
     fn ownership(&self) -> Ownership;
-    /// False: it is not active, or has not begun.
+    /// Asks a grain to end. False if it is not active, or has not begun.
     fn end_one(&self, key: &Key, guard: &EndGuard) -> bool;
-    /// As `end_one`; false also where it is ending by itself.
+    /// Asks a grain to move. False as for `end_one`, and also if it is ending already.
     fn move_one(&self, key: &Key, to: Destination) -> bool;
     fn release(&self, key: &Key) -> bool;
-    /// Rows of one part of the catalog, in no order; of grains in quarantine, all of them.
+    /// The unsorted rows of one catalog part. With `filter.quarantined`, the rows of all grains in quarantine.
     fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows;
     /// What is known here of one grain, without its states.
     fn report(&self, key: &Key) -> GrainReport;
@@ -83,7 +83,7 @@ pub(crate) struct Rows {
     pub(crate) looked_at: usize,
 }
 
-/// Rows of grains in quarantine, as far as a list asks for them.
+/// The rows of grains in quarantine whose key comes after `after`.
 pub(crate) fn quarantined(
     ty: &GrainType,
     waits: impl Iterator<Item = (Key, Duration)>,

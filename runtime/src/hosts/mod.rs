@@ -1,5 +1,7 @@
-//! One grain type on this node, as the runtime sees it without knowing the Rust type. Delivers messages, sweeps idle
-//! activations, and ends those whose lease has ended.
+//! One grain type on this node, as the runtime sees it without knowing the Rust type.
+//!
+//! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` puts messages into
+//! mailboxes, and `sweep` ends idle activations. `inspected` and `ordered` serve operators.
 
 pub(crate) mod deliver;
 pub(crate) mod dispatch;
@@ -10,7 +12,7 @@ pub(crate) mod sweep;
 use std::sync::Arc;
 
 use millet_core::{
-    BootTime, BoxFuture, ErrorKind, GrainId, Grant, Key, SessionId, ShardId,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Key, Outcome, SessionId, ShardId,
     hash::{key_hash, shard_of},
     model::Ownership,
 };
@@ -23,60 +25,31 @@ use crate::{
         catalog::PARTS,
         cold::{EndGuard, System},
         host::Host,
-        panics::answer_panic,
+        panics::drop_caught,
     },
+    calling::{binding::Deliver as _, wait::late},
     lifecycle::end,
     tasks::RunGroup,
-    unwind::caught_now,
 };
 use inspected::Inspected;
 use ordered::Ordered;
 
-impl<G: Grain> Host<G> {
-    /// Drops an activation whose right has gone. Idle: at once. Running: after its turn, which nobody hears.
-    /// What waits for it goes elsewhere.
-    fn drop_revoked(&self, act: &Arc<Activation<G>>, reason: EndReason) -> u64 {
-        if !act.lose() {
-            return 0;
-        }
-        let Some(mut g) = act.seize_idle() else {
-            act.refuse_waiting();
-            // Wakes a run that waits among readers or for its session.
-            act.push_system(System::End(reason, None));
-            return 0;
-        };
-        let dirty = end::count_dirty(act, &mut *g, reason);
-        if let Err(panic) = caught_now(|| drop(g)) {
-            answer_panic(act, panic, "drop");
-        }
-        end::unregister(act, reason);
-        dirty
-    }
-
-    fn end_where(&self, wanted: impl Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
-        for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, &wanted) {
-                act.push_system(System::End(reason, Some(guard.clone())));
-            }
-        }
-    }
-}
-
 /// A host without its type.
 pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
-    fn dispatch(self: Arc<Self>, envelope: millet_core::Envelope)
-    -> BoxFuture<'static, millet_core::Outcome>;
-    /// `now` was read when it came.
+    fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome>;
+    /// `now` is when the envelope arrived.
     fn deliver_for(
         &self,
-        envelope: millet_core::Envelope,
+        envelope: Envelope,
         now: BootTime,
         runs: &RunGroup<'_>,
         to: (&Arc<dyn Answers>, u64),
     );
+    /// The error for a call that was delivered at `since` and has no answer at its deadline.
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
     /// Starts the idle sweep.
     fn start(&self);
+    /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
     fn session_ended(&self, session: SessionId) -> (u64, u64);
     fn session_frozen(&self, session: SessionId);
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
@@ -90,23 +63,20 @@ pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
 }
 
 impl<G: Grain> AnyHost for Host<G> {
-    fn dispatch(
-        self: Arc<Self>,
-        envelope: millet_core::Envelope,
-    ) -> BoxFuture<'static, millet_core::Outcome> {
-        crate::hosts::dispatch::dispatch(self, envelope)
+    fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
+        dispatch::dispatch(self, envelope)
     }
     fn deliver_for(
         &self,
-        envelope: millet_core::Envelope,
+        envelope: Envelope,
         now: BootTime,
         runs: &RunGroup<'_>,
         to: (&Arc<dyn Answers>, u64),
     ) {
-        crate::hosts::dispatch::deliver(self, envelope, now, runs, to);
+        dispatch::deliver(self, envelope, now, runs, to);
     }
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
-        crate::hosts::dispatch::overdue(self, grain, since)
+        late(self.blocker(&grain.key), since)
     }
 
     fn start(&self) {
@@ -150,7 +120,7 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn outranked(&self, key: &Key, grant: Grant) {
         if let Some(act) = self.catalog.find(key)
-            && act.lease.get().is_some_and(|b| b.grant < grant)
+            && act.lease.get().is_some_and(|lease| lease.grant < grant)
         {
             tracing::warn!(grain = %act.id(), %grant, "outranked: another activation holds a higher grant");
             self.drop_revoked(&act, EndReason::Outranked);
@@ -173,5 +143,33 @@ impl<G: Grain> AnyHost for Host<G> {
     }
     fn clear(&self) {
         self.catalog.clear();
+    }
+}
+
+impl<G: Grain> Host<G> {
+    /// Drops an activation whose lease has ended: an idle one at once, a running one after its turn, whose output is
+    /// dropped. Waiting messages go elsewhere. Returns how many unsaved states it dropped at once.
+    fn drop_revoked(&self, act: &Arc<Activation<G>>, reason: EndReason) -> u64 {
+        if !act.lose() {
+            return 0;
+        }
+        let Some(mut g) = act.seize_idle() else {
+            act.refuse_waiting();
+            // Wakes a run that waits among readers or for its session.
+            act.push_system(System::End(reason, None));
+            return 0;
+        };
+        let dirty = end::count_dirty(act, &mut *g, reason);
+        drop_caught(act, g);
+        end::unregister(act, reason);
+        dirty
+    }
+
+    fn end_where(&self, wanted: impl Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
+        for part in 0..PARTS {
+            for act in self.catalog.pick(part, usize::MAX, &wanted) {
+                act.push_system(System::End(reason, Some(guard.clone())));
+            }
+        }
     }
 }

@@ -16,32 +16,32 @@ use crate::{
     },
 };
 
-/// A state as it lies in its store.
+/// A state as its store has it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct StoredState {
     /// The state's name within its grain.
     pub name: &'static str,
-    /// Of the last write; 0: there was none.
+    /// The version of the last write; 0: there was none.
     pub version: Version,
-    /// Byte by byte; `None`: never written, or cleared.
+    /// The stored bytes; `None`: never written, or cleared.
     pub value: Option<Bytes>,
     /// Why the grain cannot load it.
     pub problem: Option<String>,
 }
 
-/// What a host does for operators without its type.
+/// Access to the stored states of a host, without knowing the Rust type.
 pub(crate) trait Ordered {
     fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>>;
     fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten>;
     fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten>;
-    /// Takes the order with this number back. False: it is not there any more, but being carried out.
+    /// Takes the order with this number back. False if an activation has started on it already.
     fn take_back(&self, key: &Key, number: u64) -> bool;
-    /// Activates a grain that nobody has called.
+    /// Activates a grain without a message.
     fn wake(&self, key: &Key);
 }
 
 impl<G: Grain> Host<G> {
-    /// A grain that is never activated: it knows what its states are.
+    /// Creates a grain without activating it, to learn its states.
     fn sample(&self, key: &Key) -> Result<Box<G>, String> {
         start::create(key, self).map(|(g, _)| g)
     }

@@ -34,7 +34,7 @@ impl<G: Grain> Host<G> {
         self.deps.timers.after(every, self.me.clone(), What::Sweep);
     }
 
-    /// Looks at some parts of the catalog and ends activations that nobody has called for long.
+    /// Ends the idle activations in the next few parts of the catalog.
     fn sweep(&self, others: &RunGroup<'_>) {
         let Some(idle_ms) = self.idle_ms else { return };
         let clock = self.deps.clock.boottime();

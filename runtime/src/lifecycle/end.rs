@@ -12,7 +12,7 @@ use crate::{
         cold::{Destination, Leftovers},
         fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
-        panics::answer_panic,
+        panics::{answer_panic, drop_caught},
         phase::Event,
     },
     calling::message::{FirstPoll, Header},
@@ -21,7 +21,7 @@ use crate::{
     unwind::caught,
 };
 
-/// Ends an activation that did not come to life: every waiter gets the reason.
+/// Ends an activation that failed to start. Every waiting caller gets the reason.
 pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
     let host = &act.host;
     let now = host.deps.clock.boottime();
@@ -41,7 +41,7 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
     }
     wait_for_work(act).await;
     give_up(act, false);
-    // In this order: an operator's write that found a closed activation would neither wait for it nor begin a new one.
+    // Remove before closing: an operator's write that found a closed activation would neither wait nor start a new one.
     host.catalog.remove(act);
     let (waiting, leftovers) = act.close(event);
     for message in waiting {
@@ -50,7 +50,7 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
     leftovers.drop_caught(act);
 }
 
-/// Ends an activation that has lived.
+/// Ends an activation that had started.
 pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
     act.go(Event::Ending);
     let reason = match reason.is_orderly() {
@@ -60,15 +60,15 @@ pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>
     let reason = if act.lease_status() == LeaseStatus::Ended { why_lease_ended(act) } else { reason };
     watching_mailbox(act, pin!(wait_for_work(act)), || ()).await;
     count_dirty(act, &mut *g, reason);
-    drop_grain(act, g).await;
+    drop_caught(act, g);
     if reason == EndReason::Panicked {
         act.host.panicked(&act.key, act.host.deps.clock.boottime());
     }
     unregister(act, reason);
 }
 
-/// The last steps. The claim is dead before the next activation can ask for one (R1); what waits goes to
-/// that one, in order and before anything newer, or is sent elsewhere: never both (R13).
+/// Gives up the lease and leaves the catalog. The claim is dead before the next activation can ask for one (R1). Waiting
+/// messages go to that activation, in order and before newer ones, or are sent elsewhere, never both (R13).
 pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
     give_up(act, reason == EndReason::Migrated);
     let onward = if reason.loses_claim() { Err(ErrorKind::Fenced) } else { act.host.may_activate(&act.key) };
@@ -93,7 +93,7 @@ pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) 
     leftovers.drop_caught(act);
 }
 
-/// `deactivate`, and a last save. Returns why it ends in the end.
+/// Runs the grain's `deactivate` and a last save. Returns the final reason for the end.
 async fn deactivate_and_save<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &mut Box<G>,
@@ -120,7 +120,7 @@ async fn deactivate_and_save<G: Grain>(
 async fn wait_for_work<G: Grain>(act: &Activation<G>) {
     act.stop_off_turn();
     if let Some(gone) = act.work_gone() {
-        // An error says that the sender was dropped: that is the signal.
+        // The signal is that the sender is dropped, so an error is expected.
         let _ = gone.await;
     }
 }
@@ -135,16 +135,9 @@ pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndR
     dirty
 }
 
-/// A grain's own `Drop` may panic too.
-async fn drop_grain<G: Grain>(act: &Activation<G>, g: Box<G>) {
-    if let Err(panic) = caught(async move { drop(g) }).await {
-        answer_panic(act, panic, "drop");
-    }
-}
-
-/// Nothing leaves the activation any more, whoever still holds a reference of its making; then gives a
-/// leased grain's claim up, to whom it moves or to nobody, which the directory keeps dead for ever (R1). A write whose
-/// outcome is unknown is refused once the next owner has opened the grain (R2, R3).
+/// Revokes the lease, so that no reference made by this activation can send any more. Then releases a leased grain's
+/// claim, or hands it to the migration's destination. The directory keeps the old claim dead for good (R1). A write with
+/// an unknown outcome is refused once the next owner has opened the grain (R2, R3).
 fn give_up<G: Grain>(act: &Activation<G>, moves: bool) {
     let Some(lease) = act.lease.get() else { return };
     act.revoke();
@@ -154,10 +147,10 @@ fn give_up<G: Grain>(act: &Activation<G>, moves: bool) {
     match act.take_destination() {
         Some(Destination { to, told }) if moves => {
             let handed = act.host.deps.owners.move_to(&act.id(), &lease.claim(), to);
-            // Who asked for it need not wait.
+            // The operator may have stopped waiting.
             let _ = told.send(handed);
         }
-        // Who asked for a move that does not happen hears so when the claim is given up.
+        // A cancelled move's sender drops after the claim is given up, which tells the operator.
         _not_told => act.host.deps.owners.give_up(&act.id(), &lease.claim()),
     }
 }

@@ -1,4 +1,4 @@
-//! How an activation starts and ends.
+//! How an activation starts (`start`) and ends (`end`).
 
 pub(crate) mod end;
 pub(crate) mod start;

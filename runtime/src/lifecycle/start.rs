@@ -12,10 +12,10 @@ use crate::{
     checks::LeaseStatus,
     grain::create::CannotCreate,
     state::{edit, loading, saving},
-    unwind::{Caught, caught_now, said},
+    unwind::{Caught, caught_now, panic_message},
 };
 
-/// Claims, creates, loads and activates. With the grain comes the time at which its right was last looked at.
+/// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check.
 pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
     let host = &act.host;
     let made = claim_and_create(act).await;
@@ -33,11 +33,11 @@ pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<
     act.note_done();
     act.go(Event::Activated);
     host.activated(&act.key);
-    // Read again: a caller who gave up while it was being activated was told that nothing ran.
+    // Read the clock again: a caller that timed out during activation was told that nothing ran.
     Ok((g, host.deps.clock.boottime()))
 }
 
-/// Claims and creates: with the right to the grain, before any of its states is loaded.
+/// Claims the lease and creates the grain. Loads no state.
 async fn claim_and_create<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
@@ -61,7 +61,7 @@ async fn claim_and_create<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<
     Ok((g, visited))
 }
 
-/// Makes a grain; it knows its states, and has loaded none.
+/// Creates a grain with its declared states, none of them loaded.
 pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), String> {
     let made = caught_now(|| {
         let mut c = Create::new(key, host);
@@ -70,7 +70,7 @@ pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec
     });
     made.map_err(|panic| match panic.payload.downcast::<CannotCreate>() {
         Ok(why) => why.0,
-        Err(payload) => format!("`create` panicked: {}", said(&*payload)),
+        Err(payload) => format!("`create` panicked: {}", panic_message(&*payload)),
     })
 }
 
@@ -100,7 +100,7 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
         Ok(Ok(())) => {}
         Ok(Err(why)) => return Err(failed(why)),
         Err(panic) => {
-            return Err(failed(format!("`activate` panicked: {}", said(&*panic.payload))));
+            return Err(failed(format!("`activate` panicked: {}", panic_message(&*panic.payload))));
         }
     }
     if act.flags.has(Flag::SaveFailed) {

@@ -16,11 +16,20 @@ use crate::{
     stripe::{Apart, STRIPES, stripe},
 };
 
-/// One turn in so many is timed, per method and stripe, the first one too: recording costs four additions
-/// to shared memory, and a method that is called often enough to be worth a look is called more often.
+/// The index of a stripe's histogram of waiting times.
+const WAITED: usize = 0;
+/// The index of a stripe's histogram of running times.
+const RAN: usize = 1;
+/// How many histograms come before those of the methods.
+const COMMON: usize = 2;
+/// Nanoseconds of a step.
+const STEP_NS: u64 = 64;
+
+/// One turn in this many is timed, per method and stripe, starting with the first. Timing costs four additions to shared
+/// memory, and a method that matters is called often enough for a sample.
 pub const TIMED: u64 = 16;
 
-/// Counters that fill the two cache lines that a stripe keeps to itself.
+/// How many counters fill the two cache lines of an `Apart`.
 const LINE: usize = 16;
 
 /// What grains of one type have done since the runtime's start.
@@ -45,7 +54,7 @@ pub struct TypeFigures {
     pub overloaded: u64,
     /// Turns that panicked.
     pub panics: u64,
-    /// Turns that nobody called for: timers, results of spawned work.
+    /// Turns without a caller: timers, results of spawned work.
     pub background_turns: u64,
     /// From the arrival of a message here to the start of its turn; of the turns that were timed.
     pub waited: Distribution,
@@ -67,11 +76,11 @@ pub struct MethodFigures {
     pub latency: Distribution,
 }
 
-/// Counts for the hosts of one type.
+/// The counters and histograms of one grain type.
 pub(crate) struct Meter {
     methods: &'static [MethodInfo],
     slots: Slots,
-    /// Lines of counters that one stripe has: a counter per method, and one for turns that nobody called for.
+    /// Lines of counters per stripe. They hold a counter per method, and one for background turns.
     lines: usize,
     /// By stripe, then by slot.
     turns: Box<[Apart<[AtomicU64; LINE]>]>,
@@ -85,20 +94,10 @@ pub(crate) struct Meter {
     pub(crate) panics: Counter,
 }
 
-/// Histograms of a stripe that are not of one method: what turns waited …
-const WAITED: usize = 0;
-/// … and how long they ran.
-const RAN: usize = 1;
-/// How many these are.
-const COMMON: usize = 2;
-
-/// How long a message has waited for its turn, if that is timed: in steps of 64 ns and one more, so that it
-/// fits where `Header` has room. Four minutes are more than any call waits.
+/// How long a timed message waited, in steps of 64 ns, plus one. Zero means not timed. Four bytes fit into `Header` and
+/// cover four minutes, longer than any call waits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Waited(u32);
-
-/// Nanoseconds of a step.
-const STEP_NS: u64 = 64;
 
 impl Waited {
     pub(crate) fn of(waited: Duration) -> Self {
@@ -141,12 +140,12 @@ impl Meter {
         before.is_multiple_of(TIMED)
     }
 
-    /// Counts the start of a turn that nobody called for.
+    /// Counts the start of a background turn.
     pub(crate) fn background(&self) {
         self.counter(stripe(), self.methods.len()).fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A turn that is timed has come to its exit check, so long after its message came.
+    /// Records a timed turn at its exit check. `took` counts from the arrival of its message.
     #[cold]
     pub(crate) fn ended(&self, method: MethodId, waited: Duration, took: Duration) {
         let first = stripe() * (COMMON + self.methods.len());
@@ -159,7 +158,7 @@ impl Meter {
         }
     }
 
-    /// Adds what the whole runtime's figures have of this type.
+    /// Adds this type's counts to the runtime's totals.
     pub(crate) fn add_to(&self, stats: &mut RuntimeStats) {
         let turns = self.turns.iter().flat_map(|line| &line.0).map(|n| n.load(Ordering::Relaxed));
         stats.turns += turns.sum::<u64>();
@@ -171,7 +170,7 @@ impl Meter {
         stats.panics += self.panics.get();
     }
 
-    /// Everything; activations and quarantined grains are known elsewhere.
+    /// All figures of this type. The host supplies `activations` and `quarantined`.
     pub(crate) fn read(&self, ty: &GrainType, activations: u64, quarantined: u64) -> TypeFigures {
         let methods = self.methods.iter().enumerate().map(|(slot, info)| MethodFigures {
             name: info.name,
@@ -213,10 +212,9 @@ impl Meter {
     }
 }
 
-/// Which method has which place: a table that is at most half full, so that a look finds it at once or next
-/// to where it should be.
+/// Maps a method id to its slot. The hash table is at most half full, so linear probing ends quickly.
 struct Slots {
-    /// Empty places have the place behind the last method's.
+    /// Empty entries hold `none`, the slot after the last method's.
     table: Box<[(MethodId, usize)]>,
     none: usize,
 }
@@ -235,7 +233,7 @@ impl Slots {
         Self { table, none }
     }
 
-    /// The place of a method; the place behind the last for one that is none of the service's.
+    /// The slot of a method, or `none` if the service has no such method.
     #[inline]
     fn of(&self, method: MethodId) -> usize {
         // Its length is a power of two.

@@ -1,4 +1,4 @@
-//! Counters of one runtime that belong to no grain type; those of a type are in `measure`. Read with
+//! Counters of one runtime that belong to no grain type; those of a type are in `meter`. Read with
 //! [`crate::Runtime::stats`]; exported by the node.
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,8 +1,7 @@
-//! Lists of what is active on this node, and everything that is known of one grain: for people who ask
-//! what a node does.
+//! Lists the active grains of this node and reports on single ones, for operators.
 //!
-//! A list looks at one part of a catalog at a time, so nothing that happens meanwhile waits for it, and
-//! yields between parts. It is no picture of one instant: see [`Runtime::page`].
+//! A list reads one catalog part at a time and yields between parts, so that it does not hold up calls. It is therefore
+//! not a snapshot: see [`Runtime::page`].
 
 use std::{cmp::Reverse, collections::BinaryHeap, fmt, str::FromStr, sync::Arc, time::Duration};
 
@@ -20,11 +19,10 @@ use crate::{
 
 /// Activations that a list looks at before it lets other tasks of its thread go first.
 const YIELD_AFTER: usize = 4096;
-/// Activations that one page looks at, whether they pass its filter or not: a page that is empty is better
-/// than an answer that does not come.
+/// The most activations that one page examines, matching or not. An empty page is better than a timeout.
 const LOOKED_AT: usize = 131_072;
 
-/// What comes first in a list that has an order. Equal ones come in the order of their names.
+/// What comes first in a sorted list. Ties are sorted by name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GrainOrder {
     /// The most messages that wait.
@@ -35,7 +33,7 @@ pub enum GrainOrder {
     Idle,
 }
 
-/// Where the next page begins. Its text form stands in tokens.
+/// Where the next page begins. Page tokens contain its text form.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GrainCursor {
     ty: GrainType,
@@ -76,7 +74,7 @@ impl Runtime {
                 if rows.found.len() > room {
                     rows.found.sort_unstable_by(|a, b| a.grain.key.cmp(&b.grain.key));
                     rows.found.truncate(room);
-                    // A limit of nothing is answered with the place where it began.
+                    // With no room left, the cursor stays where it was.
                     let key = rows.found.last().map(|r| r.grain.key.clone()).or(key.cloned());
                     page.rows.append(&mut rows.found);
                     page.next = Some(GrainCursor { ty, part, key });
@@ -138,8 +136,8 @@ impl Runtime {
         counts
     }
 
-    /// What is known here of one grain. With `states`, it is asked to show them between two turns and waited
-    /// for so long; a busy grain does not, and a note says so.
+    /// What this node knows of one grain. `states` asks for its states too, and limits the wait for a gap between turns.
+    /// If the grain stays busy, a note says so.
     ///
     /// Cancel safety: may be dropped at any time.
     pub async fn report(&self, grain: &GrainId, states: Option<Duration>) -> GrainReport {
@@ -151,11 +149,11 @@ impl Runtime {
         let (Some(limit), Some(row)) = (states, &report.row) else { return report };
         let shown = match host.look(&grain.key) {
             _ if row.phase == GrainPhase::Quarantined => None,
-            None => Some(note("states are not shown: it is ending, or too many look at it")),
+            None => Some(Shown::note("states are not shown: it is ending, or too many look at it")),
             Some(shown) => Some(match tokio::time::timeout(limit, shown).await {
                 Ok(Ok(shown)) => shown,
-                Ok(Err(_)) => note("states are not shown: it ended meanwhile; ask again"),
-                Err(_) => note(&format!("states are not shown: it was busy for {limit:?}")),
+                Ok(Err(_)) => Shown::note("states are not shown: it ended meanwhile; ask again"),
+                Err(_) => Shown::note(&format!("states are not shown: it was busy for {limit:?}")),
             }),
         };
         let Shown { states, notes } = shown.unwrap_or_default();
@@ -177,10 +175,6 @@ impl Runtime {
         chosen.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         chosen
     }
-}
-
-fn note(text: &str) -> Shown {
-    Shown { states: Vec::new(), notes: vec![text.to_owned()] }
 }
 
 /// How much a list has looked at.
@@ -246,7 +240,7 @@ impl fmt::Display for GrainCursor {
     }
 }
 
-/// A text that no list has given out.
+/// The text is not a cursor that a list returned.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("this is no place in a list of grains; begin again without a token")]
 pub struct BadCursor;

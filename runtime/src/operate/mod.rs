@@ -1,4 +1,4 @@
-//! What an operator can see and do: list grains, end or move one, read or replace a stored state.
+//! What an operator can do: list grains (`inspect`), end or move one (`steer`), read or replace a `stored` state.
 
 pub(crate) mod inspect;
 pub(crate) mod steer;

@@ -1,7 +1,7 @@
 //! What an operator does to one grain: ends its activation, moves its lease, lets it out of quarantine.
 //!
-//! Each is an end like any other: after the turn, with `deactivate` and a save, and what waits goes to the
-//! next activation (R13).
+//! Ending and moving are orderly: they wait for the turn, run `deactivate` and save. Waiting messages go to the next
+//! activation (R13).
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub enum Deactivated {
 /// What became of a grain that was to move.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Migrated {
-    /// Its activation has ended, and this is known of its lease.
+    /// Its activation has ended, and this is the result of the handover.
     Handed(HandedTo),
     /// It is not active here: it holds no lease here either, or one that nobody uses.
     NotActive,
@@ -42,7 +42,7 @@ impl Runtime {
     /// Ends the activation of a grain, if there is one here, after its turn; waits for that within `limit`.
     /// What waits for it goes to the next activation.
     ///
-    /// Cancel safety: dropping it takes nothing back.
+    /// Cancel safety: dropping the future does not cancel the request.
     pub async fn deactivate(&self, grain: &GrainId, limit: Duration) -> Deactivated {
         let Some(host) = self.hosts.by_name.get(&grain.ty) else { return Deactivated::NotActive };
         let until = self.deps.clock.boottime().after(limit);
@@ -54,11 +54,11 @@ impl Runtime {
         }
     }
 
-    /// Ends the activation of a leased grain after its turn and gives its lease to session `to` in one step
-    /// of the metadata store (R23). The grant it had is dead here from then on, whoever gets the grain (R1).
-    /// What waits for it, and what comes meanwhile, follows it.
+    /// Ends the activation of a leased grain after its turn and gives its lease to session `to` in one step of the
+    /// metadata store (R23). The old grant is dead here from then on, no matter which session gets the grain (R1).
+    /// Waiting and new messages follow the grain.
     ///
-    /// Cancel safety: dropping it takes nothing back.
+    /// Cancel safety: dropping the future does not cancel the request.
     pub async fn migrate(&self, grain: &GrainId, to: SessionId, limit: Duration) -> Migrated {
         let Some(host) = self.hosts.by_name.get(&grain.ty) else { return Migrated::NotActive };
         if host.ownership() != Ownership::Leased {
@@ -77,8 +77,7 @@ impl Runtime {
         tokio::time::timeout(limit, moved).await.unwrap_or(Migrated::Later)
     }
 
-    /// Lets a grain be activated again at once, whatever it did: out of quarantine, or out of the wait after
-    /// a failed activation. False: nothing kept it from that.
+    /// Ends a grain's quarantine, or its backoff after a failed activation. False if it had neither.
     pub fn release(&self, grain: &GrainId) -> bool {
         self.hosts.by_name.get(&grain.ty).is_some_and(|host| host.release(&grain.key))
     }

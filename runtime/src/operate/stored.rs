@@ -1,9 +1,8 @@
-//! An operator's hand in a stored state: seen as it lies in the store, replaced, cleared. For states that their
-//! grain cannot load, above all.
+//! Lets an operator read, replace or clear a stored state, above all one that its grain cannot load.
 //!
-//! Looking fences nobody. A write is an order that the grain's next activation carries out between its claim and
-//! its load: it has the right to the grain (R1), its token is the highest, and it opens the store before it writes
-//! (R2, R3, R25). Whoever was active before has ended in good order.
+//! Reading fences no activation. A write is an order that the grain's next activation carries out between its claim and
+//! its load. That activation holds the lease (R1), has the highest token, and opens the store before it writes (R2, R3,
+//! R25). The previous activation has ended in good order by then.
 
 use std::time::Duration;
 
@@ -36,7 +35,7 @@ impl Drop for PendingOrder<'_> {
 }
 
 impl Runtime {
-    /// The states of a grain as they lie in their stores, whoever holds it. Fences nobody.
+    /// The stored states of a grain, on whichever node it is active. Fences no activation.
     ///
     /// # Errors
     /// Its type is not hosted here, it cannot be made, or a store does not answer.
@@ -72,7 +71,7 @@ impl Runtime {
         let until = self.deps.clock.boottime().after(limit);
         let Accepted { number, mut heard } = host.order(&grain.key, write)?;
         let order = PendingOrder { host: &**host, key: &grain.key, number };
-        // Whatever is born from here on finds the order.
+        // Every activation that starts from here on finds the order.
         let end = |guard: &_| {
             let _is_active = host.end_one(&grain.key, guard);
         };

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use millet_core::{ErrorKind, store::Version};
 
 use super::{
-    Stateful, loading, saving,
-    saving::{panic_as_error, visit},
+    Stateful, loading,
+    saving::{self, panic_as_error, visit},
 };
 use crate::activation::{
     Activation,
@@ -15,10 +15,10 @@ use crate::activation::{
     slots::Slot,
 };
 
-/// What an order may take that is being carried out when its time is up.
+/// The extra time for an order that has started when its time limit passes.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 
-/// Does what an operator has ordered, before the grain loads its states.
+/// Carries out a waiting order, before the grain loads its states.
 pub(crate) async fn carry_out<G: Stateful>(act: &Activation<G>, g: &mut G) -> Result<(), ErrorKind> {
     let Some(Order { write, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
     let outcome = Box::pin(written(act, g, &write)).await;
@@ -64,7 +64,7 @@ pub(crate) fn named<'a>(slots: &'a [std::sync::Arc<Slot>], state: &str) -> Resul
     })
 }
 
-/// Whether a grain that was made for this can load a state.
+/// Whether a state can load `value`. This overwrites the state in `g`.
 pub(crate) fn fits<G: Stateful>(g: &mut G, state: &str, value: Option<&Bytes>) -> Result<(), String> {
     let mut loaded = Ok(());
     visit(g, |field| {

@@ -27,9 +27,6 @@ pub(crate) async fn load<G: Stateful>(
     g: &mut G,
     slots: &[Arc<Slot>],
 ) -> Result<(), ErrorKind> {
-    if slots.is_empty() {
-        return Ok(());
-    }
     let lease = act.lease.get().expect("claimed before");
     let grain = act.id();
     let reopen = matches!(act.host.options.ownership, Ownership::Leased) || act.host.is_unsettled(&act.key);
@@ -39,7 +36,7 @@ pub(crate) async fn load<G: Stateful>(
     let one = |slot: usize| load_one(act, &grain, &slots[slot], lease, reopen, until);
     let stored = match slots.len() {
         1 => vec![one(0).await?],
-        // At once: the store takes them in one batch.
+        // Concurrently, so that the store can batch them.
         count => join_all((0..count).map(one)).await.into_iter().collect::<Result<_, _>>()?,
     };
     let mut error = None;
@@ -60,7 +57,7 @@ pub(crate) async fn load<G: Stateful>(
     Ok(())
 }
 
-/// Opens one state, whatever guards it: before a write that no load has gone ahead of.
+/// Opens one state even if a shard's floor guards it. For a write that no load precedes.
 pub(crate) async fn open<G: Stateful>(
     act: &Activation<G>,
     slot: &Slot,
@@ -87,8 +84,7 @@ async fn load_one<G: Stateful>(
                 _ => slot.store.open(grain, slot.name, lease.token()).await,
             }
         });
-        let answer = answer.await;
-        let error = match answer {
+        let error = match answer.await {
             Ok(stored) => return Ok(stored),
             Err(e) => e,
         };

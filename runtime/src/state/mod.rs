@@ -1,4 +1,5 @@
-//! Persistent state: the field that a grain declares, its stored form, loading and saving.
+//! Persistent state: the field that a grain declares (`persistent`), its `stored` form, `loading` and `saving`.
+//! `show` and `edit` let operators read and replace it.
 
 pub(crate) mod edit;
 pub(crate) mod loading;

@@ -1,6 +1,6 @@
 //! A piece of grain state that is kept in a store, and the visitor that finds all of them.
 //!
-//! What is written when is decided here (`Mode`); writing itself is `saving`'s.
+//! `Mode` says when a state is saved. `saving` does the writing.
 
 use std::{
     fmt,
@@ -45,7 +45,7 @@ pub struct Persistent<T> {
     value: T,
     slot: Arc<Slot>,
     version: Version,
-    /// What only another build knows of the stored value.
+    /// Stored fields that this build does not know.
     kept: Option<Box<Kept>>,
     mode: Packed,
     dirty: bool,
@@ -74,7 +74,7 @@ impl<T: Default> Persistent<T> {
         Self { value, slot, version: Version(0), kept: None, mode: Packed::THROUGH, dirty: false }
     }
 
-    /// The default, as nothing is stored any more.
+    /// Resets the value to its default, for a state with nothing stored.
     pub(crate) fn reset(&mut self) {
         (self.value, self.kept) = (T::default(), None);
     }
@@ -140,11 +140,11 @@ pub(crate) trait Field {
     fn version(&self) -> Version;
     /// The JSON to store. Unknown fields that have no place in it are forgotten.
     fn encode(&mut self) -> Result<Bytes, String>;
-    /// As JSON for people, of at most `limit` bytes; else what to tell them instead.
+    /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.
     fn show(&self, limit: usize) -> Result<String, String>;
     /// Takes over what the store has.
     fn load(&mut self, version: Version, value: Option<&[u8]>) -> Result<(), String>;
-    /// The store has answered: this is saved.
+    /// Records that the store has accepted the value.
     fn saved(&mut self, version: Version);
 }
 

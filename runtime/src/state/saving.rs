@@ -19,10 +19,10 @@ use super::{
 };
 use crate::{
     activation::{Activation, flags::Flag, slots::Slot},
-    unwind::{Panic, caught, caught_now, said},
+    unwind::{Panic, caught, caught_now, panic_message},
 };
 
-/// Pauses between tries while a store does nothing: a failover of the built-in one takes up to 2.5 s.
+/// Backoff while a store is unavailable. A failover of the built-in store takes up to 2.5 s.
 pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(20);
 pub(super) const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
@@ -107,7 +107,7 @@ async fn save_where<G: Stateful>(
             changed.push(Changed { slot: f.slot().clone(), version: f.version(), value: encoded(f) });
         }
     });
-    // All or none: what cannot be loaded again is found before anything is written.
+    // All or none: a state that is too large or could not be loaded again fails before anything is written.
     if let Some(at) = changed.iter().position(|c| c.fits().is_err()) {
         let bad = changed.swap_remove(at);
         changed = vec![bad];
@@ -125,21 +125,23 @@ async fn save_where<G: Stateful>(
 
 /// Runs a user's `Serialize` or `Deserialize`: a panic is an error like others.
 pub(crate) fn panic_as_error<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    caught_now(convert).unwrap_or_else(|panic| Err(format!("a state panicked: {}", said(&*panic.payload))))
+    caught_now(convert)
+        .unwrap_or_else(|panic| Err(format!("a state panicked: {}", panic_message(&*panic.payload))))
 }
 
 pub(crate) fn encoded(field: &mut dyn Field) -> Result<Bytes, String> {
     panic_as_error(|| field.encode())
 }
 
-/// What a store says. It may be a user's: a panic outside of a turn would leave a grain that never ends.
+/// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
+/// an activation that never ends.
 pub(crate) async fn answered<T>(call: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
-    let said = |panic: Panic| StoreError::Unknown(format!("the store panicked: {}", said(&*panic.payload)));
+    let said =
+        |panic: Panic| StoreError::Unknown(format!("the store panicked: {}", panic_message(&*panic.payload)));
     caught(call).await.unwrap_or_else(|panic| Err(said(panic)))
 }
 
-/// Marks the activation as broken unless the write has a definite, good outcome: also if the future that
-/// waits for it is dropped (R3).
+/// Marks the activation as failed unless the write has a definite outcome, even if the write's future is dropped (R3).
 struct UntilKnown<'a, G: Stateful> {
     act: &'a Activation<G>,
     definite: bool,
@@ -178,7 +180,7 @@ pub(crate) async fn save<G: Stateful>(
     }
 }
 
-/// One write, repeated while the store says that nothing was done. `None`: clear.
+/// One write, retried while the store is unavailable. A `value` of `None` clears the state.
 pub(crate) async fn write<G: Stateful>(
     act: &Activation<G>,
     slot: &Slot,
@@ -186,13 +188,13 @@ pub(crate) async fn write<G: Stateful>(
     value: Option<Bytes>,
     until: BootTime,
 ) -> Result<Version, ErrorKind> {
-    let lease = act.lease.get().expect("an activation that runs has been born");
+    let lease = act.lease.get().expect("an activation that writes has a lease");
     let grain = act.id();
     let mut write =
         Write { grain: &grain, slot: slot.name, shard: lease.shard, token: lease.token(), version };
     let mut pause = FIRST_PAUSE;
     loop {
-        // A freeze may outlast the caller's patience: what a thaw brings back has lost nothing (R4).
+        // Wait beyond the caller's deadline: an activation whose frozen session is renewed must lose nothing (R4).
         if !act.may_leave(BootTime::NEVER).await {
             return Err(ErrorKind::Unknown {
                 why: format!("state {:?} was not saved: the lease has ended", slot.name),
@@ -206,8 +208,7 @@ pub(crate) async fn write<G: Stateful>(
                 None => slot.store.clear(write).await,
             }
         });
-        let answer = answer.await;
-        let error = match answer {
+        let error = match answer.await {
             Ok(version) => {
                 outcome.definite = true;
                 return Ok(version);
@@ -223,8 +224,8 @@ pub(crate) async fn write<G: Stateful>(
                 | StoreError::TooLarge { .. }
                 | StoreError::Unavailable(_)
         );
-        // A sharded grain loads without raising its own floor, so the sweep may remove the cleared row that it has
-        // loaded. Nobody has written since: the store would have a version then, or refuse this session.
+        // A sharded grain loads without raising its own floor, so the sweep may remove the cleared row that it loaded. No
+        // other write came since: the store would have a version then, or refuse this session.
         if lease.shard.is_some()
             && write.version > Version(0)
             && matches!(error, StoreError::Version { stored: Version(0), .. })

@@ -10,14 +10,14 @@ use crate::{
     unwind::caught_now,
 };
 
-/// A state of one grain, as JSON; a larger one is named, not shown. People read it on a screen.
+/// The most bytes of JSON shown of one state, since people read it on a screen. A larger state is only named.
 const STATE_SHOWN: usize = 64 * 1024;
 
-/// All states of one grain together: what is answered travels as one message.
+/// The most bytes shown of all states of one grain, since the answer travels as one message.
 const STATES_SHOWN: usize = 1024 * 1024;
 
-/// Shows the states to someone who looks, unless they have gone away meanwhile. What is shown is an output
-/// of the activation: under a right that has gone or is frozen it does not leave (R12).
+/// Sends the states to an operator who still waits. They are an output of the activation, so they leave only under a
+/// valid lease (R12).
 pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
     if look.is_closed() {
         return;
@@ -39,15 +39,14 @@ pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
         });
         shown
     });
-    let note = |text: String| Shown { states: Vec::new(), notes: vec![text] };
     let shown = match (seen, act.lease_status()) {
         (Ok(shown), LeaseStatus::Valid) => shown,
         (Err(_), LeaseStatus::Valid) => {
-            note("a state cannot be written as JSON: its Serialize panics".into())
+            Shown::note("a state cannot be written as JSON: its Serialize panics")
         }
-        (_, LeaseStatus::Frozen) => note("states are not shown: this node's session is frozen".into()),
-        (_, LeaseStatus::Ended) => note("states are not shown: the right to run the grain has ended".into()),
+        (_, LeaseStatus::Frozen) => Shown::note("states are not shown: this node's session is frozen"),
+        (_, LeaseStatus::Ended) => Shown::note("states are not shown: the right to run the grain has ended"),
     };
-    // Whoever looked may be gone.
+    // The operator may have stopped waiting.
     let _ = look.send(shown);
 }

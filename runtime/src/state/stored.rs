@@ -1,4 +1,4 @@
-//! A state's stored form, and what its author is told where a type and what is stored do not fit.
+//! A state's stored form, and the advice given when a stored value does not fit its type.
 //!
 //! The form is `millet_json`'s: a state is saved only if it can be loaded again and is the same, and fields that
 //! only another build knows stay in it.
@@ -17,12 +17,12 @@ use crate::activation::slots::Slot;
 )]
 pub trait Storable: Serialize + DeserializeOwned + Default + Send + Sync + 'static {}
 
-// Otherwise each bound that is missing is told of, and not the sentence above.
+// Without this, the compiler reports each missing bound instead of the message above.
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Storable for T {}
 
 impl Slot {
-    /// The value to be stored, and what only another build knows of it: what is in there from now on.
+    /// The JSON to store, and the unknown fields that remain in it.
     pub(crate) fn encode<T: Storable>(
         &self,
         value: &T,
@@ -45,7 +45,7 @@ impl Slot {
         Ok((saved.json.into(), saved.kept))
     }
 
-    /// What is stored, as a value.
+    /// Parses a stored value.
     pub(crate) fn decode<T: Storable>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
         let loaded: Loaded<T> = millet_json::load(json)
             .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, advice(&e)))?;
@@ -61,7 +61,7 @@ impl Slot {
         Ok(loaded)
     }
 
-    /// A value for people, of at most `limit` bytes; else what to tell them instead.
+    /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.
     pub(crate) fn show<T: Storable>(
         &self,
         value: &T,
@@ -72,7 +72,7 @@ impl Slot {
     }
 }
 
-/// What is wrong, and what to do: a renamed field is not a new one.
+/// Says how to fix the error. A renamed field needs other advice than a new one.
 fn advice(error: &Error) -> String {
     let Some(missing) = error.missing() else { return error.to_string() };
     let field = missing.field;

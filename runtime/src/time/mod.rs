@@ -1,4 +1,4 @@
-//! The timer wheel, and the one task that drives it. It knows nothing of grains.
+//! The timer `wheel`, the `slab` of its entries, and the one task that drives it (`timers`). Knows nothing of grains.
 
 pub(crate) mod slab;
 pub(crate) mod timers;

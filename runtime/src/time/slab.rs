@@ -1,23 +1,23 @@
-//! Places that are used again, each use under a name of its own.
+//! A slab with generational keys: slots are reused, keys are not.
 
-/// Names one use of a place.
+/// Identifies one item of a slab.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SlabKey {
     pub(crate) index: u32,
-    /// Tells things apart that lay in the same place.
-    turn: u32,
+    /// Distinguishes items that used the same slot.
+    generation: u32,
 }
 
 struct Slot<T> {
     item: Option<T>,
-    turn: u32,
+    generation: u32,
 }
 
-/// Things by name. A name whose thing was taken finds nothing.
+/// Items by key. The key of a removed item finds nothing.
 pub(crate) struct Slab<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
-    turns: u32,
+    inserted: u32,
 }
 
 impl<T> Default for Slab<T> {
@@ -27,20 +27,20 @@ impl<T> Default for Slab<T> {
 }
 
 impl<T> Slab<T> {
-    /// One that gives no name again which another gave in so many [`turns`](Self::turns).
-    pub(crate) fn after(turns: u32) -> Self {
-        Self { slots: Vec::new(), free: Vec::new(), turns }
+    /// An empty slab that repeats no key of an earlier slab with this many [`inserted`](Self::inserted) items.
+    pub(crate) fn after(inserted: u32) -> Self {
+        Self { slots: Vec::new(), free: Vec::new(), inserted }
     }
 
-    /// Names given so far, those of the one before included.
-    pub(crate) fn turns(&self) -> u32 {
-        self.turns
+    /// How many keys were given out, including those of the earlier slab.
+    pub(crate) fn inserted(&self) -> u32 {
+        self.inserted
     }
 
     pub(crate) fn insert(&mut self, item: T) -> SlabKey {
-        let turn = self.turns;
-        self.turns = turn.wrapping_add(1);
-        let slot = Slot { item: Some(item), turn };
+        let generation = self.inserted;
+        self.inserted = generation.wrapping_add(1);
+        let slot = Slot { item: Some(item), generation };
         let index = match self.free.pop() {
             Some(index) => {
                 self.slots[index as usize] = slot;
@@ -51,12 +51,12 @@ impl<T> Slab<T> {
                 u32::try_from(self.slots.len() - 1).expect("fewer than 2^32")
             }
         };
-        SlabKey { index, turn }
+        SlabKey { index, generation }
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, id: SlabKey) -> Option<&mut T> {
-        let slot = self.slots.get_mut(id.index as usize).filter(|slot| slot.turn == id.turn)?;
+        let slot = self.slots.get_mut(id.index as usize).filter(|slot| slot.generation == id.generation)?;
         slot.item.as_mut()
     }
 
@@ -65,22 +65,22 @@ impl<T> Slab<T> {
         self.remove_at(id.index)
     }
 
-    /// What lies in a place now.
+    /// The current item of a slot.
     #[inline]
     pub(crate) fn at(&mut self, index: u32) -> Option<&mut T> {
         self.slots.get_mut(index as usize)?.item.as_mut()
     }
 
-    /// Takes what lies in a place now.
+    /// Takes the current item of a slot.
     pub(crate) fn remove_at(&mut self, index: u32) -> Option<T> {
         let item = self.slots.get_mut(index as usize)?.item.take()?;
         self.free.push(index);
         Some(item)
     }
 
-    /// Takes everything; no name is given again.
+    /// Takes all items. Their keys are not reused.
     pub(crate) fn take(&mut self) -> Self {
-        let next = Self::after(self.turns);
+        let next = Self::after(self.inserted);
         std::mem::replace(self, next)
     }
 
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(slab.remove(a), None);
         assert_eq!([a, b, c].map(|id| slab.get_mut(id).copied()), [None, Some("b"), Some("c")]);
         assert_eq!(slab.len(), 2);
-        let mut next = Slab::after(slab.turns());
+        let mut next = Slab::after(slab.inserted());
         next.insert("d");
         assert_eq!([a, b, c].map(|id| next.get_mut(id).copied()), [None; 3]);
         assert_eq!(slab.into_items().collect::<Vec<_>>(), ["c", "b"]);

@@ -15,12 +15,12 @@ use crate::tasks::{RunGroup, yield_once};
 const TICK_NS: u64 = 10_000_000;
 /// The task looks at the clock at least this often: a machine may have slept.
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
-/// So many are told, and have their turns, before the next are.
+/// How many due timers fire, and run their turns, before the next ones.
 const AT_ONCE: usize = 64;
 
-/// Who is told that something is due. It does little then: others wait to be told.
+/// The owner of a timer. `due` must be quick, because other timers wait for it.
 pub(crate) trait Timed: Send + Sync {
-    /// `what` was armed, and is due. Runs that begin do so with the `others` of this tick.
+    /// Called when `what` is due. A run that it starts joins `others`.
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>);
 }
 
@@ -31,7 +31,7 @@ pub(crate) enum What {
     Tick(SlabKey),
     /// Write-behind states are to be saved.
     Flush,
-    /// Idle activations are to be looked for.
+    /// Time to look for idle activations.
     Sweep,
 }
 
@@ -56,33 +56,33 @@ impl Timers {
         self.spawner.spawn("timer-wheel", Box::pin(drive(Arc::downgrade(self), self.wake.clone())));
     }
 
-    /// Tells `whom` of `what` at the first tick that is not before `at`, if it is still there.
-    pub(crate) fn at(&self, at: BootTime, whom: Weak<dyn Timed>, what: What) -> SlabKey {
+    /// Notifies `owner` of `what` at the first tick at or after `at`, if `owner` still exists.
+    pub(crate) fn at(&self, at: BootTime, owner: Weak<dyn Timed>, what: What) -> SlabKey {
         let (id, first) = {
             let mut wheel = self.wheel.lock();
             let before = wheel.next_tick();
-            let id = wheel.insert(at.0.div_ceil(TICK_NS), (whom, what));
+            let id = wheel.insert(at.0.div_ceil(TICK_NS), (owner, what));
             (id, wheel.next_tick() != before)
         };
         if first {
             self.wake.notify_one();
-            // The turn that arms it may be a long one.
+            // Let another thread take the timer task: the turn that arms the timer may be long.
             self.spawner.share_woken();
         }
         id
     }
 
-    /// Tells `whom` of `what` after `d`.
-    pub(crate) fn after(&self, d: Duration, whom: Weak<dyn Timed>, what: What) -> SlabKey {
-        self.at(self.clock.boottime().after(d), whom, what)
+    /// Notifies `owner` of `what` after `d`.
+    pub(crate) fn after(&self, d: Duration, owner: Weak<dyn Timed>, what: What) -> SlabKey {
+        self.at(self.clock.boottime().after(d), owner, what)
     }
 
     pub(crate) fn cancel(&self, id: SlabKey) {
-        let whom = self.wheel.lock().cancel(id);
-        drop(whom);
+        let owner = self.wheel.lock().cancel(id);
+        drop(owner);
     }
 
-    /// What is due now, and how long until there is more to look for.
+    /// The due timers, and how long to sleep before the next check.
     fn due(&self) -> (Vec<Alarm>, Duration) {
         let now = self.clock.boottime().0;
         let (due, next) = {
@@ -95,9 +95,9 @@ impl Timers {
 
     fn tell(&self, due: impl Iterator<Item = Alarm>) {
         let others = RunGroup::new(&self.spawner);
-        for (whom, what) in due {
-            if let Some(whom) = whom.upgrade() {
-                whom.due(what, &others);
+        for (owner, what) in due {
+            if let Some(owner) = owner.upgrade() {
+                owner.due(what, &others);
             }
         }
     }

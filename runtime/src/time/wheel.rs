@@ -7,8 +7,8 @@ use super::slab::{Slab, SlabKey};
 
 const LEVELS: usize = 6;
 const SLOTS: u64 = 64;
-/// The farthest tick ahead, about 21 years at 10 ms: a slot less than the wheel has, or what is as far as that would lie
-/// in the slot of now and hide what comes before it.
+/// The farthest tick ahead, about 21 years at 10 ms. It is one slot less than the wheel's range: a later entry would wrap
+/// into the current slot and hide earlier ones.
 const HORIZON: u64 = (SLOTS - 1) << (6 * (LEVELS - 1));
 const NIL: u32 = u32::MAX;
 
@@ -60,8 +60,8 @@ impl<T> Wheel<T> {
                 break;
             }
             self.now = at;
-            let header = level * SLOTS as usize + slot;
-            let mut at_index = std::mem::replace(&mut self.heads[header], NIL);
+            let head = level * SLOTS as usize + slot;
+            let mut at_index = std::mem::replace(&mut self.heads[head], NIL);
             self.occupied[level] &= !(1 << slot);
             while at_index != NIL {
                 let (at, next) = (self.entry(at_index).at, self.entry(at_index).next);
@@ -114,19 +114,19 @@ impl<T> Wheel<T> {
         let differs = (self.now ^ at) | (SLOTS - 1);
         let level = ((63 - differs.leading_zeros() as usize) / 6).min(LEVELS - 1);
         let slot = ((at >> (6 * level)) & (SLOTS - 1)) as usize;
-        let header = level * SLOTS as usize + slot;
-        let first = std::mem::replace(&mut self.heads[header], index);
+        let head = level * SLOTS as usize + slot;
+        let first = std::mem::replace(&mut self.heads[head], index);
         if first != NIL {
             self.entry(first).prev = index;
         }
         let e = self.entry(index);
         (e.prev, e.next) = (NIL, first);
-        e.slot = u16::try_from(header).expect("384 slots");
+        e.slot = u16::try_from(head).expect("384 slots");
         self.occupied[level] |= 1 << slot;
     }
 
     fn unlink(&mut self, index: u32) {
-        let (prev, next, header) = {
+        let (prev, next, head) = {
             let e = self.entry(index);
             (e.prev, e.next, usize::from(e.slot))
         };
@@ -134,16 +134,16 @@ impl<T> Wheel<T> {
             self.entry(next).prev = prev;
         }
         if prev == NIL {
-            self.heads[header] = next;
+            self.heads[head] = next;
             if next == NIL {
-                self.occupied[header / SLOTS as usize] &= !(1 << (header % SLOTS as usize));
+                self.occupied[head / SLOTS as usize] &= !(1 << (head % SLOTS as usize));
             }
         } else {
             self.entry(prev).next = next;
         }
     }
 
-    /// One that is linked, or about to be.
+    /// An entry that is linked, or about to be.
     #[inline]
     fn entry(&mut self, index: u32) -> &mut Entry<T> {
         self.entries.at(index).expect("links lead to entries")

@@ -1,5 +1,5 @@
 //! Runs the messages of an activation. `schedule` decides the next step, `run` carries it out, and `turn` calls the
-//! grain's method.
+//! grain's method. `readers` overlaps shared turns, `system_lane` runs timers and continuations, `traced` opens spans.
 
 pub(crate) mod readers;
 pub(crate) mod run;

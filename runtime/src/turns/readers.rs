@@ -19,12 +19,11 @@ use crate::{
 
 /// Shared turns of one activation under way at once; more wait in the mailbox.
 const OPEN_READERS: usize = 1024;
-/// So many join in one poll; then those under way are looked at again.
+/// How many shared turns may join in one poll before the run yields.
 const BUDGET: usize = limits::TURN_BUDGET as usize;
 
-/// Runs shared turns, admitting more while they last, until all have ended. True if one panicked. The first
-/// runs where it is pinned: most end without waiting, and then there is nobody to join. `batch` is what the run has
-/// taken out of the mailbox.
+/// Runs shared turns until all have ended, and admits more meanwhile. True if one panicked. The first, `lead`, is polled
+/// in place, because most end without waiting and then none can join. `batch` is the run's current batch.
 pub(crate) async fn readers<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &G,
@@ -44,7 +43,7 @@ pub(crate) async fn readers<G: Grain>(
             leads = false;
             panicked |= ended.panicked;
             if ended.wakes_a_lane && !open.is_empty() {
-                // As between exclusive turns.
+                // Let the connection task send the reply first, as between exclusive turns.
                 cx.waker().wake_by_ref();
                 return Poll::Pending;
             }
@@ -70,7 +69,7 @@ pub(crate) async fn readers<G: Grain>(
                         open.push(read_turn(act, g, message));
                     }
                     if joined >= BUDGET {
-                        // Who came first is polled, and others on this thread.
+                        // Yield, so that earlier turns and this thread's other tasks are polled.
                         cx.waker().wake_by_ref();
                         return Poll::Pending;
                     }
@@ -83,9 +82,9 @@ pub(crate) async fn readers<G: Grain>(
     panicked
 }
 
-/// Shared turns that may join those under way: from the front of the mailbox up to the first exclusive
-/// one, and calls of chains that this grain waits in (they would wait for themselves behind a writer). `all`
-/// is false after a panic: only those of chains join then, or the turns under way would never end. None: nothing may join at the moment, and a waker is left for what comes.
+/// The shared messages that may join the running turns: those ahead of the first exclusive message, and re-entrant calls,
+/// which would deadlock behind it. `all` is false after a panic: then only re-entrant calls join, or the running turns
+/// would never end. If the result is empty, `waker` is registered for the next message.
 fn join<G: Grain>(
     act: &Arc<Activation<G>>,
     (room, all): (usize, bool),
@@ -125,9 +124,9 @@ fn take_readers<G: Grain>(
     (room, all): (usize, bool),
     waker: &Waker,
 ) -> Vec<Message<G::Service>> {
-    let shared = |p: &Message<G::Service>| G::Service::info(&p.msg).shared;
+    let shared = |m: &Message<G::Service>| G::Service::info(&m.msg).shared;
     let reentrant =
-        |p: &Message<G::Service>| shared(p) && is_reentrant(&p.header.chain, act.host.ty.as_str(), &act.key);
+        |m: &Message<G::Service>| shared(m) && is_reentrant(&m.header.chain, act.host.ty.as_str(), &act.key);
     let all = all && !act.flags.has(Flag::System);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();
@@ -135,7 +134,7 @@ fn take_readers<G: Grain>(
             joining.extend(returned.pop_front());
         }
         if all && returned.is_empty() {
-            let front = queue.iter().take(room - joining.len()).take_while(|p| shared(p)).count();
+            let front = queue.iter().take(room - joining.len()).take_while(|m| shared(m)).count();
             joining.extend(queue.drain(..front));
         }
         let mut at = 0;
@@ -143,7 +142,7 @@ fn take_readers<G: Grain>(
             if reentrant(&returned[at]) { joining.extend(returned.remove(at)) } else { at += 1 }
         }
         if queue.iter().any(reentrant) {
-            joining.extend(queue.extract_if(.., |p| reentrant(p)));
+            joining.extend(queue.extract_if(.., |m| reentrant(m)));
         }
         joining
     })

@@ -29,8 +29,7 @@ use crate::{
     },
     calling::message::{FirstPoll, Header, Message},
     grain::ctx::{Fire, Work},
-    lifecycle,
-    lifecycle::end,
+    lifecycle::{end, start},
     tasks::{note_woken_task, yield_once},
 };
 
@@ -61,7 +60,8 @@ impl<G: Grain> Runnable for G {
     }
 }
 
-/// On a thread of somebody else: a timer that the turn starts must not end with that one's runtime.
+/// Starts a run from a foreign thread. Enters the node's tokio runtime, so that the turn's timers do not end with the
+/// caller's.
 #[cold]
 fn start_away<G: Grain>(
     act: Arc<Activation<G>>,
@@ -109,14 +109,14 @@ fn start_here<G: Grain>(
     }
 }
 
-/// A run that somebody else polls.
+/// A run whose first poll happens on another task.
 fn later<G: Grain>(
     act: Arc<Activation<G>>,
     grain: Option<Box<G>>,
     first: Option<Message<G::Service>>,
 ) -> BoxFuture<'static, ()> {
     match (grain, first) {
-        // More tells follow one, as a rule, and nobody has to hear of it before those.
+        // A tell takes the general loop instead: more tells usually follow, and no caller waits for it.
         (Some(g), Some(message)) if !message.header.one_way => Box::pin(async move {
             let now = act.host.deps.clock.boottime();
             if may_run(&act, &message, now) {
@@ -128,15 +128,15 @@ fn later<G: Grain>(
     }
 }
 
-/// Polls a run for the first time; what is left of it.
+/// Polls a run for the first time. Returns it if it is pending.
 #[inline]
 fn polled(mut run: Pin<Box<impl Future<Output = ()> + Send + 'static>>) -> Option<BoxFuture<'static, ()>> {
     let polled = run.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     polled.is_pending().then_some(run as _)
 }
 
-/// A turn that finds its grain idle. Most are over within the first poll, and so this has room for one turn
-/// and nothing else; whatever follows is `turns`'. The entry check was made at `now`.
+/// The turn of a message that finds its grain idle. Most end within the first poll, so this future holds one turn only
+/// and leaves the rest to `turns`. The entry check passed at `now`.
 fn first_turn<G: Grain>(
     act: Arc<Activation<G>>,
     mut g: Box<G>,
@@ -168,7 +168,7 @@ fn first_turn<G: Grain>(
     }
 }
 
-/// Brings the grain to life if it is not, and runs until both lanes are empty.
+/// Activates the grain if necessary, and runs until both lanes are empty.
 async fn run<G: Grain>(
     act: Arc<Activation<G>>,
     grain: Option<Box<G>>,
@@ -179,11 +179,11 @@ async fn run<G: Grain>(
         return turns(ctx, g, Batch::<G>::from_iter(first), None).await;
     }
     let mut return_to_mailbox = || act.return_to_mailbox(&mut first.take().into_iter().collect());
-    let lease = watching_mailbox(&act, pin!(lifecycle::start::activate(&act)), &mut return_to_mailbox).await;
-    if lease.is_err() {
+    let activated = watching_mailbox(&act, pin!(start::activate(&act)), &mut return_to_mailbox).await;
+    if activated.is_err() {
         return_to_mailbox();
     }
-    match (lease, first) {
+    match (activated, first) {
         (Err(end), _) => Box::pin(end::activation_failed(&act, end)).await,
         (Ok((g, now)), Some(message)) if may_run(&act, &message, now) => {
             act.note_taken(0);

@@ -10,8 +10,7 @@ pub(super) enum Step {
     Message,
     /// Take a new batch from the mailbox. The run ends if both lanes are empty, unless it is to `linger`.
     Refill { linger: bool },
-    /// Let the task go first that the last reply woke. No other thread can take that task over, and the next turn may
-    /// be long.
+    /// Yield to the task that the last reply woke. No other thread can steal that task, and the next turn may be long.
     SendReply,
     /// Let other tasks of this thread go first: the run has used up its budget.
     Yield,

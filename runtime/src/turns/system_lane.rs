@@ -1,4 +1,4 @@
-//! What a run does beside calls: timers, results of spawned work, flushes, ends. It goes ahead of calls.
+//! Runs the system lane, which goes ahead of calls: timers, results of spawned work, flushes and ends.
 
 use std::sync::Arc;
 
@@ -19,16 +19,16 @@ use crate::{
     unwind::caught,
 };
 
-/// So many turns that nobody called for go ahead of a call that waits.
+/// How many system items may go ahead of a waiting call.
 const AHEAD: usize = 16;
 
-/// Works off the system lane, or the first [`AHEAD`] of it. The run has laid down what it has taken out of the mailbox.
-/// An error ends the activation.
+/// Runs up to [`AHEAD`] items of the system lane. The run must have returned its batch to the mailbox. An error ends the
+/// activation.
 pub(crate) async fn system_lane<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
         if matches!(item, System::Collect) && items.iter().any(|other| !matches!(other, System::Collect)) {
-            // What came with it would be lost, and may come with it each time.
+            // Collect last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
             continue;
         }
@@ -69,7 +69,7 @@ async fn system_item<G: Grain>(
             if idle && act.lease_status_at(now) == LeaseStatus::Valid {
                 return Err(EndReason::Idle);
             }
-            // Looked at again after another idle period, so that a sweep gets to others.
+            // Check it again only after another idle period, so that the sweep reaches other activations.
             act.touch(now);
             Ok(())
         }
@@ -87,7 +87,7 @@ async fn system_item<G: Grain>(
             background_turn(act, g, work).await
         }
         System::Tick(id) => {
-            // It may be cancelled while it waits.
+            // The timer may be cancelled during this wait.
             may_start(act).await?;
             let Some(due) = act.timer_due(id) else { return Ok(()) };
             let turn = background_turn(act, g, |g, ctx| (due.fire)(g, ctx)).await;
@@ -97,7 +97,7 @@ async fn system_item<G: Grain>(
     }
 }
 
-/// A turn that nobody called for; saves what it changed.
+/// Runs the turn of a timer or continuation, and saves what it changed.
 async fn background_turn<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &mut G,
@@ -106,7 +106,7 @@ async fn background_turn<G: Grain>(
     let now = act.host.deps.clock.boottime();
     act.mark_background(now);
     let ctx = Ctx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
-    // Within: a continuation that is no future runs when it is called.
+    // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
     let ran = caught(async { work(g, &ctx).await }).await;
     act.between_turns();
     if let Err(panic) = ran {

@@ -1,6 +1,5 @@
-//! Spans of turns, on demand: a call whose request context has a sampled `traceparent` runs in a span of its
-//! own, and the calls that its turn makes name that span as theirs. Calls without one, which are most, cost a
-//! look at whether there is a context.
+//! Tracing spans of turns. A call whose request context has a sampled `traceparent` runs in its own span, which is the
+//! parent of the turn's calls. Most calls have no context, and pay only for that check.
 
 use std::sync::Arc;
 
@@ -9,11 +8,11 @@ use tracing::Span;
 
 use crate::{Grain, activation::Activation, calling::message::Header};
 
-/// The target of the spans: whoever records them asks for it.
+/// The `tracing` target of turn spans. Enable it to record them.
 pub const TARGET: &str = "millet::turn";
 
-/// The span of a turn that is about to start, if its caller traces and somebody records. What the turn
-/// calls is below it. Boxed: most turns have none, and need no room for it.
+/// The span of a turn that is about to start, if its caller traces and a subscriber records. Boxed, because most turns
+/// have none.
 #[inline]
 pub(crate) fn begin<G: Grain>(
     act: &Activation<G>,

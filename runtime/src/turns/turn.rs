@@ -50,7 +50,7 @@ pub(crate) async fn shared_turn<G: Grain>(
     Read { panicked: has_panicked(ctx, ended, name), wakes_a_lane: ctx.wakes_a_lane() }
 }
 
-/// Whether a turn panicked, which is answered here.
+/// Whether a turn panicked. If so, answers its callers.
 pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
     let Err(panic) = ended else { return false };
     answer_panic(ctx.activation(), panic, name);
@@ -94,7 +94,7 @@ pub(super) fn may_run<G: Grain>(act: &Activation<G>, message: &Message<G::Servic
     act.flags.is_empty() && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
 }
 
-/// Answers a message that failed the entry check. It comes back if the activation has ended.
+/// Answers a message that failed the entry check. Returns the message instead if the activation has ended.
 #[cold]
 pub(super) fn refuse<G: Grain>(
     act: &Activation<G>,
