@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
-use millet_process::Process;
+use millet_process::{Process, said};
 
 /// The first word of what runs inside.
 pub const INSIDE: &str = "inside";
@@ -76,8 +76,7 @@ fn unshare() -> Vec<&'static str> {
 
 fn may_be_apart() -> bool {
     let words = unshare();
-    let tried = Command::new(words[0]).args(&words[1..]).arg("true").stderr(Stdio::null()).status();
-    tried.is_ok_and(|status| status.success())
+    tool(words[0], &[&words[1..], &["true"]].concat()).is_ok()
 }
 
 /// Runs this program inside with these words; true if it succeeded. Everything it started has ended by then.
@@ -119,8 +118,6 @@ pub fn furnish() -> Result<PathBuf> {
 
 /// Runs a small tool; what it complains of is the error.
 pub fn tool(name: &str, arguments: &[&str]) -> Result<()> {
-    let output = Command::new(name).args(arguments).output().with_context(|| name.to_owned())?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{name} {}: {}", arguments.join(" "), said.trim());
+    said(Command::new(name).args(arguments))?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Runs cargo, and finds what it has built.
+//! Runs cargo, finds what it has built, and reads its JSON.
 
 use std::{
     path::{Path, PathBuf},
@@ -7,6 +7,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use millet_process::{Process, said, succeeds};
+use serde_json::Value;
 
 /// The cargo that has started this program, in a folder.
 pub fn command(folder: &Path) -> Command {
@@ -41,17 +42,26 @@ pub fn build(cargo: &mut Command, names: &[&str], flags: &[&str]) -> Result<()> 
 }
 
 /// Builds one program with these flags and returns its file.
-pub fn executable(root: &Path, name: &str, flags: &[&str]) -> Result<PathBuf> {
-    let mut cargo = command(root);
+pub fn executable(cargo: &mut Command, name: &str, flags: &[&str]) -> Result<PathBuf> {
     cargo.args(["build", "--quiet", "--bin", name, "--message-format=json-render-diagnostics"]).args(flags);
-    if flags.contains(&"--profile") {
-        // Whatever the shell says: split for incremental builds, code is inlined less.
-        cargo.env("CARGO_INCREMENTAL", "0");
-    }
-    let mut build = Process::start(cargo.stdout(Stdio::piped()))?;
-    let made = build.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(&line).ok());
-    let made = made.filter(|made| made["target"]["name"] == name);
-    let file = made.filter_map(|made| made["executable"].as_str().map(PathBuf::from)).last();
-    ensure!(build.finish().is_ok(), "{name} does not build");
-    file.with_context(|| format!("cargo names no executable of {name}"))
+    let built = Process::start(cargo.stdout(Stdio::piped()))?.finish();
+    let built = built.ok().with_context(|| format!("{name} does not build"))?;
+    let made = executables(&built).filter(|(target, _)| target["name"] == name).last();
+    made.map(|(_, file)| file).with_context(|| format!("cargo names no executable of {name}"))
+}
+
+/// Target and file of every program that the JSON messages of a build name.
+pub fn executables(messages: &str) -> impl Iterator<Item = (Value, PathBuf)> {
+    let messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    messages.filter_map(|message| Some((message["target"].clone(), message["executable"].as_str()?.into())))
+}
+
+/// The items of a JSON array; none if it is something else.
+pub fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A field of a JSON object; empty if it is no text.
+pub fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+    value[key].as_str().unwrap_or_default()
 }

@@ -1,8 +1,9 @@
 //! A real control plane: etcd, API server, controllers, scheduler, and DNS with the cache that kubeadm installs. It runs
-//! apart from the machine (`apart`). `machine` adds kubelets; without them pods are made and never started.
+//! apart from the machine (`apart`). `kubernetes::machine` adds kubelets; without them pods are made and never started.
 
 use std::{
     fs::{self, File},
+    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{Mutex, MutexGuard, PoisonError},
@@ -85,7 +86,6 @@ impl Cluster {
         let path = self.dir.join(format!("{who}.conf"));
         fs::write(&path, text)?;
         // helm warns of what others may read.
-        use std::os::unix::fs::PermissionsExt as _;
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
         Ok(())
     }

@@ -6,19 +6,12 @@
 mod properties;
 mod run;
 
-use std::{
-    path::Path,
-    process::Command,
-    sync::{
-        Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-    time::Duration,
-};
+use std::{path::Path, process::Command, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use millet_process::said;
+
+use crate::{apart, parallel};
 
 pub const USAGE: &str = "       cargo xtask fuzz [--seconds N] [--only TARGET]... [--asan | --stable]";
 
@@ -80,8 +73,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         properties::run(root, &plan)?
     } else {
         if let Some(needs) = missing(&plan) {
-            println!("SKIPPED fuzz: needs {needs}");
-            return Ok(std::env::var_os("MILLET_NO_SKIP").is_none_or(|v| v != "1"));
+            return Ok(apart::skipped("fuzz", needs));
         }
         run::run(root, &plan)?
     };
@@ -106,21 +98,14 @@ fn missing(plan: &Plan) -> Option<&'static str> {
 
 /// Does the work for every item, as many at once as there are cores; the lines are in the items' order.
 fn on_all_cores<T: Sync>(items: &[T], work: impl Fn(&T) -> Result<Line> + Sync) -> Result<Vec<Line>> {
-    let next = AtomicUsize::new(0);
-    let done = Mutex::new(Vec::new());
-    let some = || {
-        loop {
-            let n = next.fetch_add(1, Ordering::Relaxed);
-            let Some(item) = items.get(n) else { return };
-            let line = work(item);
-            done.lock().expect("no panic holds it").push((n, line));
-        }
-    };
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(some))));
-    let mut done = done.into_inner().expect("no panic holds it");
-    done.sort_by_key(|(n, _)| *n);
-    done.into_iter().map(|(_, line)| line).collect()
+    parallel::map(items, parallel::cores(), |_, item| work(item)).into_iter().collect()
+}
+
+/// Shows the last lines that a target printed when it found something.
+fn show_end(said: &str) {
+    const SHOWN: usize = 40;
+    let lines: Vec<&str> = said.lines().collect();
+    eprintln!("{}", lines[lines.len().saturating_sub(SHOWN)..].join("\n"));
 }
 
 fn table(lines: &[Line]) -> bool {

@@ -13,6 +13,6 @@ pub const USAGE: &str = "       cargo xtask logins [--races N] [--json] [--relea
 /// Runs; true if every race left exactly one session and no turn was late.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let flags = if options.contains(&"--release") { &["--release"][..] } else { &crate::AS_TESTS };
-    let mut realm = Command::new(cargo::executable(root, "realm", flags)?);
+    let mut realm = Command::new(cargo::executable(&mut cargo::command(root), "realm", flags)?);
     Ok(succeeds(realm.arg("logins").args(options.iter().filter(|option| **option != "--release")))?)
 }

@@ -20,6 +20,7 @@ mod logins;
 mod markdown;
 mod mutants;
 mod new_project;
+mod parallel;
 mod sbom;
 mod sim;
 mod skew;

@@ -9,6 +9,8 @@ use std::{
 use anyhow::Result;
 use serde_json::{Value, json};
 
+use crate::cargo::{list, text};
+
 /// The packages whose programs are shipped.
 const PROGRAMS: [&str; 2] = ["millet", "millet-ctl"];
 
@@ -17,14 +19,6 @@ pub fn run(root: &Path) -> Result<bool> {
     let document = document(&crate::tidy::metadata(root)?);
     println!("{}", serde_json::to_string_pretty(&document)?);
     Ok(true)
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn text<'a>(value: &'a Value, key: &str) -> &'a str {
-    value[key].as_str().unwrap_or_default()
 }
 
 fn document(metadata: &Value) -> Value {

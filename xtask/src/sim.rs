@@ -13,7 +13,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use crate::cargo;
+use crate::{cargo, parallel};
 use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
@@ -34,15 +34,13 @@ pub const USAGE: &str =
 const SEED_LIMIT: Duration = Duration::from_secs(120);
 
 /// What the command line asks for.
+#[derive(Default)]
 struct Options {
     seeds: Option<std::ops::Range<u64>>,
     twice: bool,
     controls: bool,
-    players: bool,
-    only: Option<String>,
-    aim: Option<String>,
     resume: Option<PathBuf>,
-    jobs: usize,
+    campaign: Campaign,
 }
 
 /// Runs it; whether all is well.
@@ -50,23 +48,14 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     if let ["--table", sums] = words {
         return write_table(&root.join("docs/proof.md"), sums.as_ref()).map(|()| true);
     }
-    let options = parse(words)?;
-    let binary = cargo::executable(root, "millet-sim", &["-p", "millet-sim", "--profile", "sim"])?;
-    if options.controls {
-        let resume = options.resume.as_deref();
-        return controls::run(&binary, options.only.as_deref(), options.jobs, resume);
+    let Options { seeds, twice, controls, resume, mut campaign } = parse(words)?;
+    let flags = ["-p", "millet-sim", "--profile", "sim"];
+    campaign.binary = cargo::executable(&mut cargo::command(root), "millet-sim", &flags)?;
+    if controls {
+        return controls::run(&campaign.binary, campaign.only.as_deref(), campaign.jobs, resume.as_deref());
     }
-    let Some(seeds) = options.seeds else { bail!("name the seeds: --seeds A..B") };
-    let campaign = Campaign {
-        binary,
-        players: options.players,
-        only: options.only,
-        aim: options.aim,
-        off: None,
-        without: None,
-        jobs: options.jobs,
-    };
-    if options.twice { campaign.twice(seeds) } else { campaign.run(seeds, options.resume.as_deref()) }
+    let Some(seeds) = seeds else { bail!("name the seeds: --seeds A..B") };
+    if twice { campaign.twice(seeds) } else { campaign.run(seeds, resume.as_deref()) }
 }
 
 /// Replaces the page's table of what was covered.
@@ -80,10 +69,8 @@ fn write_table(page: &Path, sums: &Path) -> Result<()> {
 }
 
 fn parse(words: &[&str]) -> Result<Options> {
-    let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-    let (only, aim, resume) = (None, None, None);
-    let mut options =
-        Options { seeds: None, twice: false, controls: false, players: false, only, aim, resume, jobs };
+    let mut options = Options::default();
+    options.campaign.jobs = parallel::cores();
     let mut words = words.iter();
     while let Some(word) = words.next() {
         let mut value = || words.next().copied().with_context(|| format!("{word} needs a value"));
@@ -91,11 +78,11 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--seeds" => options.seeds = Some(range(value()?)?),
             "--twice" => (options.seeds, options.twice) = (Some(range(value()?)?), true),
             "--controls" => options.controls = true,
-            "--players" => options.players = true,
-            "--only" => options.only = Some(value()?.to_owned()),
-            "--aim" => options.aim = Some(value()?.to_owned()),
+            "--players" => options.campaign.players = true,
+            "--only" => options.campaign.only = Some(value()?.to_owned()),
+            "--aim" => options.campaign.aim = Some(value()?.to_owned()),
             "--resume" => options.resume = Some(value()?.into()),
-            "--jobs" => options.jobs = value()?.parse().context("--jobs needs a number")?,
+            "--jobs" => options.campaign.jobs = value()?.parse().context("--jobs needs a number")?,
             other => bail!("unknown argument {other}\n{USAGE}"),
         }
     }

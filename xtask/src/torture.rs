@@ -10,6 +10,6 @@ use crate::cargo;
 
 /// Runs; true if nothing was violated and every kind of fault took effect.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
-    let mut torture = Command::new(cargo::executable(root, "millet-torture", &crate::AS_TESTS)?);
-    Ok(succeeds(torture.arg("run").args(options).current_dir(root))?)
+    let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &crate::AS_TESTS)?;
+    Ok(succeeds(Command::new(torture).arg("run").args(options).current_dir(root))?)
 }

@@ -1,4 +1,4 @@
-//! Medians, spread, ratios. Pure.
+//! Medians, spread, ratios, and how numbers are written. Pure.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,13 @@ pub struct Spread {
     pub max: f64,
 }
 
+impl Spread {
+    /// As it is printed.
+    pub fn show(&self) -> String {
+        format!("{} ({} .. {})", short(self.median), short(self.min), short(self.max))
+    }
+}
+
 impl Samples {
     /// Adds what one pass gave.
     pub fn add(&mut self, pass: usize, figures: BTreeMap<String, f64>) {
@@ -29,6 +36,11 @@ impl Samples {
     /// The figures' names.
     pub fn names(&self) -> impl Iterator<Item = &String> {
         self.0.keys()
+    }
+
+    /// Every figure over all passes.
+    pub fn spreads(&self) -> BTreeMap<String, Spread> {
+        self.names().filter_map(|name| Some((name.clone(), self.spread(name)?))).collect()
     }
 
     /// One figure over all passes.

@@ -93,11 +93,7 @@ impl<'a> SweepReport<'a> {
     fn new(sweep: &'a Sweep, measured: &Measured) -> Self {
         let point = |at: &u64| {
             let key = (sweep.name.clone(), *at);
-            let samples = measured.samples.get(&key);
-            let spread = |samples: &super::figures::Samples, figure: &String| {
-                Some((figure.clone(), samples.spread(figure)?))
-            };
-            let figures = samples.map(|s| s.names().filter_map(|f| spread(s, f)).collect());
+            let figures = measured.samples.get(&key).map(|samples| samples.spreads());
             let missing = measured.missing.get(&key).cloned();
             PointReport { at: *at, figures: figures.unwrap_or_default(), missing }
         };

@@ -1,4 +1,4 @@
-//! Where and of what figures are, and where they are kept.
+//! The machine and the commit that figures come from, the folder of results, and how programs are run for them.
 
 use std::{
     path::{Path, PathBuf},
@@ -34,7 +34,7 @@ impl Machine {
         let load = load.split_whitespace().next().and_then(|l| l.parse().ok()).unwrap_or_default();
         let machine = Self {
             cpu: cpu.map_or_else(|| "unknown".into(), |(_, name)| name.to_owned()),
-            cores: std::thread::available_parallelism().map_or(1, usize::from),
+            cores: crate::parallel::cores(),
             kernel: said("uname", &["-sr"]),
             rustc: said("rustc", &["--version"]),
             commit: commit(root),
@@ -60,7 +60,7 @@ impl Machine {
     }
 }
 
-/// What a program says in this folder; nothing if it cannot be run.
+/// What a program says in this folder; nothing if it fails.
 pub fn said(root: &Path, program: &str, args: &[&str]) -> String {
     let out = millet_process::said(Command::new(program).args(args).current_dir(root));
     out.unwrap_or_default().trim().to_owned()

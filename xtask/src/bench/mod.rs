@@ -5,7 +5,7 @@
 //!
 //! `rows`: what the program says it has; `passes`: the alternation; `peers`: programs of others, where they
 //! stand beside this folder; `figures`: medians and ratios; `report`: what is printed and saved; `plot`: the
-//! picture; `machine`: where figures come from and are kept.
+//! picture; `machine`: where figures come from and are kept, and how programs are run.
 //!
 //! With `--sweeps` it runs those in their place: how cost grows. `sweeps`: their points and runs; `growth`:
 //! what is printed and saved; `curve`: the picture.
@@ -51,7 +51,7 @@ pub const USAGE: &str =
              measures nothing; and the counts";
 
 /// What the command line asks for.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Default, PartialEq, Eq, Debug)]
 struct Options {
     filters: Vec<String>,
     sweeps: bool,
@@ -60,7 +60,7 @@ struct Options {
     /// The cargo profile, if the command line gives one.
     profile: Option<String>,
     system_allocator: bool,
-    peers: bool,
+    no_peers: bool,
     json: bool,
     save: bool,
     smoke: bool,
@@ -140,19 +140,19 @@ impl Chosen {
 
     /// All in small form, each also where one before has failed.
     fn smoke(&self, root: &Path, binary: &Path, options: &Options) -> Result<bool> {
-        let rows = if self.rows.is_empty() { Ok(true) } else { passes::smoke(binary, &self.rows) };
+        let rows = self.rows.is_empty() || passes::smoke(binary, &self.rows);
         let sweeps = self.sweeps.is_empty() || sweeps::smoke(binary, &self.sweeps);
         let counts = self.counts.is_empty() || count(root, options, binary, &self.counts)?;
-        Ok(rows? && sweeps && counts)
+        Ok(rows && sweeps && counts)
     }
 }
 
 /// The rows: sides beside each other.
 fn compare(root: &Path, options: &Options, binary: &Path, rows: &[rows::Row]) -> Result<bool> {
     let machine = machine::Machine::look(root, options.profile(), options.allocator())?;
-    let peers = if options.peers { peers::Peers::find(root) } else { None };
+    let peers = if options.no_peers { None } else { peers::Peers::find(root) };
     let runs = options.runs();
-    let measured = passes::measure(binary, rows, peers.as_ref(), runs)?;
+    let measured = passes::measure(binary, rows, peers.as_ref(), runs);
     let result = report::Report::new(machine, rows, &measured, runs);
     tell(options, &result, || result.print(), || result.save(root))?;
     Ok(measured.failures == 0)
@@ -227,34 +227,19 @@ impl Options {
 }
 
 fn parse(words: &[&str]) -> Result<Options> {
-    let mut options = Options {
-        filters: Vec::new(),
-        sweeps: false,
-        runs: None,
-        profile: None,
-        system_allocator: false,
-        peers: true,
-        json: false,
-        save: false,
-        smoke: false,
-        counts: false,
-        list: false,
-    };
+    let mut options = Options::default();
     let mut words = words.iter();
     while let Some(&word) = words.next() {
+        let mut value = || words.next().copied().with_context(|| format!("{word} needs a value"));
         match word {
-            "--runs" | "--profile" => {
-                let value = *words.next().with_context(|| format!("{word} needs a value"))?;
-                if word == "--profile" {
-                    options.profile = Some(value.into());
-                } else {
-                    let runs = value.parse().ok().filter(|n| *n > 0);
-                    options.runs = Some(runs.context("--runs needs a number from 1")?);
-                }
+            "--runs" => {
+                let runs = value()?.parse().ok().filter(|n| *n > 0);
+                options.runs = Some(runs.context("--runs needs a number from 1")?);
             }
+            "--profile" => options.profile = Some(value()?.into()),
             "--sweeps" => options.sweeps = true,
             "--system-allocator" => options.system_allocator = true,
-            "--no-peers" => options.peers = false,
+            "--no-peers" => options.no_peers = true,
             "--json" => options.json = true,
             "--save" => options.save = true,
             "--smoke" => options.smoke = true,
@@ -281,11 +266,16 @@ fn parse(words: &[&str]) -> Result<Options> {
 
 /// Builds the program; where it is.
 fn build(root: &Path, options: &Options) -> Result<PathBuf> {
+    let mut cargo = cargo::command(root);
+    if options.smoke {
+        return cargo::executable(&mut cargo, "millet-benches", &crate::AS_TESTS);
+    }
     let profile = if options.list { "dev" } else { options.profile() };
     // Alone: no feature of a test tool may get into what is measured.
     let mut alone = vec!["-p", "millet-benches", "--profile", profile];
     alone.extend(options.system_allocator.then_some("--no-default-features"));
-    cargo::executable(root, "millet-benches", if options.smoke { &crate::AS_TESTS } else { &alone })
+    // Whatever the shell says: split for incremental builds, code is inlined less.
+    cargo::executable(cargo.env("CARGO_INCREMENTAL", "0"), "millet-benches", &alone)
 }
 
 #[cfg(test)]

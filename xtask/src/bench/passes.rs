@@ -27,7 +27,7 @@ pub struct Measured {
 }
 
 /// Runs every side `runs` times.
-pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Peers>, runs: usize) -> Result<Measured> {
+pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Peers>, runs: usize) -> Measured {
     let mut measured = Measured::default();
     for pass in 0..runs {
         for row in rows {
@@ -45,7 +45,7 @@ pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Peers>, runs: usize) 
             }
         }
     }
-    Ok(measured)
+    measured
 }
 
 impl Measured {
@@ -64,7 +64,7 @@ impl Measured {
 }
 
 /// Runs every side once in small form; true if all ended well.
-pub fn smoke(binary: &Path, rows: &[Row]) -> Result<bool> {
+pub fn smoke(binary: &Path, rows: &[Row]) -> bool {
     let (start, mut failed, mut sides) = (Instant::now(), 0, 0);
     for row in rows {
         for side in &row.sides {
@@ -85,7 +85,7 @@ pub fn smoke(binary: &Path, rows: &[Row]) -> Result<bool> {
         rows.len(),
         start.elapsed().as_secs_f64()
     );
-    Ok(failed == 0)
+    failed == 0
 }
 
 /// One side's work, once.

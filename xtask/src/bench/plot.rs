@@ -3,6 +3,8 @@
 
 use std::fmt::Write as _;
 
+use super::figures::short;
+
 /// One row's bars.
 pub struct Row {
     pub name: String,
@@ -41,7 +43,7 @@ pub fn svg(rows: &[Row]) -> String {
                 "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{length:.1}\" height=\"12\" fill=\"{colour}\"/>",
                 y - 10.0
             );
-            put(&mut text, LEFT + length + 6.0, y, &super::figures::short(*value), "");
+            put(&mut text, LEFT + length + 6.0, y, &short(*value), "");
             y += LINE;
         }
         y += LINE;

@@ -125,11 +125,10 @@ impl<'a> RowReport<'a> {
         }
         let side = |(n, name): (usize, &'a str)| {
             let theirs = of(name)?;
-            let spread = |figure: &String| Some((figure.clone(), theirs.spread(figure)?));
             let ratio = |figure: &String| Some((figure.clone(), ours?.over(theirs, figure)?));
             Some(SideReport {
                 name,
-                figures: theirs.names().filter_map(spread).collect(),
+                figures: theirs.spreads(),
                 ours_over_it: theirs.names().filter(|_| n > 0).filter_map(ratio).collect(),
             })
         };
@@ -176,13 +175,6 @@ impl<'a> RowReport<'a> {
         for what in self.missing {
             println!("   missing: {what}");
         }
-    }
-}
-
-impl Spread {
-    /// As it is printed.
-    pub fn show(&self) -> String {
-        format!("{} ({} .. {})", short(self.median), short(self.min), short(self.max))
     }
 }
 

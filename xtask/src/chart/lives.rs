@@ -62,7 +62,11 @@ fn scale(release: &Release<'_>, count: u64) -> Result<()> {
 }
 
 fn upgrade(release: &Release<'_>, values: &str) -> Result<String> {
-    release.helm(&["upgrade", "game", "helm/millet", "--no-hooks", "--set", values])
+    upgrade_with(release, &[], values)
+}
+
+fn upgrade_with(release: &Release<'_>, flags: &[&str], values: &str) -> Result<String> {
+    release.helm(&[&["upgrade", "game", "helm/millet", "--no-hooks", "--set", values], flags].concat())
 }
 
 fn an_autoscaler_that_is_turned_on_ends_no_worker(release: &Release<'_>, _: &str) -> Result<()> {
@@ -134,15 +138,7 @@ fn a_change_by_hand_can_be_overruled(release: &Release<'_>, _: &str) -> Result<(
     scale(release, 2)?;
     if let Err(refused) = upgrade(release, values) {
         ensure!(refused.to_string().contains("conflict with \"kubectl\""), "{refused}");
-        release.helm(&[
-            "upgrade",
-            "game",
-            "helm/millet",
-            "--no-hooks",
-            "--set",
-            values,
-            "--force-conflicts",
-        ])?;
+        upgrade_with(release, &["--force-conflicts"], values)?;
     }
     ensure!(replicas(release, WORKERS)? == 4, "the change by hand stays");
     Ok(())
@@ -163,9 +159,7 @@ fn the_check_speaks_plaintext_to_nodes_without_tls(release: &Release<'_>, _: &st
 
 /// With `--reuse-values` helm reads no default of the new chart.
 fn values_of_the_published_chart_are_reused(release: &Release<'_>, old: &str) -> Result<()> {
-    let reuse = |values| {
-        release.helm(&["upgrade", "game", "helm/millet", "--no-hooks", "--reuse-values", "--set", values])
-    };
+    let reuse = |values| upgrade_with(release, &["--reuse-values"], values);
     release.helm(&["install", "game", old])?;
     reuse("")?;
     let members = templates(release)?;

@@ -1,6 +1,7 @@
 //! `cargo xtask chart`: the Helm chart from its values to what a real API server and its controllers make of them, one line
 //! a step. `render` asks helm, `values` writes the table of values, `names` looks up what objects name; `server` installs
-//! every set of values (`sets`) and lets releases live (`lives`). `cargo xtask kubernetes` runs the pods.
+//! every set of values (`sets`) and lets releases live (`lives`); `release` is one installation.
+//! `cargo xtask kubernetes` runs the pods.
 
 mod lives;
 mod names;
@@ -17,6 +18,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use millet_process::succeeds;
 
 use render::Helm;
 
@@ -139,12 +141,8 @@ fn schemas(chart: &Chart) -> Result<String> {
     if !tools.exists() {
         let pip = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target"];
         let mut install = Command::new("python3");
-        install
-            .args(pip)
-            .arg(&tools)
-            .arg("kubernetes-validate==1.37.0")
-            .env("PIP_ROOT_USER_ACTION", "ignore");
-        ensure!(install.status().context("python3 is needed")?.success(), "kubernetes-validate is not there");
+        install.args(pip).arg(&tools).arg("kubernetes-validate==1.37.0");
+        ensure!(succeeds(install.env("PIP_ROOT_USER_ACTION", "ignore"))?, "kubernetes-validate is not there");
     }
     let mut checked = 0;
     for version in KUBERNETES {

@@ -114,7 +114,8 @@ impl Helm {
         Ok(helm)
     }
 
-    /// Runs helm and returns its standard output.
+    /// Runs helm and returns its standard output. The error leaves the arguments out: [`refusals`] would find its
+    /// reasons among them.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = Command::new(&self.program).args(arguments).current_dir(&self.root).output()?;
         if !output.status.success() {

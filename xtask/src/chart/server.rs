@@ -1,4 +1,4 @@
-//! The chart at a real API server with its controllers (`kubernetes::cluster`), without machines: pods are made and never
+//! The chart at a real API server with its controllers (`control_plane`), without machines: pods are made and never
 //! started.
 
 use std::{path::Path, thread, time::Instant};
@@ -11,7 +11,7 @@ use crate::control_plane::Cluster;
 /// helm 3 beside helm 4: they hand objects over in different ways.
 const HELM_3: &str = "target/kubernetes/helm3/bin/helm";
 
-/// Runs inside (`kubernetes::apart`); true if nothing is wrong.
+/// Runs inside (`apart`); true if nothing is wrong.
 pub fn run(root: &Path, dir: &Path) -> Result<bool> {
     let start = Instant::now();
     let cluster = Cluster::start(root, dir)?;

@@ -1,20 +1,13 @@
 //! Sets of values at a real API server: it takes every object, its controllers make the pods, and an upgrade or rollback
 //! that changes nothing restarts none.
 
-use std::{
-    sync::{
-        Mutex,
-        atomic::{AtomicUsize, Ordering},
-    },
-    thread,
-    time::Duration,
-};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
 use super::release::Release;
-use crate::control_plane::Cluster;
+use crate::{control_plane::Cluster, parallel};
 
 /// How many are tried at a time.
 const AT_A_TIME: usize = 2;
@@ -87,22 +80,11 @@ const NAME: &str = "clusterName=2024";
 
 /// Tries all of them, each with one of these helms in turn.
 pub fn all(cluster: &Cluster, helms: &[String]) -> Result<String> {
-    let (next, wrong) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
-    thread::scope(|scope| {
-        for _ in 0..AT_A_TIME {
-            scope.spawn(|| {
-                while let Some((n, (name, values))) =
-                    Some(next.fetch_add(1, Ordering::Relaxed)).and_then(|n| Some((n, SETS.get(n)?)))
-                {
-                    let release = Release::new(cluster, &helms[n % helms.len()], &format!("set-{n}"));
-                    if let Err(e) = release.and_then(|release| one(&release, values)) {
-                        wrong.lock().expect("nobody panics with it").push(format!("{name}: {e:#}"));
-                    }
-                }
-            });
-        }
+    let tried = parallel::map(SETS, AT_A_TIME, |n, (name, values)| {
+        let release = Release::new(cluster, &helms[n % helms.len()], &format!("set-{n}"));
+        release.and_then(|release| one(&release, values)).map_err(|e| format!("{name}: {e:#}"))
     });
-    let wrong = wrong.into_inner().expect("nobody panics with it");
+    let wrong: Vec<String> = tried.into_iter().filter_map(Result::err).collect();
     ensure!(wrong.is_empty(), "{} of {} sets of values:\n{}", wrong.len(), SETS.len(), wrong.join("\n"));
     Ok(format!("{} sets of values installed, upgraded, rolled back and removed", SETS.len()))
 }

@@ -20,9 +20,9 @@ const NODES: usize = 4;
 pub struct Cluster {
     realm: PathBuf,
     dir: PathBuf,
-    peers: Vec<String>,
-    apis: Vec<String>,
-    admins: Vec<String>,
+    pub peers: Vec<String>,
+    pub apis: Vec<String>,
+    pub admins: Vec<String>,
     children: [Option<Process>; NODES],
 }
 
@@ -51,18 +51,6 @@ impl Cluster {
         n.checked_sub(1).filter(|n| *n < NODES).with_context(|| format!("{name:?} is no node"))
     }
 
-    pub fn peer(&self, node: usize) -> &str {
-        &self.peers[node]
-    }
-    pub fn api(&self, node: usize) -> &str {
-        &self.apis[node]
-    }
-    pub fn apis(&self) -> String {
-        self.apis.join(",")
-    }
-    pub fn admins(&self) -> String {
-        self.admins.join(",")
-    }
     pub fn dir(&self, node: usize) -> PathBuf {
         self.dir.join(format!("n{}", node + 1))
     }

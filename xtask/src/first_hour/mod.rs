@@ -79,7 +79,7 @@ fn heroes(tool: &Tool, cluster: &Cluster) -> Result<()> {
     for hero in 1..=HEROES {
         let name = format!(r#"{{"name":"hero {hero}"}}"#);
         let target = format!("realm.Player/{hero}");
-        let api = cluster.api(hero as usize % 3);
+        let api = &cluster.apis[hero as usize % 3];
         tool.quiet(&["--endpoint", api, "grain", "call", &target, "Login", &name])?;
     }
     Ok(())
@@ -156,7 +156,7 @@ fn a_drain(page: &mut Page, tool: &Tool) -> Result<()> {
 fn a_member(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.heading("Replacing a member whose machine is gone");
     page.text("n3 is killed, and its disk with it.");
-    let gone = cluster.peer(2).to_owned();
+    let gone = cluster.peers[2].clone();
     cluster.kill(2);
     cluster.forget(2)?;
     // While its leader has heard it a moment ago, it may be the network.
@@ -170,7 +170,7 @@ fn a_member(page: &mut Page, tool: &Tool, cluster: &mut Cluster) -> Result<()> {
     page.text("A fresh node with an empty data directory is started as n4; it waits to be let in.");
     cluster.start(3, false)?;
     cluster.until_listening(3)?;
-    let fresh = cluster.peer(3).to_owned();
+    let fresh = cluster.peers[3].clone();
     let replaced = page.run(tool, &["meta", "replace", id, &fresh])?;
     ensure!(!replaced.is_empty(), "no answer");
     cluster.until_ready(3)?;
@@ -218,7 +218,7 @@ fn a_restore(page: &mut Page, tool: &Tool, cluster: &mut Cluster, bin: &Path, di
     let millet = Tool::other("millet", bin, dir);
     page.run(&millet, &["meta", "verify", &file])?;
     let data = cluster.dir(0).display().to_string();
-    let peer = cluster.peer(0).to_owned();
+    let peer = cluster.peers[0].clone();
     page.run(&millet, &["meta", "restore", &file, "--data-dir", &data, "--addr", &peer])?;
     page.text("n1 is started on that directory, alone; the others would be added with `milletctl meta add`.");
     cluster.alone(0)?;

@@ -23,7 +23,8 @@ pub struct Tool {
 impl Tool {
     /// `milletctl`, with the cluster's addresses in its environment.
     pub fn new(bin: &Path, dir: &Path, cluster: &Cluster) -> Self {
-        let env = vec![("MILLET_ADMIN", cluster.admins()), ("MILLET_ENDPOINT", cluster.apis())];
+        let env =
+            vec![("MILLET_ADMIN", cluster.admins.join(",")), ("MILLET_ENDPOINT", cluster.apis.join(","))];
         Self { env, ..Self::other("milletctl", bin, dir) }
     }
 

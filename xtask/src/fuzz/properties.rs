@@ -12,11 +12,11 @@ use anyhow::{Context, Result};
 use millet_process::{Process, said};
 use serde_json::Value;
 
-use super::{Line, Plan, on_all_cores};
-use crate::{OTLP, cargo};
-
-/// Lines of a failed test's output that are shown.
-const SHOWN: usize = 40;
+use super::{Line, Plan, on_all_cores, show_end};
+use crate::{
+    OTLP,
+    cargo::{self, list, text},
+};
 
 /// Builds the tests, and runs what the plan wants.
 pub(super) fn run(root: &Path, plan: &Plan) -> Result<Vec<Line>> {
@@ -39,24 +39,16 @@ fn programs(root: &Path) -> Result<Vec<(String, PathBuf)>> {
     let args = ["test", "--workspace", OTLP, "--no-run", "--message-format", "json"];
     let built = Process::start(cargo::command(root).args(args).stdout(Stdio::piped()))?.finish();
     let built = built.ok().context("the tests do not build")?;
-    let mut found = Vec::new();
-    for line in built.lines() {
-        let Ok(message) = serde_json::from_str::<Value>(line) else { continue };
-        let (name, program) = (message["target"]["name"].as_str(), message["executable"].as_str());
-        let is_lib =
-            message["target"]["kind"].as_array().is_some_and(|kinds| kinds.iter().any(|k| k == "lib"));
-        if let (Some(name), Some(program)) = (name, program)
-            && (is_lib || name == "decoders")
-        {
-            found.push((name.to_owned(), PathBuf::from(program)));
-        }
-    }
-    Ok(found)
+    let wanted = |(target, program): (Value, PathBuf)| {
+        let (name, is_lib) = (text(&target, "name"), list(&target["kind"]).iter().any(|kind| kind == "lib"));
+        (is_lib || name == "decoders").then(|| (name.to_owned(), program))
+    };
+    Ok(cargo::executables(&built).filter_map(wanted).collect())
 }
 
 fn tests(program: &Path) -> Result<Vec<String>> {
-    let text = said(Command::new(program).args(["--list", "--format", "terse"]))?;
-    Ok(text.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
+    let listed = said(Command::new(program).args(["--list", "--format", "terse"]))?;
+    Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
 }
 
 /// Runs one test until its time is over, at least once.
@@ -68,9 +60,7 @@ fn one(root: &Path, program: &Path, test: &str, plan: &Plan) -> Result<Line> {
         let output = output.with_context(|| format!("cannot run {}", program.display()))?;
         line.runs += 1;
         if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stdout).into_owned();
-            let said: Vec<&str> = said.lines().collect();
-            eprintln!("{}", said[said.len().saturating_sub(SHOWN)..].join("\n"));
+            show_end(&String::from_utf8_lossy(&output.stdout));
             line.found = Some("FAILED".into());
         }
     }

@@ -7,9 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
+use millet_process::succeeds;
 
-use super::{Line, Plan, on_all_cores};
+use super::{Line, Plan, on_all_cores, show_end};
 
 /// What cargo-fuzz passes, all of it known to a stable compiler: counters at every edge, and comparisons.
 const COVERAGE: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
@@ -22,8 +23,6 @@ const RSS_MIB: u32 = 2048;
 const INPUT_BYTES: u32 = 65_536;
 /// An input that takes longer is a finding.
 const INPUT_SECONDS: u32 = 10;
-/// Lines of a target's output that are shown when it found something.
-const SHOWN: usize = 40;
 
 /// Builds, and runs what the plan wants.
 pub(super) fn run(root: &Path, plan: &Plan) -> Result<Vec<Line>> {
@@ -62,9 +61,7 @@ fn build(home: &Path, asan: bool) -> Result<PathBuf> {
     let out = home.join("target").join(if asan { "asan" } else { "plain" });
     cargo.args(["build", "--locked", "--target", &host]).arg("--target-dir").arg(&out);
     cargo.current_dir(home).env("RUSTFLAGS", flags).env_remove("CARGO_ENCODED_RUSTFLAGS");
-    if !cargo.status().context("cannot run cargo build in fuzz/")?.success() {
-        bail!("fuzz/ does not build");
-    }
+    ensure!(succeeds(&mut cargo)?, "fuzz/ does not build");
     Ok(out.join(host).join("debug").join("fuzz"))
 }
 
@@ -95,8 +92,7 @@ fn one(home: &Path, program: &Path, target: &str, time: Duration) -> Result<Line
         .with_context(|| format!("cannot run {}", program.display()))?;
     let said = String::from_utf8_lossy(&fs::read(&log).unwrap_or_default()).into_owned();
     let found = (!status.success()).then(|| {
-        let lines: Vec<&str> = said.lines().collect();
-        eprintln!("{}", lines[lines.len().saturating_sub(SHOWN)..].join("\n"));
+        show_end(&said);
         format!("FOUND something: {}; the input lies beside it", log.display())
     });
     let (runs, reached) = figures(&said);

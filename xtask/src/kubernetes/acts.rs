@@ -75,11 +75,21 @@ impl Stage<'_> {
 
     fn version(&self, tag: &str) -> Result<()> {
         let image = format!("{{ repository: localhost/my-grains, tag: \"{tag}\" }}");
-        self.reader.changes("image", Some(&image))
+        self.reader.changes("image", &image)
+    }
+
+    /// A field of a pod, by its JSONPath.
+    fn pod(&self, name: &str, field: &str) -> Result<String> {
+        self.cluster.kubectl(&["get", "pod", name, "-o", &format!("jsonpath={{{field}}}")])
     }
 
     fn image(&self) -> Result<String> {
-        self.cluster.kubectl(&["get", "pod", "game-millet-0", "-o", "jsonpath={.spec.containers[0].image}"])
+        self.pod("game-millet-0", ".spec.containers[0].image")
+    }
+
+    fn all_ready(&self) -> Result<()> {
+        let limit = format!("--timeout={}s", READY.as_secs());
+        self.cluster.kubectl(&["rollout", "status", "statefulset/game-millet", &limit]).map(drop)
     }
 
     fn is_well(&self) -> Result<()> {
@@ -149,8 +159,7 @@ fn upgrade_again(stage: &mut Stage<'_>) -> Result<String> {
 
 fn drain(stage: &mut Stage<'_>) -> Result<String> {
     let report = stage.under_load(|stage| {
-        let busy = "jsonpath={.spec.nodeName}";
-        let machine = stage.cluster.kubectl(&["get", "pod", "game-millet-1", "-o", busy])?;
+        let machine = stage.pod("game-millet-1", ".spec.nodeName")?;
         // The bots may be there too; they are no part of this.
         let others = "--pod-selector=app.kubernetes.io/instance=game";
         stage.cluster.kubectl(&[
@@ -167,22 +176,14 @@ fn drain(stage: &mut Stage<'_>) -> Result<String> {
     Ok(seen(&report))
 }
 
-impl Stage<'_> {
-    fn all_ready(&self) -> Result<()> {
-        let rollout = ["rollout", "status", "statefulset/game-millet"];
-        let limit = format!("--timeout={}s", READY.as_secs());
-        self.cluster.kubectl(&[&rollout[..], &[&limit]].concat()).map(drop)
-    }
-}
-
 fn scale(stage: &mut Stage<'_>) -> Result<String> {
     let image = stage.image()?;
     let report = stage.under_load(|stage| {
-        stage.reader.changes("replicas", Some("5"))?;
+        stage.reader.changes("replicas", "5")?;
         stage.reader.follows(SCALING, "## From three members to five", 0, &[])?;
         stage.is_well()?;
         // As long as they vote, their pods may not go.
-        stage.reader.changes("replicas", Some("3"))?;
+        stage.reader.changes("replicas", "3")?;
         let early = "helm upgrade game helm/millet -f game.yaml --set allowShrink=true --timeout 60s";
         ensure!(stage.reader.runs(early).is_err(), "pods of voting members can be taken away");
         for pod in ["game-millet-4", "game-millet-3"] {
@@ -218,11 +219,9 @@ fn way_back(stage: &mut Stage<'_>) -> Result<String> {
 
 fn hung_rollout(stage: &Stage<'_>) -> Result<()> {
     stage.reader.runs("helm upgrade game helm/millet -f game.yaml --no-hooks")?;
-    let waiting = "jsonpath={.status.containerStatuses[0].state.waiting.reason}";
+    let waiting = ".status.containerStatuses[0].state.waiting.reason";
     stage.cluster.until("a pod without its image", READY, || {
-        let reason =
-            stage.cluster.kubectl(&["get", "pod", "game-millet-2", "-o", waiting]).unwrap_or_default();
-        Ok(reason.contains("ImagePull"))
+        Ok(stage.pod("game-millet-2", waiting).unwrap_or_default().contains("ImagePull"))
     })
 }
 
@@ -234,8 +233,7 @@ fn certificate(stage: &mut Stage<'_>) -> Result<String> {
 }
 
 fn dead_machine(stage: &mut Stage<'_>) -> Result<String> {
-    let on = "jsonpath={.spec.nodeName}";
-    let name = stage.cluster.kubectl(&["get", "pod", "game-millet-1", "-o", on])?;
+    let name = stage.pod("game-millet-1", ".spec.nodeName")?;
     let at = stage.machines.iter().position(|machine| machine.name() == name).context("its machine")?;
     stage.machines.remove(at).kill()?;
     let ready = r#"jsonpath={.status.conditions[?(@.type=="Ready")].status}"#;
@@ -244,7 +242,7 @@ fn dead_machine(stage: &mut Stage<'_>) -> Result<String> {
     })?;
     stage.reader.follows(MEMBER, "## On Kubernetes", 0, &[("MACHINE", &name)])?;
     stage.cluster.until("its pod elsewhere", READY, || {
-        let now = stage.cluster.kubectl(&["get", "pod", "game-millet-1", "-o", on]).unwrap_or_default();
+        let now = stage.pod("game-millet-1", ".spec.nodeName").unwrap_or_default();
         Ok(!now.is_empty() && now != name)
     })?;
     stage.all_ready()?;

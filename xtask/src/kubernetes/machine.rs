@@ -4,7 +4,7 @@
 use std::{
     fs::File,
     os::unix::process::CommandExt as _,
-    path::{Path, PathBuf},
+    path::Path,
     process::{Command, Stdio},
     time::Duration,
 };
@@ -13,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use millet_process::Process;
 
 use crate::{
-    apart::tool,
+    apart::{self, tool},
     control_plane::{Cluster, LAN, MACHINES},
     image,
 };
@@ -24,39 +24,22 @@ pub const PROGRAMS: [&str; 4] = ["kubelet", "kube-proxy", "coredns", "nsenter"];
 const PACKAGES: &str = "base-files,bash,coreutils,dash,containerd,runc,iptables,conntrack,\
                         containernetworking-plugins,iproute2,mount,util-linux,kmod";
 const SUITE: &str = "trixie";
+/// Where the root is kept.
+const BASE: &str = "target/kubernetes/machine";
 /// A machine takes pods by then.
 const READY: Duration = Duration::from_secs(120);
 
-/// What every machine is made of.
-pub struct Parts {
-    base: PathBuf,
-    archives: PathBuf,
-    programs: PathBuf,
-}
-
-impl Parts {
-    /// Unpacks the root that machines begin with, which is kept for the next time.
-    pub fn prepare(root: &Path) -> Result<()> {
-        let base = root.join(BASE);
-        if !base.exists() {
-            let new = base.with_extension("new");
-            let _from_before = std::fs::remove_dir_all(&new);
-            image::debian(SUITE, PACKAGES, &new)?;
-            std::fs::rename(new, base)?;
-        }
-        Ok(())
+/// Unpacks the root that machines begin with, which is kept for the next time.
+pub fn prepare(root: &Path) -> Result<()> {
+    let base = root.join(BASE);
+    if !base.exists() {
+        let new = base.with_extension("new");
+        let _from_before = std::fs::remove_dir_all(&new);
+        image::debian(SUITE, PACKAGES, &new)?;
+        std::fs::rename(new, base)?;
     }
-
-    /// Finds the kubelet, and sets the paths of the other parts.
-    pub fn find(root: &Path) -> Result<Self> {
-        let kubelet = crate::apart::program(root, "kubelet").context("no kubelet")?;
-        let programs = kubelet.parent().context("a program lies in a folder")?.to_owned();
-        Ok(Self { base: root.join(BASE), archives: root.join(image::ARCHIVES), programs })
-    }
+    Ok(())
 }
-
-/// Where the root is kept.
-const BASE: &str = "target/kubernetes/machine";
 
 /// A machine that runs.
 pub struct Machine {
@@ -66,8 +49,10 @@ pub struct Machine {
 
 impl Machine {
     /// Starts it; it takes pods some time later ([`until_ready`]).
-    pub fn start(cluster: &Cluster, parts: &Parts, number: usize) -> Result<Self> {
+    pub fn start(cluster: &Cluster, root: &Path, number: usize) -> Result<Self> {
         ensure!((1..=MACHINES).contains(&number), "there are {MACHINES} machines at most");
+        let kubelet = apart::program(root, "kubelet").context("no kubelet")?;
+        let programs = kubelet.parent().context("a program lies in a folder")?;
         let name = format!("n{number}");
         tool("ip", &["netns", "add", &name])?;
         tool("ip", &["link", "add", &name, "type", "veth", "peer", "name", "eth0", "netns", &name])?;
@@ -92,7 +77,8 @@ impl Machine {
         command.args(["unshare", "--mount", "--pid", "--fork", "--kill-child", "--propagation", "private"]);
         command.args(["bash", "-c", include_str!("machine.sh")]);
         command.env("N", number.to_string()).env("LAN", LAN).env("GROUP", group).env("DIR", &cluster.dir);
-        command.env("BASE", &parts.base).env("ARCHIVES", &parts.archives).env("PROGRAMS", &parts.programs);
+        command.env("BASE", root.join(BASE)).env("ARCHIVES", root.join(image::ARCHIVES));
+        command.env("PROGRAMS", programs);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
         Ok(Self { number, process: Process::start(&mut command)? })
     }

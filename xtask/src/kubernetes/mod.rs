@@ -1,6 +1,6 @@
-//! `cargo xtask kubernetes`: the chart on a real Kubernetes. A control plane (`cluster`) and machines (`machine`) run apart
-//! from this one (`apart`); `acts` does what users do, by commands out of the project's pages (`pages`) and under load
-//! (`load`).
+//! `cargo xtask kubernetes`: the chart on a real Kubernetes. A control plane (`crate::control_plane`) and machines
+//! (`machine`) run apart from this one (`crate::apart`); `acts` does what users do, by commands out of the project's pages
+//! (`pages`) and under load (`load`).
 
 mod acts;
 mod load;
@@ -11,7 +11,12 @@ use std::{path::Path, time::Instant};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::{apart::Rights, cargo, chart, control_plane::Cluster, image, skew};
+use crate::{
+    apart::{self, Rights},
+    cargo, chart,
+    control_plane::{self, Cluster},
+    image, skew,
+};
 use acts::{ACTS, Stage};
 use machine::Machine;
 use pages::Reader;
@@ -30,31 +35,27 @@ const VOLUMES: usize = 16;
 
 /// Runs the acts; true if all went well.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
-    let is_known = match options {
-        [] | ["--quick" | "--shell" | "--published"] => true,
+    match options {
+        [] | ["--quick" | "--shell" | "--published"] => {}
         ["--only", act] => {
             let names = ACTS.map(|(name, ..)| name);
             ensure!(names.contains(act), "acts are {}", names.join(", "));
-            true
         }
-        _ => false,
-    };
-    if !is_known {
-        bail!("usage:\n{USAGE}");
+        _ => bail!("usage:\n{USAGE}"),
     }
-    let programs = [&crate::control_plane::PROGRAMS[..], &machine::PROGRAMS, &image::TOOLS].concat();
-    if let Some(lacks) = crate::apart::missing(root, Rights::Root, &programs) {
-        return Ok(crate::apart::skipped("kubernetes", &lacks));
+    let programs = [&control_plane::PROGRAMS[..], &machine::PROGRAMS, &image::TOOLS].concat();
+    if let Some(lacks) = apart::missing(root, Rights::Root, &programs) {
+        return Ok(apart::skipped("kubernetes", &lacks));
     }
     let published = if options == ["--published"] { Some(skew::published(root)?) } else { None };
     image::make(root, &cargo::programs(root)?, published.as_deref())?;
-    machine::Parts::prepare(root)?;
-    crate::apart::run(root, &[&["kubernetes"], options].concat())
+    machine::prepare(root)?;
+    apart::run(root, &[&["kubernetes"], options].concat())
 }
 
 /// What runs apart from the machine.
 pub fn inside(root: &Path, words: &[&str]) -> Result<bool> {
-    let dir = crate::apart::furnish()?;
+    let dir = apart::furnish()?;
     match words {
         ["chart"] => chart::server::run(root, &dir),
         ["kubernetes", options @ ..] => play(root, &dir, options),
@@ -66,8 +67,7 @@ fn play(root: &Path, dir: &Path, options: &[&str]) -> Result<bool> {
     let start = Instant::now();
     let cluster = Cluster::start(root, dir)?;
     cluster.start_dns()?;
-    let parts = machine::Parts::find(root)?;
-    let machines = (1..=MACHINES).map(|n| Machine::start(&cluster, &parts, n)).collect::<Result<_>>()?;
+    let machines = (1..=MACHINES).map(|n| Machine::start(&cluster, root, n)).collect::<Result<_>>()?;
     machine::disks(&cluster, VOLUMES)?;
     machine::until_ready(&cluster, MACHINES)?;
     cluster.kubectl(&["label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted"])?;

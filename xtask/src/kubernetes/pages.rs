@@ -23,7 +23,6 @@ impl<'a> Reader<'a> {
     /// Somebody who has the project's chart at hand, and its programs on his PATH.
     pub fn new(cluster: &'a Cluster, root: &Path, bin: &Path) -> Result<Self> {
         let dir = cluster.dir.join("reader");
-        fs::create_dir_all(&dir)?;
         fs::create_dir_all(dir.join("helm"))?;
         let path = std::env::var_os("PATH").unwrap_or_default();
         let folders = [bin.to_owned()].into_iter().chain(std::env::split_paths(&path));
@@ -54,13 +53,13 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Writes another value into `game.yaml`, as pages say it in words; `None` takes the key out.
-    pub fn changes(&self, key: &str, value: Option<&str>) -> Result<()> {
+    /// Writes another value into `game.yaml`, as pages say it in words.
+    pub fn changes(&self, key: &str, value: &str) -> Result<()> {
         let file = self.dir.join("game.yaml");
         let old = fs::read_to_string(&file)?;
         let mut lines: Vec<String> =
             old.lines().filter(|line| !line.starts_with(&format!("{key}:"))).map(str::to_owned).collect();
-        lines.extend(value.map(|value| format!("{key}: {value}")));
+        lines.push(format!("{key}: {value}"));
         fs::write(file, lines.join("\n") + "\n")?;
         Ok(())
     }

@@ -26,6 +26,7 @@ const ENOUGH: usize = 20;
 const LOOK: Duration = Duration::from_millis(20);
 
 /// How seeds are run.
+#[derive(Default)]
 pub struct Campaign {
     pub binary: PathBuf,
     /// Whether players connect too.

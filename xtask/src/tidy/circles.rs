@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Finding, Tree,
-    source::{Source, is_test_path, test_modules},
+    source::{Source, is_test_path, test_files},
 };
 
 const LIST: &str = "xtask/src/tidy/circles.txt";
@@ -91,7 +91,7 @@ fn home(named: &BTreeMap<Path, Vec<Path>>, mut path: Path) -> Path {
 /// For each module outside tests, the paths within its crate that its code names.
 fn named_paths(tree: &Tree) -> BTreeMap<Path, Vec<Path>> {
     let files = || tree.iter().filter(|(file, _)| file.ends_with(".rs") && !is_test_path(file));
-    let tests: BTreeSet<String> = files().flat_map(|(file, text)| test_modules(file, text)).collect();
+    let tests = test_files(tree);
     let modules: Vec<_> = files()
         .filter(|(file, _)| !tests.contains(*file))
         .filter_map(|(file, text)| Some((module_of(file)?, Source::read(file, text, false))))

@@ -4,23 +4,23 @@
 use serde_json::Value;
 
 use super::Finding;
+use crate::cargo::{list, text};
 
 /// The packages that may ask for the feature: they run the proof and are linked by nothing that ships.
 const MAY: [&str; 4] = ["millet-workload", "millet-model", "millet-sim", "millet-torture"];
 
 /// Checks `cargo metadata`.
 pub fn check(metadata: &Value) -> Vec<Finding> {
-    let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
-    let local = packages.iter().filter(|package| package["source"].is_null());
+    let local = list(&metadata["packages"]).iter().filter(|package| package["source"].is_null());
     local.flat_map(breaches).collect()
 }
 
 fn breaches(package: &Value) -> Vec<Finding> {
-    let name = package["name"].as_str().unwrap_or_default();
+    let name = text(package, "name");
     let mut found = Vec::new();
-    for dependency in package["dependencies"].as_array().map_or(&[][..], Vec::as_slice) {
-        let import = dependency["name"].as_str().unwrap_or_default();
-        let asks = dependency["features"].as_array().is_some_and(|f| f.iter().any(|f| f == "controls"));
+    for dependency in list(&package["dependencies"]) {
+        let import = text(dependency, "name");
+        let asks = list(&dependency["features"]).iter().any(|feature| feature == "controls");
         if asks && !MAY.contains(&name) {
             found.push(Finding::new(name, "turns the must-fail controls on; only the proof's crates may"));
         }

@@ -9,9 +9,6 @@ use super::{
 /// Longer files are two files.
 const MAX_LINES: usize = 500;
 
-/// Longer files that stay one, and why.
-const LONG: &[(&str, &str)] = &[];
-
 /// Marks that ship nowhere, tests included.
 const MARKS: &[(&str, &str)] = &[
     ("unbounded_channel", "every queue has a limit; use a bounded channel"),
@@ -57,19 +54,12 @@ fn shape(source: &Source, found: &mut Vec<Finding>) {
     }
     let first = source.raw.iter().find(|line| !line.trim().is_empty() && !line.starts_with("#!["));
     if !first.is_some_and(|line| line.starts_with("//!")) {
-        found.push(Finding::line(
-            source.path,
-            1,
-            "opens without module docs; say in 2 to 6 lines of //! what lives here and what does not",
-        ));
+        let says = "opens without module docs; say in 2 to 6 lines of //! what lives here and what does not";
+        found.push(source.finding(1, says));
     }
     let lines = source.raw.len();
-    if lines > MAX_LINES && !LONG.iter().any(|(path, _)| *path == source.path) {
-        found.push(Finding::line(
-            source.path,
-            lines,
-            format!("is over {MAX_LINES} lines; what are they two of?"),
-        ));
+    if lines > MAX_LINES {
+        found.push(source.finding(lines, format!("is over {MAX_LINES} lines; what are they two of?")));
     }
 }
 
@@ -77,7 +67,7 @@ fn marks(source: &Source, found: &mut Vec<Finding>) {
     for (number, code) in source.code.iter().enumerate() {
         for (mark, instead) in MARKS {
             if code.contains(mark) {
-                found.push(Finding::line(source.path, number + 1, format!("{mark}: {instead}")));
+                found.push(source.finding(number + 1, format!("{mark}: {instead}")));
             }
         }
     }
@@ -86,11 +76,9 @@ fn marks(source: &Source, found: &mut Vec<Finding>) {
 fn habits(source: &Source, found: &mut Vec<Finding>) {
     for (line, code) in source.product_lines() {
         if code.contains(".unwrap()") {
-            found.push(Finding::line(
-                source.path,
-                line,
-                ".unwrap() outside tests; an expect with its invariant, or an error",
-            ));
+            found.push(
+                source.finding(line, ".unwrap() outside tests; an expect with its invariant, or an error"),
+            );
         }
     }
     if within(source.path, "testkit") {
@@ -103,7 +91,7 @@ fn habits(source: &Source, found: &mut Vec<Finding>) {
         if sleeps {
             let says =
                 "sleep( in a test; wait with millet_testkit::until, or say why in `// tidy: sleep: <reason>`";
-            found.push(Finding::line(source.path, line, says));
+            found.push(source.finding(line, says));
         }
     }
 }

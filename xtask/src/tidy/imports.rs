@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::Finding;
+use crate::cargo::{list, text};
 
 /// What a node is made of.
 const INSIDE: &[&str] = &[
@@ -105,31 +106,26 @@ const MUST_NOT_KNOW: &[(&str, &[&str], &str)] = &[
 
 /// Checks both tables against `cargo metadata`.
 pub fn check(metadata: &Value) -> Vec<Finding> {
-    let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
+    let packages = list(&metadata["packages"]);
     let local: Vec<&Value> = packages.iter().filter(|package| package["source"].is_null()).collect();
     let names: Vec<&str> = local.iter().filter_map(|package| package["name"].as_str()).collect();
     let mut found = Vec::new();
     for package in local {
-        let name = package["name"].as_str().unwrap_or_default();
+        let name = text(package, "name");
+        let mut report = |says: String| found.push(Finding::new(name, says));
         let Some((_, allowed)) = MAY_IMPORT.iter().find(|(row, _)| *row == name) else {
-            found.push(Finding::new(
-                name,
-                "is not in the import table; add a row to xtask/src/tidy/imports.rs",
-            ));
+            report("is not in the import table; add a row to xtask/src/tidy/imports.rs".into());
             continue;
         };
         for import in linked(package) {
             if names.contains(&import) && !allowed.iter().any(|list| list.contains(&import)) {
-                found.push(Finding::new(
-                    name,
-                    format!(
-                        "imports {import}, which the import table does not allow; see docs/architecture.md"
-                    ),
+                report(format!(
+                    "imports {import}, which the import table does not allow; see docs/architecture.md"
                 ));
             }
             for (row, banned, why) in MUST_NOT_KNOW {
                 if *row == name && banned.contains(&import) {
-                    found.push(Finding::new(name, format!("depends on {import}, but {why}")));
+                    report(format!("depends on {import}, but {why}"));
                 }
             }
         }
@@ -139,8 +135,8 @@ pub fn check(metadata: &Value) -> Vec<Finding> {
 
 /// Names of the normal and build dependencies.
 fn linked(package: &Value) -> impl Iterator<Item = &str> {
-    let all = package["dependencies"].as_array().map_or(&[][..], Vec::as_slice);
-    all.iter()
+    list(&package["dependencies"])
+        .iter()
         .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
         .filter_map(|dependency| dependency["name"].as_str())
 }

@@ -64,8 +64,7 @@ pub fn report(root: &Path) -> Result<bool> {
 
 /// Writes the table of the tests that show each promise, then reports as [`report`] does.
 pub fn save(root: &Path) -> Result<bool> {
-    let mut tree = Tree::new();
-    read_tree(root, root, &mut tree)?;
+    let tree = read_tree(root, root)?;
     if let Some(page) = shown::page(&tree) {
         fs::write(root.join(promises::PAGE), page).context(promises::PAGE)?;
     }
@@ -73,8 +72,7 @@ pub fn save(root: &Path) -> Result<bool> {
 }
 
 fn findings(root: &Path) -> Result<Vec<Finding>> {
-    let mut tree = Tree::new();
-    read_tree(root, root, &mut tree)?;
+    let tree = read_tree(root, root)?;
     let metadata = metadata(root)?;
     let mut found = [
         hygiene::check(&tree),
@@ -94,7 +92,8 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
 }
 
 /// Reads every text file below `dir`, leaving out what cargo and git keep.
-fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
+fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
+    let mut tree = Tree::new();
     for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -106,7 +105,7 @@ fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
             continue;
         }
         if path.is_dir() {
-            read_tree(root, &path, tree)?;
+            tree.append(&mut read_tree(root, &path)?);
             continue;
         }
         let relative =
@@ -115,7 +114,7 @@ fn read_tree(root: &Path, dir: &Path, tree: &mut Tree) -> Result<()> {
             tree.insert(relative, text);
         }
     }
-    Ok(())
+    Ok(tree)
 }
 
 /// What cargo knows of every package that is built here.

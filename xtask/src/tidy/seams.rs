@@ -105,11 +105,7 @@ fn world(source: &Source, found: &mut Vec<Finding>) {
     for (line, code) in source.product_lines() {
         for (name, instead) in SEAMS {
             if names(code, name) && !source.is_waived(line, "seam") {
-                found.push(Finding::line(
-                    source.path,
-                    line,
-                    format!("{name} outside the World; use {instead}"),
-                ));
+                found.push(source.finding(line, format!("{name} outside the World; use {instead}")));
             }
         }
     }
@@ -125,7 +121,7 @@ fn libraries(source: &Source, found: &mut Vec<Finding>) {
         }
         for (line, code) in source.product_lines() {
             if names(code, library) {
-                found.push(Finding::line(source.path, line, format!("names {library}; {instead}")));
+                found.push(source.finding(line, format!("names {library}; {instead}")));
             }
         }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Tree;
+use super::{Finding, Tree};
 
 /// One file, seen line by line.
 pub struct Source<'a> {
@@ -43,6 +43,11 @@ impl<'a> Source<'a> {
             .enumerate()
             .filter(move |(_, (_, t))| **t == test)
             .map(|(n, (line, _))| (n + 1, line.as_str()))
+    }
+
+    /// A finding at a line (from 1) of this file.
+    pub fn finding(&self, line: usize, says: impl Into<String>) -> Finding {
+        Finding::line(self.path, line, says)
     }
 
     /// Whether a comment on the line or the one above says `tidy: <rule>: <reason>`.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::Finding;
+use crate::cargo::{list, text};
 
 /// Licences that Apache-2.0 software may link.
 const LICENCES: &[&str] = &[
@@ -70,38 +71,27 @@ fn allowed(name: &str) -> usize {
 
 /// Checks the packages that `cargo metadata` resolved.
 pub fn check(metadata: &Value) -> Vec<Finding> {
-    let packages = metadata["packages"].as_array().map_or(&[][..], Vec::as_slice);
     let mut found = Vec::new();
     let mut versions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for package in packages {
-        let text = |field: &str| package[field].as_str().unwrap_or_default();
-        versions.entry(text("name")).or_default().insert(text("version"));
-        let at = format!("{} {}", text("name"), text("version"));
-        if !is_allowed(text("license")) {
-            found.push(Finding::new(
-                &at,
-                format!("licence {:?} is not on the list in xtask/src/tidy/supply.rs", text("license")),
-            ));
+    for package in list(&metadata["packages"]) {
+        let [name, version, licence, source] =
+            ["name", "version", "license", "source"].map(|key| text(package, key));
+        versions.entry(name).or_default().insert(version);
+        let mut report = |says: String| found.push(Finding::new(format!("{name} {version}"), says));
+        if !is_allowed(licence) {
+            report(format!("licence {licence:?} is not on the list in xtask/src/tidy/supply.rs"));
         }
-        if package["source"].as_str().is_some_and(|source| !source.starts_with("registry+")) {
-            found.push(Finding::new(
-                &at,
-                format!("comes from {}; packages come from the registry", text("source")),
-            ));
+        if package["source"].is_string() && !source.starts_with("registry+") {
+            report(format!("comes from {source}; packages come from the registry"));
         }
     }
     for (name, versions) in versions.iter().filter(|(_, versions)| versions.len() > 1) {
         let all = versions.iter().copied().collect::<Vec<_>>().join(", ");
+        let mut report = |says: String| found.push(Finding::new(name, says));
         if ONE_VERSION.contains(name) {
-            found.push(Finding::new(
-                name,
-                format!("must exist once, is here as {all}; align who asks for it"),
-            ));
+            report(format!("must exist once, is here as {all}; align who asks for it"));
         } else if versions.len() > allowed(name) {
-            found.push(Finding::new(
-                name,
-                format!("is here as {all}; align them, or say through whom in xtask/src/tidy/supply.rs"),
-            ));
+            report(format!("is here as {all}; align them, or say through whom in xtask/src/tidy/supply.rs"));
         }
     }
     found
