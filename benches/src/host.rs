@@ -10,8 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Error, Result, bail, ensure};
+use anyhow::{Context, Error, Result, bail};
 use millet::{Node, NodeBuilder, config::Config};
+use millet_testkit::process::said;
 use tempfile::TempDir;
 
 use crate::{
@@ -179,11 +180,8 @@ impl Members {
     pub fn worker_process(&self, name: &str, launcher: bool) -> Result<Child> {
         let dir = self.folder.path().join(name).display().to_string();
         let members = self.addresses.join(",");
-        let words = ["child", LAUNCH, WORKER, &dir, &members];
-        match launcher {
-            true => Child::start(&words),
-            false => Child::start(&[words[0], words[2], words[3], words[4]]),
-        }
+        let start: &[&str] = if launcher { &["child", LAUNCH] } else { &["child"] };
+        Child::start(&[start, &[WORKER, &dir, &members]].concat())
     }
 
     /// A node of the sweeps' grains, in a process of its own; it is ready when it says so.
@@ -200,15 +198,12 @@ impl Members {
 
 /// Sends a signal, by its name.
 pub fn signal(pid: u32, name: &str) -> Result<()> {
-    let status = Command::new("kill").args([&format!("-{name}"), &pid.to_string()]).status()?;
-    ensure!(status.success(), "kill -{name} {pid}: {status}");
+    said(Command::new("kill").args([&format!("-{name}"), &pid.to_string()]))?;
     Ok(())
 }
 
 /// Ports that were free a moment ago.
 pub fn free_ports(count: usize) -> Result<Vec<String>> {
     let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
-    let ports = held.iter().map(|l| Ok(l.local_addr()?.to_string())).collect::<Result<Vec<_>>>()?;
-    ensure!(ports.len() == count, "{count} ports are bound");
-    Ok(ports)
+    held.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
 }

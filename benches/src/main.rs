@@ -4,7 +4,7 @@
 //!
 //! `row`: what a row is; `rows`: the table, one file each; `floors`: what ours is compared with; `drive` and
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
-//! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `meta`: the metadata machine by
+//! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed.
 
 mod bare;

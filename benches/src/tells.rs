@@ -11,10 +11,7 @@ use anyhow::{Context, Result, ensure};
 use millet::prelude::*;
 use tokio::task::JoinSet;
 
-use crate::{
-    counter::{Add, Counter},
-    floors::{channel, swap},
-};
+use crate::counter::{Add, Counter};
 
 /// More messages than a round sends, so that nothing is refused and no sender waits.
 pub const DEEP: usize = 1 << 21;
@@ -93,9 +90,9 @@ async fn round<S: Sink>(sink: &Arc<S>, producers: u64, messages: u64, sum: &mut 
 
 /// The same grain, active: until its shard is open, tells go one by one by the directory, and an ask may
 /// overtake them there.
-pub async fn awake<S: Sink>(grain: S) -> Result<S> {
+pub async fn awake<S: Sink>(grain: S) -> Result<Arc<S>> {
     ensure!(grain.taken().await? == 0, "nothing was sent yet");
-    Ok(grain)
+    Ok(Arc::new(grain))
 }
 
 /// The grain with the deep mailbox.
@@ -141,43 +138,5 @@ impl Sink for PlainGrain {
                 answer => return Ok(answer?),
             }
         }
-    }
-}
-
-/// The swap buffer with a dispatched grain.
-pub struct Swap(pub swap::Mailbox);
-
-impl Sink for Swap {
-    async fn send(self: Arc<Self>, count: u64) -> Result<()> {
-        for _ in 0..count {
-            self.0.push(1);
-        }
-        Ok(())
-    }
-
-    fn expect(&self, sum: u64) {
-        self.0.expect(sum);
-    }
-
-    async fn taken(&self) -> Result<u64> {
-        Ok(self.0.reached().await)
-    }
-}
-
-/// A task with a tokio channel.
-pub struct Channel(pub tokio::sync::mpsc::Sender<channel::Message>);
-
-impl Sink for Channel {
-    async fn send(self: Arc<Self>, count: u64) -> Result<()> {
-        for _ in 0..count {
-            self.0.try_send((1, None))?;
-        }
-        Ok(())
-    }
-
-    async fn taken(&self) -> Result<u64> {
-        let (tx, rx) = tokio::sync::oneshot::channel();
-        self.0.send((0, Some(tx))).await?;
-        Ok(rx.await?)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::drive::Target;
+use crate::{drive::Target, tells::Sink};
 
 /// What a counter's task is sent: what to add, and who wants to know.
 pub type Message = (u64, Option<oneshot::Sender<u64>>);
@@ -45,6 +45,21 @@ impl Target for Tasks {
         let (tx, rx) = oneshot::channel();
         let counter = self.0.get(usize::try_from(key)?).context("no such counter")?;
         counter.send((by, Some(tx))).await?;
+        Ok(rx.await?)
+    }
+}
+
+impl Sink for mpsc::Sender<Message> {
+    async fn send(self: Arc<Self>, count: u64) -> Result<()> {
+        for _ in 0..count {
+            self.try_send((1, None))?;
+        }
+        Ok(())
+    }
+
+    async fn taken(&self) -> Result<u64> {
+        let (tx, rx) = oneshot::channel();
+        mpsc::Sender::send(self, (0, Some(tx))).await?;
         Ok(rx.await?)
     }
 }

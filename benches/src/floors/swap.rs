@@ -10,10 +10,12 @@ use std::{
     task::{Poll, Waker},
 };
 
+use anyhow::Result;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::cell::{Count, Turn};
+use crate::tells::Sink;
 
 /// A mailbox whose reader swaps the whole vector for an empty one.
 #[derive(Clone, Default)]
@@ -42,7 +44,7 @@ impl Mailbox {
     }
 
     /// Puts a message in.
-    pub fn push(&self, by: u64) {
+    fn push(&self, by: u64) {
         let wake = {
             let mut inner = self.0.inner.lock();
             inner.queue.push(by);
@@ -51,17 +53,6 @@ impl Mailbox {
         if let Some(reader) = wake {
             reader.wake();
         }
-    }
-
-    /// To be said before the messages that bring the grain's sum there.
-    pub fn expect(&self, sum: u64) {
-        self.0.expected.store(sum, Ordering::Release);
-    }
-
-    /// Waits for the sum that was said; it.
-    pub async fn reached(&self) -> u64 {
-        self.0.reached.notified().await;
-        self.0.expected.load(Ordering::Acquire)
     }
 
     /// Swaps what has gathered into an empty batch; waits for something.
@@ -89,5 +80,23 @@ impl Mailbox {
                 }
             }
         }
+    }
+}
+
+impl Sink for Mailbox {
+    async fn send(self: Arc<Self>, count: u64) -> Result<()> {
+        for _ in 0..count {
+            self.push(1);
+        }
+        Ok(())
+    }
+
+    fn expect(&self, sum: u64) {
+        self.0.expected.store(sum, Ordering::Release);
+    }
+
+    async fn taken(&self) -> Result<u64> {
+        self.0.reached.notified().await;
+        Ok(self.0.expected.load(Ordering::Acquire))
     }
 }

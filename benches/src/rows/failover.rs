@@ -34,13 +34,14 @@ const LIMIT: Duration = Duration::from_secs(30);
 fn millet(size: Size) -> Result<Figures> {
     let [p50, p99, max] = fail(size, false)?;
     let [launched_p50, launched_p99, launched_max] = fail(size, true)?;
-    let plain = [("p50_ms", p50), ("p99_ms", p99), ("max_ms", max)];
-    let launched = [
+    Ok(vec![
+        ("p50_ms", p50),
+        ("p99_ms", p99),
+        ("max_ms", max),
         ("launched_p50_ms", launched_p50),
         ("launched_p99_ms", launched_p99),
         ("launched_max_ms", launched_max),
-    ];
-    Ok(plain.into_iter().chain(launched).collect())
+    ])
 }
 
 /// Median, 99th percentile and maximum in milliseconds.

@@ -46,20 +46,20 @@ fn millet(size: Size) -> Result<Figures> {
     with_node(builder, move |node| async move {
         let target = LeasedCounters(node.clone());
         let each = grains(size) / 2;
-        // Both warm up together, and are measured together.
-        for (first, count) in [(0, each.div_ceil(10)), (each, each)] {
+        let mut together = async |first: u64, count: u64| {
             other.tell(&format!("once {} {count} {CALLERS}", SECOND + first))?;
             let took = drive::once_each(&target, first..first + count, CALLERS).await?;
             let theirs: f64 = other.hears()?.first().context("it says how long")?.parse()?;
-            if first > 0 {
-                let slower = took.as_secs_f64().max(theirs);
-                let mut figures = vec![("per_s", 2.0 * count as f64 / slower)];
-                figures.push(("cold_p50_us", cold(&target, 1, size).await?));
-                figures.push(("cold_state_p50_us", cold(&SavedCounters(node), 0, size).await?));
-                return Ok(figures);
-            }
-        }
-        unreachable!("the second round returns")
+            anyhow::Ok(took.as_secs_f64().max(theirs))
+        };
+        // Both warm up together, and are measured together.
+        together(0, each.div_ceil(10)).await?;
+        let slower = together(each, each).await?;
+        Ok(vec![
+            ("per_s", 2.0 * each as f64 / slower),
+            ("cold_p50_us", cold(&target, 1, size).await?),
+            ("cold_state_p50_us", cold(&SavedCounters(node), 0, size).await?),
+        ])
     })
 }
 

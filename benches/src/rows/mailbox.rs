@@ -12,7 +12,7 @@ use crate::{
     floors::{channel, swap},
     node::with_node,
     row::{Figures, Goal, Peer, Row, Side, Size},
-    tells::{self, Channel, DEEP, Deep, DeepGrain, Sink, Swap},
+    tells::{self, DEEP, Deep, DeepGrain, Sink},
 };
 
 /// Measures one mailbox at rising numbers of producers.
@@ -68,24 +68,20 @@ fn millet(size: Size) -> Result<Figures> {
 
 /// Pushes and pops of the product's mailbox, nothing else.
 fn bare(size: Size) -> Result<Figures> {
-    drive::in_pool(async move { rounds(Bare::start(), size).await })
+    drive::in_pool(async move { run(Bare::start(), size).await })
 }
 
 /// The swap buffer with dynamic dispatch.
 fn swapped(size: Size) -> Result<Figures> {
-    drive::in_pool(async move { run(Swap(swap::Mailbox::start()), size).await })
+    drive::in_pool(async move { run(Arc::new(swap::Mailbox::start()), size).await })
 }
 
 /// A task with a channel.
 fn channels(size: Size) -> Result<Figures> {
-    drive::in_pool(async move { run(Channel(channel::counter(DEEP)), size).await })
+    drive::in_pool(async move { run(Arc::new(channel::counter(DEEP)), size).await })
 }
 
-async fn run<S: Sink>(sink: S, size: Size) -> Result<Figures> {
-    rounds(Arc::new(sink), size).await
-}
-
-async fn rounds<S: Sink>(sink: Arc<S>, size: Size) -> Result<Figures> {
+async fn run<S: Sink>(sink: Arc<S>, size: Size) -> Result<Figures> {
     let messages = size.of(100_000, 1_600);
     let took = tells::rounds(sink, PRODUCERS, messages, size.of(30, 1)).await?;
     Ok(NAMES.into_iter().zip(took.map(|took| took.as_secs_f64() * 1000.0)).collect())

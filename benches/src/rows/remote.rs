@@ -1,6 +1,6 @@
 //! Remote ask: two processes on loopback, 64 callers, 256, and one.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, bail, ensure};
 
 use crate::{
     child::Child,
@@ -21,9 +21,9 @@ pub const ROW_64: Row = Row {
            call each over one connection, bare TCP with batches of 64",
     sides: &[
         Side::new("millet", |size| millet(64, size.of(600_000, 2_000))),
-        Side::new("tonic stream", |size| floor(Floor::Stream, 64, size.of(600_000, 2_000))),
-        Side::new("tonic unary", |size| floor(Floor::Unary, 64, size.of(60_000, 1_000))),
-        Side::new("tcp", |size| floor(Floor::Tcp, 64, size.of(600_000, 2_000))),
+        Side::new("tonic stream", |size| floor(Floor::Stream, Load::Many(64, size.of(600_000, 2_000)))),
+        Side::new("tonic unary", |size| floor(Floor::Unary, Load::Many(64, size.of(60_000, 1_000)))),
+        Side::new("tcp", |size| floor(Floor::Tcp, Load::Many(64, size.of(600_000, 2_000)))),
     ],
     goals: &[
         Goal::at_least("per_s", 0.85).times("tonic stream"),
@@ -45,9 +45,9 @@ pub const ROW_256: Row = Row {
     work: "as remote-64, with 256 tasks",
     sides: &[
         Side::new("millet", |size| millet(256, size.of(600_000, 2_000))),
-        Side::new("tonic stream", |size| floor(Floor::Stream, 256, size.of(600_000, 2_000))),
-        Side::new("tonic unary", |size| floor(Floor::Unary, 256, size.of(60_000, 1_000))),
-        Side::new("tcp", |size| floor(Floor::Tcp, 256, size.of(600_000, 2_000))),
+        Side::new("tonic stream", |size| floor(Floor::Stream, Load::Many(256, size.of(600_000, 2_000)))),
+        Side::new("tonic unary", |size| floor(Floor::Unary, Load::Many(256, size.of(60_000, 1_000)))),
+        Side::new("tcp", |size| floor(Floor::Tcp, Load::Many(256, size.of(600_000, 2_000)))),
     ],
     goals: &[
         Goal::at_least("per_s", 0.8).times("tonic stream"),
@@ -70,9 +70,9 @@ pub const ROW_ONE: Row = Row {
            remote-64; over TCP the caller writes and reads itself",
     sides: &[
         Side::new("millet", millet_one),
-        Side::new("tonic stream", |size| floor_one(Floor::Stream, size)),
-        Side::new("tonic unary", |size| floor_one(Floor::Unary, size)),
-        Side::new("tcp", |size| floor_one(Floor::Tcp, size)),
+        Side::new("tonic stream", |size| floor(Floor::Stream, Load::One(size))),
+        Side::new("tonic unary", |size| floor(Floor::Unary, Load::One(size))),
+        Side::new("tcp", |size| floor(Floor::Tcp, Load::One(size))),
     ],
     goals: &[Goal::at_most("p50_us", 1.1).times("tonic unary"), Goal::at_most("p50_us", 1.0).times("rio-rs")],
     peers: &[
@@ -121,41 +121,31 @@ enum Floor {
     Tcp,
 }
 
+/// Who asks a floor.
+#[derive(Clone, Copy)]
+enum Load {
+    /// So many callers make so many asks in all.
+    Many(u64, u64),
+    One(Size),
+}
+
 /// A process that adds in place, asked in one of three ways.
-fn floor(how: Floor, callers: u64, asks: u64) -> Result<Figures> {
-    async fn ask(target: impl Target, callers: u64, asks: u64, other: u32) -> Result<Figures> {
-        drive::many(&target, callers, GRAINS, asks, &[other]).await
+fn floor(how: Floor, load: Load) -> Result<Figures> {
+    async fn ask(target: impl Target, load: Load, server: &Child) -> Result<Figures> {
+        match load {
+            Load::Many(callers, asks) => drive::many(&target, callers, GRAINS, asks, &[server.pid()]).await,
+            Load::One(size) => drive::one(&target, 7, asks_of_one(size), &[server.pid()]).await,
+        }
     }
     let server = Child::start(&["child", "floor"])?;
     drive::in_pool(async move {
-        let (grpc, tcp) = addresses(&server)?;
-        match how {
-            Floor::Stream => ask(Stream::connect(&grpc).await?, callers, asks, server.pid()).await,
-            Floor::Unary => ask(Unary::connect(&grpc).await?, callers, asks, server.pid()).await,
-            Floor::Tcp => ask(Framed::connect(&tcp).await?, callers, asks, server.pid()).await,
+        let said = server.said.as_slice();
+        let [grpc, tcp] = said else { bail!("the server said {said:?} instead of two addresses") };
+        match (how, load) {
+            (Floor::Stream, _) => ask(Stream::connect(grpc).await?, load, &server).await,
+            (Floor::Unary, _) => ask(Unary::connect(grpc).await?, load, &server).await,
+            (Floor::Tcp, Load::Many(..)) => ask(Framed::connect(tcp).await?, load, &server).await,
+            (Floor::Tcp, Load::One(_)) => ask(Bare::connect(tcp).await?, load, &server).await,
         }
     })
-}
-
-/// The same with one caller.
-fn floor_one(how: Floor, size: Size) -> Result<Figures> {
-    async fn ask(target: impl Target, size: Size, other: u32) -> Result<Figures> {
-        drive::one(&target, 7, asks_of_one(size), &[other]).await
-    }
-    let server = Child::start(&["child", "floor"])?;
-    drive::in_pool(async move {
-        let (grpc, tcp) = addresses(&server)?;
-        match how {
-            Floor::Stream => ask(Stream::connect(&grpc).await?, size, server.pid()).await,
-            Floor::Unary => ask(Unary::connect(&grpc).await?, size, server.pid()).await,
-            Floor::Tcp => ask(Bare::connect(&tcp).await?, size, server.pid()).await,
-        }
-    })
-}
-
-fn addresses(server: &Child) -> Result<(String, String)> {
-    match server.said.as_slice() {
-        [grpc, tcp] => Ok((grpc.clone(), tcp.clone())),
-        said => None.with_context(|| format!("the server said {said:?} instead of two addresses")),
-    }
 }

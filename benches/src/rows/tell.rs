@@ -11,7 +11,7 @@ use crate::{
     floors::{channel, swap},
     node::with_node,
     row::{Figures, Goal, Peer, Row, Side, Size},
-    tells::{self, Channel, DEEP, Deep, DeepGrain, PlainGrain, Sink, Swap},
+    tells::{self, DEEP, Deep, DeepGrain, PlainGrain, Sink},
 };
 
 /// Measures one-way messages to one grain.
@@ -60,16 +60,16 @@ fn plain(size: Size) -> Result<Figures> {
 
 /// The swap buffer with dynamic dispatch.
 fn swapped(size: Size) -> Result<Figures> {
-    drive::in_pool(async move { run(Swap(swap::Mailbox::start()), size).await })
+    drive::in_pool(async move { run(Arc::new(swap::Mailbox::start()), size).await })
 }
 
 /// A task with a channel.
 fn channels(size: Size) -> Result<Figures> {
-    drive::in_pool(async move { run(Channel(channel::counter(DEEP)), size).await })
+    drive::in_pool(async move { run(Arc::new(channel::counter(DEEP)), size).await })
 }
 
-async fn run<S: Sink>(sink: S, size: Size) -> Result<Figures> {
-    let (sink, messages) = (Arc::new(sink), size.of(1_000_000, 10_000));
+async fn run<S: Sink>(sink: Arc<S>, size: Size) -> Result<Figures> {
+    let messages = size.of(1_000_000, 10_000);
     // Sums go on over both parts: a sink counts everything it has ever taken.
     let [one, four] = tells::rounds(sink, [1, 4], messages, size.of(ROUNDS, 1)).await?;
     let rate = |took: std::time::Duration| messages as f64 / took.as_secs_f64();
