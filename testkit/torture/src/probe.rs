@@ -5,10 +5,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -64,6 +61,7 @@ struct Answer {
 
 #[derive(Default)]
 struct Seen {
+    answered: u64,
     answers: BTreeMap<u64, Answer>,
     /// Grains whose node has crashed, which have not answered since: their node's session, and when.
     missing: BTreeMap<u64, (u64, Instant)>,
@@ -76,7 +74,6 @@ struct Seen {
 /// Asks the grains for as long as it lives.
 pub struct Prober {
     seen: Arc<Mutex<Seen>>,
-    answered: Arc<AtomicU64>,
     _tasks: JoinSet<()>,
 }
 
@@ -84,18 +81,17 @@ impl Prober {
     /// Starts to ask, through these workers.
     pub fn start(apis: &[String]) -> anyhow::Result<Self> {
         let seen = Arc::<Mutex<Seen>>::default();
-        let answered = Arc::<AtomicU64>::default();
         let clients: Vec<_> = apis.iter().map(|a| Client::connect([a])).collect::<Result<_, _>>()?;
         let mut tasks = JoinSet::new();
         for grain in 0..PROBES {
-            tasks.spawn(ask(grain, clients.clone(), seen.clone(), answered.clone()));
+            tasks.spawn(ask(grain, clients.clone(), seen.clone()));
         }
-        Ok(Self { seen, answered, _tasks: tasks })
+        Ok(Self { seen, _tasks: tasks })
     }
 
     /// Answers so far.
     pub fn answered(&self) -> u64 {
-        self.answered.load(Ordering::Relaxed)
+        self.seen.lock().answered
     }
 
     /// Says that the node with these sessions has crashed now; returns how many grains lived there.
@@ -134,7 +130,7 @@ impl Prober {
     }
 }
 
-async fn ask(grain: u64, clients: Vec<Client>, seen: Arc<Mutex<Seen>>, answered: Arc<AtomicU64>) {
+async fn ask(grain: u64, clients: Vec<Client>, seen: Arc<Mutex<Seen>>) {
     for turn in grain.. {
         let client = &clients[usize::try_from(turn).unwrap_or(0) % clients.len()];
         let answer = client.call::<probe::Whereabouts>(grain, probe::WhereaboutsArgs {}, DEADLINE).await;
@@ -147,9 +143,9 @@ async fn ask(grain: u64, clients: Vec<Client>, seen: Arc<Mutex<Seen>>, answered:
                 continue;
             }
         };
-        answered.fetch_add(1, Ordering::Relaxed);
         {
             let mut seen = seen.lock();
+            seen.answered += 1;
             seen.answers.insert(grain, Answer { session, at: now });
             // An answer that had left the node before it crashed says nothing.
             if let Some((lost, since)) = seen.missing.get(&grain).copied()

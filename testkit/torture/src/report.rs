@@ -4,11 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use millet_oracle::{Grade, Verdict};
 
-use crate::{
-    nemesis::{Failovers, Record},
-    probe::Prober,
-    watch::Watch,
-};
+use crate::nemesis::{Failovers, Stage};
 
 /// A fault that cannot be made here.
 pub struct Skipped {
@@ -32,6 +28,7 @@ const BOUND: Duration = Duration::from_millis(5_000);
 const BOUND_LEADERLESS: Duration = Duration::from_millis(7_500);
 
 /// Everything that is known of a run.
+#[derive(Default)]
 pub struct Report {
     seed: u64,
     seconds: u64,
@@ -39,7 +36,8 @@ pub struct Report {
     /// Where its files are.
     pub dir: PathBuf,
     skipped: Vec<Skipped>,
-    faulty: Duration,
+    /// How long faults came.
+    pub faulty: Duration,
     failovers: Failovers,
     rss_bytes: BTreeMap<String, u64>,
     lateness: Duration,
@@ -53,39 +51,21 @@ pub struct Report {
 impl Report {
     /// Of a run that begins.
     pub fn new(seed: u64, seconds: u64, only: Option<String>, dir: PathBuf, skipped: Vec<Skipped>) -> Self {
-        Self {
-            seed,
-            seconds,
-            only,
-            dir,
-            skipped,
-            faulty: Duration::ZERO,
-            failovers: Failovers::default(),
-            rss_bytes: BTreeMap::new(),
-            lateness: Duration::ZERO,
-            answered: 0,
-            verdict: Verdict::default(),
-            violations: Vec::new(),
-        }
-    }
-
-    /// How long faults came.
-    pub fn faults_over(&mut self, after: Duration) {
-        self.faulty = after;
+        Self { seed, seconds, only, dir, skipped, ..Self::default() }
     }
 
     /// Takes in what was recorded and seen.
-    pub fn tell(&mut self, record: &Record, watch: &Watch, prober: &Prober) {
-        self.failovers = record.failovers.lock().clone();
+    pub fn tell(&mut self, stage: &Stage) {
+        self.failovers = stage.failovers.lock().clone();
         self.judge_failovers();
-        let seen = watch.seen();
+        let seen = stage.watch.seen();
         for ending in &seen.unexpected {
             let name = crate::cluster::name(ending.node);
             self.violations
                 .push(format!("{name} ended by itself ({}); its log:\n{}", ending.status, ending.log));
         }
         (self.rss_bytes, self.lateness) = (seen.rss_bytes.clone(), seen.lateness);
-        self.answered = prober.answered();
+        self.answered = stage.prober.answered();
     }
 
     fn judge_failovers(&mut self) {

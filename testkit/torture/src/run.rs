@@ -9,9 +9,9 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::{
-    cluster::{Cluster, Equipment, MEMBERS, Shared},
+    cluster::{Cluster, Equipment, MEMBERS, Shared, within},
     host::{Need, clocks::Clocks},
-    nemesis::{self, Kind, Record, Stage},
+    nemesis::{self, Kind, Stage},
     probe::{PROBES, Prober},
     report::{Report, Skipped},
     traffic::{self, Traffic},
@@ -108,21 +108,14 @@ async fn under_fire(
     cluster.all().for_each(|i| cluster.node(i).is_made());
     let (recorder, file) = traffic::record(&report.dir, seed, TTL, kinds)?;
     let watch = Arc::new(Watch::start(cluster, &recorder, &report.dir));
-    let prober = Arc::new(Prober::start(cluster.apis())?);
+    let prober = Arc::new(Prober::start(&cluster.apis)?);
     until_all_answer(&prober, Instant::now(), WARM).await.context("before any fault")?;
     let traffic = Traffic::start(cluster, seed, recorder.clone(), file)?;
-    let record = Arc::<Record>::default();
-    let stage = Stage {
-        cluster: cluster.clone(),
-        prober: prober.clone(),
-        record: record.clone(),
-        recorder,
-        watch: watch.clone(),
-        ttl: TTL,
-    };
+    let stage =
+        Stage { cluster: cluster.clone(), prober, failovers: Arc::default(), recorder, watch, ttl: TTL };
     let start = Instant::now();
     let faults = nemesis::run(&stage, seed, kinds, start + Duration::from_secs(options.seconds)).await;
-    report.faults_over(start.elapsed());
+    report.faulty = start.elapsed();
     if let Err(error) = faults {
         report.violations.push(format!("{error:#}"));
     }
@@ -131,7 +124,7 @@ async fn under_fire(
         report.violations.push(format!("after the last fault: {error:#}"));
     }
     let judged = traffic.judge().await;
-    report.tell(&record, &watch, &prober);
+    report.tell(&stage);
     let (unread, verdict) = judged?;
     if unread > 0 {
         report.violations.push(format!("{unread} grains could not be read back"));
@@ -157,13 +150,9 @@ async fn settle(stage: &Stage, traffic: &Traffic) -> Result<()> {
 }
 
 async fn until_all_answer(prober: &Prober, since: Instant, limit: Duration) -> Result<()> {
-    let until = Instant::now() + limit;
-    while prober.since(since) < PROBES as usize {
-        if Instant::now() > until {
-            let (count, error) = (prober.since(since), prober.error());
-            bail!("only {count} of {PROBES} probes answered within {limit:?}; the last error: {error}");
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
+    if !within(limit, || prober.since(since) >= PROBES as usize).await {
+        let (count, error) = (prober.since(since), prober.error());
+        bail!("only {count} of {PROBES} probes answered within {limit:?}; the last error: {error}");
     }
     Ok(())
 }

@@ -82,7 +82,7 @@ impl Traffic {
         settings.clients.push((Workload::Store, 2));
         let settings = Arc::new(settings);
         let ways: Arc<[Client]> =
-            cluster.apis().iter().map(|a| Client::connect([a])).collect::<Result<_, _>>()?;
+            cluster.apis.iter().map(|a| Client::connect([a])).collect::<Result<_, _>>()?;
         let stores = StoreRegisters::new(Arc::new(store(cluster)));
         let (stop, stopped) = watch::channel(false);
         let mut clients = JoinSet::new();
@@ -126,8 +126,8 @@ fn store(cluster: &Cluster) -> ClusterStore {
     let known = cluster.all().map(|i| cluster.node(i).heard().cluster).find(|c| !c.is_empty());
     clients.join(&ClientOptions {
         cluster: known.unwrap_or_default(),
-        members: cluster.members().keys().cloned().collect(),
-        dial: Dial::new(Arc::new(Routed::new(cluster.members().clone()))).or_failing(),
+        members: cluster.members.keys().cloned().collect(),
+        dial: Dial::new(Arc::new(Routed(cluster.members.clone()))).or_failing(),
         spawner: Arc::new(Tasks::new(tokio::runtime::Handle::current())),
     });
     ClusterStore(clients)

@@ -76,8 +76,7 @@ async fn processes(cluster: Shared, seen: Arc<Mutex<Seen>>) {
             tracing::error!(node = name(ending.node), status = %ending.status, "ended by itself");
             seen.lock().unexpected.push(ending);
         }
-        let mut seen = seen.lock();
-        seen.late(late);
+        seen.lock().late(late);
     }
 }
 
@@ -110,7 +109,7 @@ async fn memory(cluster: Shared, recorder: Arc<Recorder>, seen: Arc<Mutex<Seen>>
     loop {
         for i in cluster.all() {
             if let Some(bytes) = cluster.node(i).rss_bytes() {
-                recorder.observe(rss(name(i), bytes));
+                recorder.observe(Observed::Rss { process: name(i), bytes });
                 let mut seen = seen.lock();
                 let most = seen.rss_bytes.entry(name(i)).or_default();
                 *most = bytes.max(*most);
@@ -118,9 +117,4 @@ async fn memory(cluster: Shared, recorder: Arc<Recorder>, seen: Arc<Mutex<Seen>>
         }
         tokio::time::sleep(SAMPLE).await;
     }
-}
-
-/// Memory of a process, for the history.
-pub fn rss(process: String, bytes: u64) -> Observed {
-    Observed::Rss { process, bytes }
 }

@@ -7,7 +7,16 @@ use millet::{CallError, Key, Ran, core::Service as _};
 use millet_oracle::history::{Account, Call, OpId, Sent, Served, Value, Workload};
 
 use crate::{
-    grains::{Appended, Pages, account, counter, diary, issuer, register, singleton, sleeper},
+    grains::{
+        Appended, Pages,
+        account::{AccountService, OPENING, Statement, account},
+        counter::{CounterService, counter},
+        diary::{DiaryService, diary},
+        issuer::{IssuerService, issuer},
+        register::{RegisterService, register},
+        singleton::{SingletonService, singleton},
+        sleeper::{SleeperService, sleeper},
+    },
     recorder::Recorder,
     way::Way,
 };
@@ -16,23 +25,46 @@ use crate::{
 /// 10 % slower than the caller's, is given up, and that is recorded.
 const GRACE: Duration = Duration::from_secs(2);
 
+/// The type of the store's registers. Its rows belong to no grain.
+pub(crate) const STORE_TYPE: &str = "proof.Store";
+
 /// Why there is no answer.
 pub(crate) struct Failed {
     pub(crate) ran: Ran,
     pub(crate) why: String,
 }
 
+impl Failed {
+    pub(crate) fn not_run(why: String) -> Self {
+        Self { ran: Ran::No, why }
+    }
+
+    /// Writes it as the end of an operation.
+    pub(crate) fn record(&self, recorder: &Recorder, op: OpId) {
+        match self.ran {
+            Ran::No => recorder.fail(op, self.why.clone()),
+            Ran::Yes | Ran::Unknown => recorder.unknown(op, self.why.clone()),
+        }
+    }
+}
+
+impl<E: std::fmt::Display> From<CallError<E>> for Failed {
+    fn from(e: CallError<E>) -> Self {
+        Self { ran: e.ran(), why: e.to_string() }
+    }
+}
+
 /// The type name of a workload's grains; that of the store's registers names no type.
 pub(crate) fn type_name(workload: Workload) -> &'static str {
     match workload {
-        Workload::Counter => counter::CounterService::NAME,
-        Workload::Account => account::AccountService::NAME,
-        Workload::Register => register::RegisterService::NAME,
-        Workload::Store => crate::store_register::TYPE,
-        Workload::Singleton => singleton::SingletonService::NAME,
-        Workload::Idle => sleeper::SleeperService::NAME,
-        Workload::WriteBehind => diary::DiaryService::NAME,
-        Workload::Snowflake => issuer::IssuerService::NAME,
+        Workload::Counter => CounterService::NAME,
+        Workload::Account => AccountService::NAME,
+        Workload::Register => RegisterService::NAME,
+        Workload::Store => STORE_TYPE,
+        Workload::Singleton => SingletonService::NAME,
+        Workload::Idle => SleeperService::NAME,
+        Workload::WriteBehind => DiaryService::NAME,
+        Workload::Snowflake => IssuerService::NAME,
     }
 }
 
@@ -55,19 +87,9 @@ pub(crate) fn record(
     op: OpId,
     end: Result<(Served, Value), Failed>,
 ) -> Result<Value, Failed> {
-    match end {
-        Ok((served, value)) => {
-            recorder.ok(op, Some(served), value.clone());
-            Ok(value)
-        }
-        Err(failed) => {
-            match failed.ran {
-                Ran::No => recorder.fail(op, failed.why.clone()),
-                Ran::Yes | Ran::Unknown => recorder.unknown(op, failed.why.clone()),
-            }
-            Err(failed)
-        }
-    }
+    let (served, value) = end.inspect_err(|failed| failed.record(recorder, op))?;
+    recorder.ok(op, Some(served), value.clone());
+    Ok(value)
 }
 
 /// One attempt at an operation.
@@ -89,9 +111,8 @@ pub(crate) async fn tell<W: Way>(
     op: OpId,
     deadline: Duration,
 ) -> Failed {
-    let args = counter::counter::PassOnArgs { op, to };
-    let asked =
-        async { failed(way.call::<counter::counter::PassOn>(Key::Int(neighbour), args, deadline).await) };
+    let args = counter::PassOnArgs { op, to };
+    let asked = async { Ok(way.call::<counter::PassOn>(Key::Int(neighbour), args, deadline).await?) };
     match in_time((Workload::Counter, to), op, deadline, asked).await {
         Ok(true) => Failed { ran: Ran::Unknown, why: "told".into() },
         Ok(false) => Failed { ran: Ran::No, why: "the tell did not leave".into() },
@@ -126,115 +147,83 @@ async fn dispatch<W: Way>(
     d: Duration,
 ) -> Result<(Served, Value), Failed> {
     let k = Key::Int(key);
-    match (workload, call) {
+    Ok(match (workload, call) {
         (Workload::Counter, Call::Append) => {
-            appended(way.call::<counter::counter::Append>(k, counter::counter::AppendArgs { op }, d).await)
+            appended(way.call::<counter::Append>(k, counter::AppendArgs { op }, d).await?)
         }
         (Workload::Singleton, Call::Append) => {
-            let args = singleton::singleton::AppendArgs { op };
-            appended(way.call::<singleton::singleton::Append>(k, args, d).await)
+            appended(way.call::<singleton::Append>(k, singleton::AppendArgs { op }, d).await?)
         }
         (Workload::Idle, Call::Append) => {
-            appended(way.call::<sleeper::sleeper::Append>(k, sleeper::sleeper::AppendArgs { op }, d).await)
+            appended(way.call::<sleeper::Append>(k, sleeper::AppendArgs { op }, d).await?)
         }
         (Workload::WriteBehind, Call::Append) => {
-            appended(way.call::<diary::diary::Append>(k, diary::diary::AppendArgs { op }, d).await)
+            appended(way.call::<diary::Append>(k, diary::AppendArgs { op }, d).await?)
         }
         (Workload::WriteBehind, Call::Ledger) => {
-            pages(way.call::<diary::diary::Read>(k, diary::diary::ReadArgs {}, d).await)
+            pages(way.call::<diary::Read>(k, diary::ReadArgs {}, d).await?)
         }
         (Workload::Counter, Call::Ledger) => {
-            pages(way.call::<counter::counter::Read>(k, counter::counter::ReadArgs {}, d).await)
+            pages(way.call::<counter::Read>(k, counter::ReadArgs {}, d).await?)
         }
         (Workload::Singleton, Call::Ledger) => {
-            pages(way.call::<singleton::singleton::Read>(k, singleton::singleton::ReadArgs {}, d).await)
+            pages(way.call::<singleton::Read>(k, singleton::ReadArgs {}, d).await?)
         }
-        (Workload::Idle, Call::Ledger) => {
-            pages(way.call::<sleeper::sleeper::Read>(k, sleeper::sleeper::ReadArgs {}, d).await)
-        }
+        (Workload::Idle, Call::Ledger) => pages(way.call::<sleeper::Read>(k, sleeper::ReadArgs {}, d).await?),
         (Workload::Counter, Call::StepDown) => {
-            done(way.call::<counter::counter::StepDown>(k, counter::counter::StepDownArgs {}, d).await)
+            (way.call::<counter::StepDown>(k, counter::StepDownArgs {}, d).await?, Value::Done)
         }
-        (Workload::Singleton, Call::StepDown) => done(
-            way.call::<singleton::singleton::StepDown>(k, singleton::singleton::StepDownArgs {}, d).await,
-        ),
+        (Workload::Singleton, Call::StepDown) => {
+            (way.call::<singleton::StepDown>(k, singleton::StepDownArgs {}, d).await?, Value::Done)
+        }
         (Workload::Account, Call::Transfer { to, amount }) => {
             let to = to.rsplit('/').next().and_then(|key| key.parse().ok()).unwrap_or(key);
-            let args = account::account::TransferArgs { op, to, amount: *amount };
-            transferred(way.call::<account::account::Transfer>(k, args, d).await)
+            let args = account::TransferArgs { op, to, amount: *amount };
+            let made = way.call::<account::Transfer>(k, args, d).await?;
+            (made.by, made.refused.map_or(Value::Done, |why| Value::Refused { why }))
         }
         (Workload::Account, Call::Account) => {
-            statement(way.call::<account::account::Settle>(k, account::account::SettleArgs {}, d).await)
+            statement(way.call::<account::Settle>(k, account::SettleArgs {}, d).await?)
         }
         (Workload::Register, Call::Read) => {
-            let held =
-                failed(way.call::<register::register::Read>(k, register::register::ReadArgs {}, d).await)?;
-            Ok((held.by, Value::Register { value: held.value }))
+            let held = way.call::<register::Read>(k, register::ReadArgs {}, d).await?;
+            (held.by, Value::Register { value: held.value })
         }
-        (Workload::Register, Call::Write { value }) => {
-            let args = register::register::WriteArgs { value: *value };
-            let held = failed(way.call::<register::register::Write>(k, args, d).await)?;
-            Ok((held.by, Value::Done))
+        (Workload::Register, &Call::Write { value }) => {
+            (way.call::<register::Write>(k, register::WriteArgs { value }, d).await?.by, Value::Done)
         }
-        (Workload::Register, Call::Cas { from, to }) => {
-            let args = register::register::CasArgs { from: *from, to: *to };
-            let held = failed(way.call::<register::register::Cas>(k, args, d).await)?;
-            Ok((held.by, Value::Swapped { done: held.value == *from, seen: held.value }))
+        (Workload::Register, &Call::Cas { from, to }) => {
+            let held = way.call::<register::Cas>(k, register::CasArgs { from, to }, d).await?;
+            (held.by, Value::Swapped { done: held.value == from, seen: held.value })
         }
-        (Workload::Snowflake, Call::Ids { count }) => {
-            let args = issuer::issuer::IssueArgs { count: *count };
-            let issued = failed(way.call::<issuer::issuer::Issue>(k, args, d).await)?;
-            Ok(match issued {
-                issuer::Issued { ids, refused: Some(why), by } if ids.is_empty() => {
-                    (by, Value::Refused { why })
-                }
-                issuer::Issued { ids, by, .. } => (by, Value::Ids { ids }),
-            })
+        (Workload::Snowflake, &Call::Ids { count }) => {
+            let issued = way.call::<issuer::Issue>(k, issuer::IssueArgs { count }, d).await?;
+            match issued.refused {
+                Some(why) if issued.ids.is_empty() => (issued.by, Value::Refused { why }),
+                _ => (issued.by, Value::Ids { ids: issued.ids }),
+            }
         }
-        (workload, call) => {
-            let why = format!("{workload:?} has no {call:?}: the workload is wrong");
-            Err(Failed { ran: Ran::No, why })
-        }
-    }
+        _ => return Err(Failed::not_run(format!("{workload:?} has no {call:?}: the workload is wrong"))),
+    })
 }
 
-fn failed<T, E: std::fmt::Display>(end: Result<T, CallError<E>>) -> Result<T, Failed> {
-    end.map_err(|e| Failed { ran: e.ran(), why: e.to_string() })
+fn appended(Appended { by, position, version }: Appended) -> (Served, Value) {
+    (by, Value::Appended { position, version })
 }
 
-fn appended<E: std::fmt::Display>(end: Result<Appended, CallError<E>>) -> Result<(Served, Value), Failed> {
-    let a = failed(end)?;
-    Ok((a.by, Value::Appended { position: a.position, version: a.version }))
+fn pages(Pages { by, entries }: Pages) -> (Served, Value) {
+    (by, Value::Ledger { entries })
 }
 
-fn pages<E: std::fmt::Display>(end: Result<Pages, CallError<E>>) -> Result<(Served, Value), Failed> {
-    let pages = failed(end)?;
-    Ok((pages.by, Value::Ledger { entries: pages.entries }))
-}
-
-fn done<E: std::fmt::Display>(end: Result<Served, CallError<E>>) -> Result<(Served, Value), Failed> {
-    Ok((failed(end)?, Value::Done))
-}
-
-fn transferred<E: std::fmt::Display>(
-    end: Result<account::Transferred, CallError<E>>,
-) -> Result<(Served, Value), Failed> {
-    let t = failed(end)?;
-    Ok((t.by, t.refused.map_or(Value::Done, |why| Value::Refused { why })))
-}
-
-fn statement<E: std::fmt::Display>(
-    end: Result<account::Statement, CallError<E>>,
-) -> Result<(Served, Value), Failed> {
-    let s = failed(end)?;
-    let name = |key: u64| format!("{}/{key}", account::AccountService::NAME);
+fn statement(s: Statement) -> (Served, Value) {
+    let name = |key: u64| format!("{}/{key}", AccountService::NAME);
     let sent = s.sent.into_iter().map(|l| Sent { op: l.op, to: name(l.to), amount: l.amount });
     let account = Account {
-        opening: account::OPENING,
+        opening: OPENING,
         balance: s.balance,
         sent: sent.collect(),
         received: s.received.into_iter().map(|(from, r)| (name(from), r)).collect(),
         pending: s.pending,
     };
-    Ok((s.by, Value::Account(account)))
+    (s.by, Value::Account(account))
 }

@@ -54,12 +54,7 @@ impl Host {
 
     /// The node has started: its grains may issue ids.
     pub fn started(&self, node: &Node) {
-        self.attach(node.directory());
-    }
-
-    /// As [`Host::started`], where there is only a directory.
-    pub fn attach(&self, directory: &Arc<Directory>) {
-        *self.0.directory.lock() = Arc::downgrade(directory);
+        *self.0.directory.lock() = Arc::downgrade(node.directory());
     }
 
     /// A life begins.

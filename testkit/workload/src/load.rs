@@ -68,9 +68,7 @@ impl<W: Way> Client<W> {
 
     /// The first of the keys that are in use now.
     fn base(&self) -> u64 {
-        let Settings { keys, ops_per_key, .. } = *self.settings;
-        let done = self.steps * self.settings.clients_of(self.role.workload);
-        done / (keys * ops_per_key).max(1) * keys
+        self.settings.first_key(self.role.workload, self.steps)
     }
 
     fn only_reads(&self) -> bool {
@@ -150,7 +148,7 @@ impl<W: Way> Client<W> {
         let (op, _) = self.recorder.invoke(self.role.client, Workload::Counter, grain, |_| Call::Append);
         let way = self.way();
         let told = tell(&self.ways[way], (neighbour, key), op, self.settings.deadline).await;
-        let _ = record(&self.recorder, op, Err(told));
+        told.record(&self.recorder, op);
     }
 
     async fn register(&mut self, key: u64) {

@@ -29,7 +29,7 @@ pub async fn converge<W: Way>(
 ) -> usize {
     recorder.phase(Phase::FaultsOver);
     let asked = recorder.asked();
-    everyone(&Reading { ways, stores, recorder, until: Instant::now() + bound, settled: false }, asked).await
+    everyone(Reading { ways, stores, recorder, until: Instant::now() + bound, settled: false }, asked).await
 }
 
 /// Writes the beginning of the reading back into the history, reads every grain that was called, and
@@ -62,9 +62,9 @@ pub async fn read_back<W: Way>(
         tokio::time::sleep_until(until).await;
     }
     // First what is still under way, then what is there.
-    unread += everyone(&reading(true), accounts.clone()).await;
-    unread += everyone(&reading(true), accounts).await;
-    unread += everyone(&reading(false), others).await;
+    unread += everyone(reading(true), accounts.clone()).await;
+    unread += everyone(reading(true), accounts).await;
+    unread += everyone(reading(false), others).await;
     unread
 }
 
@@ -77,25 +77,12 @@ struct Reading<W> {
     settled: bool,
 }
 
-impl<W> Clone for Reading<W> {
-    fn clone(&self) -> Self {
-        let Self { ways, stores, recorder, until, settled } = self;
-        Self {
-            ways: ways.clone(),
-            stores: stores.clone(),
-            recorder: recorder.clone(),
-            until: *until,
-            settled: *settled,
-        }
-    }
-}
-
 /// Asks all keys, some at a time, round by round, until all have answered or time is up; how many did
 /// not.
-async fn everyone<W: Way>(reading: &Reading<W>, keys: Vec<(Workload, u64)>) -> usize {
-    let mut silent = keys;
+async fn everyone<W: Way>(reading: Reading<W>, keys: Vec<(Workload, u64)>) -> usize {
+    let (reading, mut silent) = (Arc::new(reading), keys);
     for round in 0.. {
-        silent = once(reading, Arc::new(silent), round).await;
+        silent = once(&reading, Arc::new(silent), round).await;
         if silent.is_empty() || Instant::now() >= reading.until {
             break;
         }
@@ -106,7 +93,7 @@ async fn everyone<W: Way>(reading: &Reading<W>, keys: Vec<(Workload, u64)>) -> u
 
 /// Asks every key once; those that did not answer.
 async fn once<W: Way>(
-    reading: &Reading<W>,
+    reading: &Arc<Reading<W>>,
     keys: Arc<Vec<(Workload, u64)>>,
     round: usize,
 ) -> Vec<(Workload, u64)> {

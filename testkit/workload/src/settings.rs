@@ -16,7 +16,7 @@ pub struct Role {
 }
 
 /// How the load is made. Sizes are kept such that no grain's state grows without end: after
-/// `appends_per_grain` operations a client goes on to fresh keys.
+/// `ops_per_key` operations a client goes on to fresh keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
     /// What every choice of the clients derives from.
@@ -92,9 +92,10 @@ impl Settings {
         (0..).zip(all).map(|(client, workload)| Role { client, workload }).collect()
     }
 
-    /// How many clients a workload has, at least 1.
-    pub(crate) fn clients_of(&self, workload: Workload) -> u64 {
-        let count: u32 = self.clients.iter().filter(|(w, _)| *w == workload).map(|(_, n)| n).sum();
-        u64::from(count.max(1))
+    /// The first of the keys that are in use once a client of this workload has made so many steps.
+    pub(crate) fn first_key(&self, workload: Workload, steps: u64) -> u64 {
+        let clients: u32 = self.clients.iter().filter(|(w, _)| *w == workload).map(|(_, n)| n).sum();
+        let done = steps * u64::from(clients.max(1));
+        done / (self.keys * self.ops_per_key).max(1) * self.keys
     }
 }

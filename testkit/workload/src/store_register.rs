@@ -9,20 +9,19 @@ use std::sync::{
 
 use bytes::Bytes;
 use millet_core::{
-    Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
+    Epoch, GrainId, GrainType, Grant, Ran, SessionId, ShardId,
     store::{StateStore, StoreError, Stored, Token, Write},
 };
 use millet_oracle::history::{Call, OpId, Value, Workload};
 
 use crate::{
+    ask::{Failed, STORE_TYPE},
     dice::Dice,
     recorder::Recorder,
     settings::{Role, Settings},
     stop::Stop,
 };
 
-/// Rows under this type belong to no grain.
-pub(crate) const TYPE: &str = "proof.Store";
 const SLOT: &str = "register";
 /// No session ends these tokens.
 const SESSION: SessionId = SessionId(u64::MAX);
@@ -37,23 +36,13 @@ pub struct StoreRegisters {
     ty: GrainType,
 }
 
-/// Why an operation has no answer.
-enum NoAnswer {
-    /// Surely nothing was written.
-    NotDone(String),
-    /// Something may have been.
-    Unknown(String),
-}
-
-impl From<StoreError> for NoAnswer {
+impl From<StoreError> for Failed {
     fn from(e: StoreError) -> Self {
-        let why = e.to_string();
-        match e {
-            StoreError::Unavailable(_) | StoreError::TooLarge { .. } | StoreError::Fenced { .. } => {
-                Self::NotDone(why)
-            }
-            _ => Self::Unknown(why),
-        }
+        let ran = match e {
+            StoreError::Unavailable(_) | StoreError::TooLarge { .. } | StoreError::Fenced { .. } => Ran::No,
+            _ => Ran::Unknown,
+        };
+        Self { ran, why: e.to_string() }
     }
 }
 
@@ -65,7 +54,7 @@ impl StoreRegisters {
 
     /// The same over several connections, which may follow different leaders.
     pub fn over(stores: Vec<Arc<dyn StateStore>>) -> Arc<Self> {
-        let ty = GrainType::new(TYPE).expect("a valid type name");
+        let ty = GrainType::new(STORE_TYPE).expect("a valid type name");
         Arc::new(Self { stores, tokens: AtomicU64::new(FIRST_GRANT), ty })
     }
 
@@ -77,19 +66,16 @@ impl StoreRegisters {
         key: u64,
         call: impl FnOnce(OpId) -> Call,
     ) -> Option<Value> {
-        let (op, call) = recorder.invoke(client, Workload::Store, (TYPE, key), call);
-        match self.carry_out(&*self.stores[client as usize % self.stores.len()], key, &call).await {
-            Ok(value) => {
-                recorder.ok(op, None, value.clone());
-                return Some(value);
-            }
-            Err(NoAnswer::NotDone(why)) => recorder.fail(op, why),
-            Err(NoAnswer::Unknown(why)) => recorder.unknown(op, why),
+        let (op, call) = recorder.invoke(client, Workload::Store, (STORE_TYPE, key), call);
+        let end = self.carry_out(&*self.stores[client as usize % self.stores.len()], key, &call).await;
+        match &end {
+            Ok(value) => recorder.ok(op, None, value.clone()),
+            Err(failed) => failed.record(recorder, op),
         }
-        None
+        end.ok()
     }
 
-    async fn carry_out(&self, store: &dyn StateStore, key: u64, call: &Call) -> Result<Value, NoAnswer> {
+    async fn carry_out(&self, store: &dyn StateStore, key: u64, call: &Call) -> Result<Value, Failed> {
         let grain = GrainId::new(self.ty.clone(), key);
         let grant = Grant { generation: 1, index: self.tokens.fetch_add(1, Ordering::Relaxed) };
         let token = Token { epoch: Epoch { grant, activation: 1 }, session: SESSION };
@@ -98,7 +84,7 @@ impl StoreRegisters {
             _ => store.open(&grain, SLOT, token).await,
         };
         // An open that may have been done has written nothing that a register holds.
-        let Stored { version, value } = stored.map_err(|e| NoAnswer::NotDone(e.to_string()))?;
+        let Stored { version, value } = stored.map_err(|e| Failed::not_run(e.to_string()))?;
         let held = value.map_or(Ok(0), |bytes| decode(&bytes))?;
         let write = |value: u64| {
             let write = Write { grain: &grain, slot: SLOT, shard: None, token, version };
@@ -111,13 +97,13 @@ impl StoreRegisters {
                 Ok(write(to).await.map(|_| Value::Swapped { done: true, seen: held })?)
             }
             Call::Cas { .. } => Ok(Value::Swapped { done: false, seen: held }),
-            ref other => Err(NoAnswer::NotDone(format!("a store has no {other:?}"))),
+            ref other => Err(Failed::not_run(format!("a store has no {other:?}"))),
         }
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<u64, NoAnswer> {
-    let bytes = bytes.try_into().map_err(|_| NoAnswer::NotDone(format!("a row of {} bytes", bytes.len())))?;
+fn decode(bytes: &[u8]) -> Result<u64, Failed> {
+    let bytes = bytes.try_into().map_err(|_| Failed::not_run(format!("a row of {} bytes", bytes.len())))?;
     Ok(u64::from_le_bytes(bytes))
 }
 
@@ -134,9 +120,7 @@ pub async fn store_client(
     let mut dice = Dice::new(settings.seed, u64::from(role.client));
     let (mut steps, mut last_seen) = (0, (0, 0));
     while !*stop.borrow() {
-        let done = steps * settings.clients_of(Workload::Store);
-        let key =
-            done / (settings.keys * settings.ops_per_key).max(1) * settings.keys + dice.below(settings.keys);
+        let key = settings.first_key(Workload::Store, steps) + dice.below(settings.keys);
         let expected = if last_seen.0 == key { last_seen.1 } else { 0 };
         let act = if settings.split && role.client % 2 == 1 { 0 } else { dice.below(10) };
         let call = |op| match act {

@@ -43,26 +43,21 @@ pub struct Layout {
 impl Layout {
     /// `apart`: every node in a network namespace of its own; else free ports on loopback.
     pub fn new(apart: bool) -> Result<Self> {
-        if apart {
-            let at = |port| (0..NODES).map(|i| SocketAddr::new(IpAddr::V4(netns::own(i)), port)).collect();
-            return Ok(Self {
-                apart,
-                peers: at(PEER),
-                apis: at(API),
-                admins: at(ADMIN),
-                gateways: at(GATEWAY),
-            });
-        }
-        let held: Vec<_> =
-            (0..4 * NODES).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<std::io::Result<_>>()?;
-        let at: Vec<_> = held.iter().map(TcpListener::local_addr).collect::<std::io::Result<_>>()?;
-        Ok(Self {
-            apart,
-            peers: at[..NODES].to_vec(),
-            apis: at[NODES..2 * NODES].to_vec(),
-            admins: at[2 * NODES..3 * NODES].to_vec(),
-            gateways: at[3 * NODES..].to_vec(),
-        })
+        // Every port stays bound until all are chosen, so that none is chosen twice.
+        let mut held = Vec::new();
+        let mut at = |port| -> Result<Vec<SocketAddr>> {
+            let address = |i| {
+                if apart {
+                    return Ok(SocketAddr::from((netns::own(i), port)));
+                }
+                let listener = TcpListener::bind("127.0.0.1:0")?;
+                let address = listener.local_addr()?;
+                held.push(listener);
+                Ok(address)
+            };
+            (0..NODES).map(address).collect()
+        };
+        Ok(Self { apart, peers: at(PEER)?, apis: at(API)?, admins: at(ADMIN)?, gateways: at(GATEWAY)? })
     }
 
     /// One proxy for each directed pair of nodes, and two from the clients to each worker.

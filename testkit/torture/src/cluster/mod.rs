@@ -67,10 +67,12 @@ pub struct Cluster {
     pub equipment: Equipment,
     /// The proxies that carry the traffic to each node.
     pub links: Links,
+    /// Where clients connect: a proxy per worker, in the order of [`WORKERS`].
+    pub apis: Vec<String>,
+    /// The members' addresses as they call themselves, and the proxies that lead to them.
+    pub members: BTreeMap<String, String>,
     nodes: Vec<Process>,
     images: Vec<Image>,
-    apis: Vec<String>,
-    members: BTreeMap<String, String>,
     starts: AtomicU32,
 }
 
@@ -82,7 +84,7 @@ impl Cluster {
             netns::make(NODES)?;
         }
         let layout = Layout::new(apart)?;
-        let links = crate::net::Links::start(layout.routes()).await.context("starting the proxies")?;
+        let links = Links::start(layout.routes()).await.context("starting the proxies")?;
         let mut images = Vec::new();
         if equipment.images.is_ok() {
             for i in MEMBERS {
@@ -98,16 +100,6 @@ impl Cluster {
         let member = |(i, addr)| (addr, links.at((CLIENTS, i)).to_string());
         let members = MEMBERS.zip(layout.members()).map(member).collect();
         Ok(Self { equipment, links, nodes, images, apis, members, starts: AtomicU32::new(1) })
-    }
-
-    /// Where clients connect: a proxy per worker, in the order of [`WORKERS`].
-    pub fn apis(&self) -> &[String] {
-        &self.apis
-    }
-
-    /// The members' addresses as they call themselves, and the proxies that lead to them.
-    pub fn members(&self) -> &BTreeMap<String, String> {
-        &self.members
     }
 
     /// One node's process.
@@ -130,20 +122,15 @@ impl Cluster {
 
     /// Waits until a node is ready.
     pub async fn until_ready(&self, i: usize) -> Result<()> {
-        let until = Instant::now() + READY;
-        while !self.nodes[i].heard().ready {
-            if let Some(status) = self.nodes[i].ended() {
-                bail!(
-                    "{} ended ({status}) before it was ready; its log:\n{}",
-                    name(i),
-                    self.nodes[i].log_tail()
-                );
+        let (node, name, until) = (&self.nodes[i], name(i), Instant::now() + READY);
+        while !node.heard().ready {
+            if let Some(status) = node.ended() {
+                bail!("{name} ended ({status}) before it was ready; its log:\n{}", node.log_tail());
             }
             ensure!(
                 Instant::now() < until,
-                "{} is not ready after {READY:?}; its log:\n{}",
-                name(i),
-                self.nodes[i].log_tail()
+                "{name} is not ready after {READY:?}; its log:\n{}",
+                node.log_tail()
             );
             tokio::time::sleep(LOOK).await;
         }
@@ -169,6 +156,15 @@ impl Cluster {
         self.until_gone(i, Duration::from_secs(10)).await
     }
 
+    /// `kill -9` of every node at once, and waits until all are gone, at most `limit` for each.
+    pub async fn kill_all(&self, limit: Duration) -> Result<()> {
+        self.nodes.iter().try_for_each(Process::kill)?;
+        for i in self.all() {
+            self.until_gone(i, limit).await?;
+        }
+        Ok(())
+    }
+
     /// SIGTERM, and waits until the node has left.
     pub async fn terminate(&self, i: usize) -> Result<Duration> {
         let start = Instant::now();
@@ -180,11 +176,8 @@ impl Cluster {
 
     /// Waits for a process to end, at most `limit`.
     pub async fn until_gone(&self, i: usize, limit: Duration) -> Result<()> {
-        let until = Instant::now() + limit;
-        while self.nodes[i].is_running() {
-            ensure!(Instant::now() < until, "{} has not ended within {limit:?}", name(i));
-            tokio::time::sleep(LOOK).await;
-        }
+        let is_gone = within(limit, || !self.nodes[i].is_running()).await;
+        ensure!(is_gone, "{} has not ended within {limit:?}", name(i));
         self.links.set_up(i, false);
         Ok(())
     }
@@ -238,6 +231,18 @@ impl Cluster {
     pub fn all(&self) -> std::ops::Range<usize> {
         0..NODES
     }
+}
+
+/// Waits until `cond` holds, at most `limit`; says whether it did.
+pub async fn within(limit: Duration, mut cond: impl FnMut() -> bool) -> bool {
+    let until = Instant::now() + limit;
+    while !cond() {
+        if Instant::now() > until {
+            return false;
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    true
 }
 
 /// A node's name, for people and files.

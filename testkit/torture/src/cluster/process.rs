@@ -1,7 +1,7 @@
 //! One node's process: started, told things, ended, started again.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::{Path, PathBuf},
     process::{ExitStatus, Stdio},
     sync::Arc,
@@ -35,8 +35,6 @@ pub struct Heard {
     pub stats: Stats,
     /// When they came.
     pub at: Option<Instant>,
-    /// Sessions it has had, over all lives.
-    pub sessions: BTreeSet<u64>,
     /// The cluster's id, from a member.
     pub cluster: String,
     /// Counts its lives.
@@ -294,17 +292,8 @@ async fn listen(out: tokio::process::ChildStdout, heard: Arc<Mutex<Heard>>, life
             return;
         }
         match line {
-            Line::Ready { session, cluster } => {
-                h.cluster = cluster;
-                h.sessions.insert(session);
-                h.ready = true;
-            }
-            Line::Stats(stats) => {
-                if stats.session != 0 {
-                    h.sessions.insert(stats.session);
-                }
-                (h.stats, h.at) = (stats, Some(Instant::now()));
-            }
+            Line::Ready { cluster, .. } => (h.cluster, h.ready) = (cluster, true),
+            Line::Stats(stats) => (h.stats, h.at) = (stats, Some(Instant::now())),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! A network namespace per node, joined to the driver's by a veth pair. Every other node has an address
 //! of its own on the driver's end, so that a packet filter in the namespace can tell links apart.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, process::Command};
 
 use anyhow::{Context, Result};
-use millet_testkit::process::fed;
+use millet_testkit::process::{fed, said};
 
 use super::tool;
 
@@ -76,11 +76,7 @@ pub fn filter(node: usize, others: &[usize], verdict: Verdict) -> Result<()> {
 
 /// Ends the filter of a node, and says how many packets it met.
 pub fn open(node: usize) -> Result<u64> {
-    let out = std::process::Command::new("nsenter")
-        .args([&format!("--net={NAMES}/{}", name(node)), "nft", "list", "table", "ip", "millet"])
-        .output()
-        .context("running nft")?;
-    let text = String::from_utf8_lossy(&out.stdout).into_owned();
+    let text = said(nft_in(node).args(["list", "table", "ip", "millet"]))?;
     nft(node, "delete table ip millet\n")?;
     Ok(packets(&text))
 }
@@ -98,10 +94,13 @@ fn packets(listing: &str) -> u64 {
 }
 
 fn nft(node: usize, rules: &str) -> Result<()> {
-    let mut nft = std::process::Command::new("nsenter");
-    nft.args([&format!("--net={NAMES}/{}", name(node)), "nft", "-f", "-"]);
-    fed(&mut nft, rules).with_context(|| rules.to_owned())?;
-    Ok(())
+    fed(nft_in(node).args(["-f", "-"]), rules).map(drop).with_context(|| rules.to_owned())
+}
+
+fn nft_in(node: usize) -> Command {
+    let mut nft = Command::new("nsenter");
+    nft.args([&format!("--net={NAMES}/{}", name(node)), "nft"]);
+    nft
 }
 
 #[cfg(test)]

@@ -1,10 +1,7 @@
 //! As root, the whole run lives in a mount and a network namespace of its own: whatever it mounts, and
 //! every address and filter it makes, is gone when its last process is, however it ends.
 
-use std::{
-    os::unix::process::CommandExt,
-    process::{Command, Stdio},
-};
+use std::{os::unix::process::CommandExt, process::Command};
 
 use anyhow::{Context, Result, bail};
 
@@ -38,8 +35,7 @@ pub fn enter(wanted: bool) -> Result<Need<()>> {
             return Ok(Err(name.into()));
         }
     }
-    let probe = Command::new("unshare").args(apart).arg("true").stderr(Stdio::null()).status();
-    if !probe.is_ok_and(|s| s.success()) {
+    if tool("unshare", &[&apart[..], &["true"]].concat()).is_err() {
         return Ok(Err(NAMESPACES.into()));
     }
     let own = std::env::current_exe().context("finding this program's own file")?;

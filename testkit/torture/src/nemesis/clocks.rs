@@ -1,13 +1,13 @@
 //! Faults of clocks: a wall clock that jumps, clocks that run at other rates.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 use millet_testkit::SeededEntropy;
 
-use super::{Effect, Stage, between, pick, until_valid, within};
+use super::{Effect, Stage, between, network, pick, until_valid};
 use crate::{
-    cluster::{CLIENTS, WORKERS, name},
+    cluster::{Heard, WORKERS, name, within},
     host::clocks::Clocks,
 };
 
@@ -62,16 +62,9 @@ pub async fn rate(stage: &Stage, entropy: &SeededEntropy) -> Result<Effect> {
     }
     cluster.bring_up([worker, member]).await?;
     let session = until_valid(stage, worker).await?;
-    let before = (Instant::now(), cluster.node(worker).heard());
+    let before = cluster.node(worker).heard();
     tokio::time::sleep(stage.ttl / 2).await;
-    let pairs: Vec<_> = cluster
-        .links
-        .pairs()
-        .filter(|(a, b)| (*a == worker || *b == worker) && *a != CLIENTS && *b != CLIENTS)
-        .collect();
-    pairs.iter().for_each(|p| cluster.links.change(*p, |c| c.cut = true));
-    tokio::time::sleep(stage.ttl + Duration::from_secs(2)).await;
-    pairs.iter().for_each(|p| cluster.links.change(*p, |c| c.cut = false));
+    network::cut(stage, &network::around(stage, worker, false), stage.ttl + Duration::from_secs(2)).await;
     let rate = measured(&before, &cluster.node(worker).heard());
     until_valid(stage, worker).await?;
     for i in [worker, member] {
@@ -86,9 +79,9 @@ pub async fn rate(stage: &Stage, entropy: &SeededEntropy) -> Result<Effect> {
 }
 
 /// The rate of a node's boot clock in thousandths of ours.
-fn measured(before: &(Instant, crate::cluster::Heard), after: &crate::cluster::Heard) -> u64 {
-    let (Some(from), Some(to)) = (before.1.at, after.at) else { return 0 };
+fn measured(before: &Heard, after: &Heard) -> u64 {
+    let (Some(from), Some(to)) = (before.at, after.at) else { return 0 };
     let ours = to.saturating_duration_since(from).as_nanos();
-    let its = u128::from(after.stats.boot_ns.saturating_sub(before.1.stats.boot_ns));
+    let its = u128::from(after.stats.boot_ns.saturating_sub(before.stats.boot_ns));
     u64::try_from((its * 1000).checked_div(ours).unwrap_or(0)).unwrap_or(0)
 }

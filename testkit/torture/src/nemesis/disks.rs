@@ -7,9 +7,9 @@ use anyhow::{Result, ensure};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_testkit::SeededEntropy;
 
-use super::{Effect, Stage, pick, until_valid, within};
+use super::{Effect, Stage, pick, until_valid};
 use crate::{
-    cluster::{MEMBERS, name},
+    cluster::{MEMBERS, name, within},
     host::shim::Call,
 };
 
@@ -156,24 +156,11 @@ pub async fn power_cut(stage: &Stage) -> Result<Effect> {
     for i in cluster.all() {
         cluster.node(i).expect_end();
     }
-    let mut cut = 0;
-    for member in MEMBERS {
-        if let Some(image) = cluster.image(member) {
-            image.cut()?;
-            cut += 1;
-        }
-    }
-    for i in cluster.all() {
-        cluster.node(i).kill()?;
-    }
-    for i in cluster.all() {
-        cluster.until_gone(i, NOTICED).await?;
-    }
-    for member in MEMBERS {
-        if let Some(image) = cluster.image(member) {
-            image.restore()?;
-        }
-    }
+    let images: Vec<_> = MEMBERS.filter_map(|member| cluster.image(member)).collect();
+    images.iter().try_for_each(|image| image.cut())?;
+    cluster.kill_all(NOTICED).await?;
+    images.iter().try_for_each(|image| image.restore())?;
+    let cut = images.len();
     let start = std::time::Instant::now();
     cluster.bring_up(cluster.all()).await?;
     let what = format!("{cut} disks; all ready again after {} ms", start.elapsed().as_millis());

@@ -25,7 +25,8 @@ use tokio::task::JoinSet;
 pub use kind::{Kind, Series};
 
 use crate::{
-    cluster::{Shared, name},
+    cluster::{LOOK, Shared, name},
+    host::netns::Verdict,
     probe::Prober,
     watch::Watch,
 };
@@ -68,13 +69,6 @@ pub struct Failovers {
     pub missed: usize,
 }
 
-/// What became of the faults.
-#[derive(Default)]
-pub struct Record {
-    /// Measured by the faults that kill workers.
-    pub failovers: Mutex<Failovers>,
-}
-
 /// What a fault works with.
 #[derive(Clone)]
 pub struct Stage {
@@ -82,8 +76,8 @@ pub struct Stage {
     pub cluster: Shared,
     /// Measures how long a crash is felt.
     pub prober: Arc<Prober>,
-    /// The record of what each fault did.
-    pub record: Arc<Record>,
+    /// Measured by the faults that kill workers.
+    pub failovers: Arc<Mutex<Failovers>>,
     /// Writes the history.
     pub recorder: Arc<Recorder>,
     /// Watches the machine.
@@ -185,8 +179,8 @@ async fn strike(stage: &Stage, kind: Kind, entropy: &SeededEntropy) -> Result<Ef
         Kind::Ring => network::ring(stage, entropy).await,
         Kind::ResetLinks => network::reset_links(stage).await,
         Kind::SlowLink => network::slow_link(stage, entropy).await,
-        Kind::PacketDrop => network::filtered(stage, entropy, crate::host::netns::Verdict::Drop).await,
-        Kind::PacketReset => network::filtered(stage, entropy, crate::host::netns::Verdict::Reset).await,
+        Kind::PacketDrop => network::filtered(stage, entropy, Verdict::Drop).await,
+        Kind::PacketReset => network::filtered(stage, entropy, Verdict::Reset).await,
         Kind::SyncError => disks::sync_error(stage, entropy).await,
         Kind::DiskFull => disks::disk_full(stage, entropy).await,
         Kind::PowerCut => disks::power_cut(stage).await,
@@ -226,18 +220,6 @@ async fn until_valid(stage: &Stage, i: usize) -> Result<u64> {
             name(i),
             node.log_tail()
         );
-        tokio::time::sleep(crate::cluster::LOOK).await;
+        tokio::time::sleep(LOOK).await;
     }
-}
-
-/// Waits until `cond` holds, at most `limit`; says whether it did.
-async fn within(limit: Duration, mut cond: impl FnMut() -> bool) -> bool {
-    let until = Instant::now() + limit;
-    while !cond() {
-        if Instant::now() > until {
-            return false;
-        }
-        tokio::time::sleep(crate::cluster::LOOK).await;
-    }
-    true
 }

@@ -7,14 +7,14 @@ use millet_testkit::SeededEntropy;
 
 use super::{Effect, Stage, between, pick, until_valid};
 use crate::{
-    cluster::{CLIENTS, MEMBERS, NODES, WORKERS, name},
+    cluster::{CLIENTS, MEMBERS, NODES, WORKERS, name, within},
     host::netns::{self, Verdict},
 };
 
 type Pair = (usize, usize);
 
 /// Cuts these ways for a while; returns the bytes that were held.
-async fn cut(stage: &Stage, pairs: &[Pair], time: Duration) -> u64 {
+pub async fn cut(stage: &Stage, pairs: &[Pair], time: Duration) -> u64 {
     let links = &stage.cluster.links;
     let held = || pairs.iter().map(|p| links.flow(*p).1).sum::<u64>();
     let before = held();
@@ -25,7 +25,7 @@ async fn cut(stage: &Stage, pairs: &[Pair], time: Duration) -> u64 {
 }
 
 /// Every way from and to a node.
-fn around(stage: &Stage, node: usize, clients_too: bool) -> Vec<Pair> {
+pub fn around(stage: &Stage, node: usize, clients_too: bool) -> Vec<Pair> {
     let links = &stage.cluster.links;
     links
         .pairs()
@@ -63,7 +63,7 @@ pub async fn isolate_leader(stage: &Stage, entropy: &SeededEntropy) -> Result<Ef
     let time = between(entropy, Duration::from_millis(1_500), Duration::from_secs(6));
     let pairs = around(stage, leader, true);
     let (held, other) = tokio::join!(cut(stage, &pairs, time), async {
-        super::within(time, || stage.cluster.leader().is_some_and(|l| l != leader)).await
+        within(time, || stage.cluster.leader().is_some_and(|l| l != leader)).await
     });
     stage.cluster.until_led().await?;
     until_valid(stage, leader).await?;

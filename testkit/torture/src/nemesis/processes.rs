@@ -6,8 +6,8 @@ use anyhow::Result;
 use millet_testkit::SeededEntropy;
 use rustix::process::Signal;
 
-use super::{Effect, Stage, between, pick, until_valid, within};
-use crate::cluster::{MEMBERS, WORKERS, name};
+use super::{Effect, Stage, between, pick, until_valid};
+use crate::cluster::{MEMBERS, WORKERS, name, within};
 
 /// A grain that does not answer for so long after a crash is missed.
 pub const MISSED: Duration = Duration::from_secs(20);
@@ -65,7 +65,7 @@ pub async fn kill_worker(stage: &Stage, entropy: &SeededEntropy, leader_too: boo
     let found = prober.take();
     let longest = found.iter().max().copied().unwrap_or_default();
     {
-        let mut failovers = stage.record.failovers.lock();
+        let mut failovers = stage.failovers.lock();
         let stood_still = stage.watch.seen().stalled - stalled > STOOD_STILL;
         match (stood_still, leader_too) {
             (true, _) => failovers.stalled.extend(&found),
@@ -145,12 +145,7 @@ pub async fn rolling(stage: &Stage) -> Result<Effect> {
 pub async fn kill_all(stage: &Stage) -> Result<Effect> {
     let cluster = &stage.cluster;
     let running = cluster.all().filter(|i| cluster.node(*i).is_running()).count();
-    for i in cluster.all() {
-        cluster.node(i).kill()?;
-    }
-    for i in cluster.all() {
-        cluster.until_gone(i, FAILOVER).await?;
-    }
+    cluster.kill_all(FAILOVER).await?;
     let start = std::time::Instant::now();
     cluster.bring_up(cluster.all()).await?;
     let what = format!("{running} killed; all ready again after {} ms", start.elapsed().as_millis());

@@ -3,7 +3,7 @@
 
 pub mod routes;
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{io::Write, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use millet::{
@@ -13,6 +13,7 @@ use millet::{
 };
 use millet_core::Clock;
 use millet_workload::{Host, Players, install};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
     probe::Probe,
@@ -37,7 +38,7 @@ pub fn run(file: &Path) -> Result<()> {
     let grains = threads("millet-grains").build()?;
     let io = threads("millet-io").worker_threads(IO_THREADS).build()?;
     let mut world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
-    world.net = Arc::new(routes::Routed::new(spec.routes.clone()));
+    world.net = Arc::new(routes::Routed(spec.routes.clone()));
     io.block_on(serve(spec, world))
 }
 
@@ -64,19 +65,13 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
     node.ready().await;
     let cluster = node.member().and_then(|m| m.membership()).map_or_else(String::new, |m| m.cluster);
     say(&Line::Ready { session: node.directory().session().map_or(0, |s| s.id().0), cluster });
-    until_told().await?;
+    signal(SignalKind::terminate())?.recv().await;
     figures.abort();
     // The task's clone goes with it.
     let _ = figures.await;
     if let Some(node) = Arc::into_inner(node) {
         node.shutdown().await;
     }
-    Ok(())
-}
-
-async fn until_told() -> Result<()> {
-    use tokio::signal::unix::{SignalKind, signal};
-    signal(SignalKind::terminate())?.recv().await;
     Ok(())
 }
 
@@ -120,7 +115,6 @@ fn figures(node: &Node) -> Stats {
 }
 
 fn say(line: &Line) {
-    use std::io::Write;
     let text = serde_json::to_string(line).expect("a line is plain data");
     // The driver may be gone: then so is this process in a moment.
     let _ = writeln!(std::io::stdout().lock(), "{text}");

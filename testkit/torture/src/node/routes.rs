@@ -5,15 +5,8 @@ use std::{collections::BTreeMap, io};
 use millet::world::{Listener, Net, OsNet, Stream};
 use millet_core::BoxFuture;
 
-/// Dials other addresses than it is told to.
-pub struct Routed(BTreeMap<String, String>);
-
-impl Routed {
-    /// By what callers mean: where the connection goes instead.
-    pub fn new(routes: BTreeMap<String, String>) -> Self {
-        Self(routes)
-    }
-}
+/// Dials other addresses than it is told to: the map leads from what callers mean to where the connection goes.
+pub struct Routed(pub BTreeMap<String, String>);
 
 impl Net for Routed {
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {

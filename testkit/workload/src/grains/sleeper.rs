@@ -1,14 +1,14 @@
 //! A ledger in a grain that is collected after a moment without calls, and comes back.
 
-use millet::prelude::*;
-use millet_oracle::history::{OpId, Served};
-
 use std::time::Duration;
+
+use millet::prelude::*;
+use millet_oracle::history::OpId;
+
+use super::ledger::{Appended, Ledger, Pages};
 
 /// Without a call for this long it is collected.
 pub const IDLE: Duration = Duration::from_millis(400);
-
-use super::ledger::{Appended, Ledger, Pages};
 
 /// A grain with a ledger that is collected after a moment without calls.
 pub struct Sleeper {
@@ -43,12 +43,5 @@ impl Sleeper {
     #[outside]
     async fn read(&self, ctx: &Ctx<Self>) -> Pages {
         self.ledger.read(ctx)
-    }
-
-    /// Ends this activation as soon as nothing waits for it.
-    #[outside]
-    async fn step_down(&mut self, ctx: &Ctx<Self>) -> Served {
-        ctx.deactivate_when_idle();
-        self.ledger.by(ctx)
     }
 }
