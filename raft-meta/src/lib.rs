@@ -2,6 +2,7 @@
 //! What a member decides and keeps is in `store/`, a crate of its own. Neither knows anything of grains' code.
 //!
 //! - `addresses`: where members and nodes are now.
+//! - `headers`, `status`: what `service` sends and `client` reads, beside the wire types.
 //! - `raft`: the only place that names openraft.
 //! - `backup`: copies of everything, and clusters that begin from one.
 //! - `member`, `service`, `client`: what runs a member, what it serves, how nodes ask.

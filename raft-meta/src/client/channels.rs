@@ -21,6 +21,12 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The longest wait between two attempts.
 const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
+/// One member that is not reached counts as much as this many answers that do not help: there are such while leadership
+/// changes hands, and they prove that the member is there.
+const SILENCE: usize = 8;
+/// Members that a client keeps connections to: more than a cluster has, with those that have left.
+const SEATS: usize = 32;
+
 /// Why an attempt did not give an answer.
 #[derive(Clone, Debug)]
 pub(super) enum Failure {
@@ -119,13 +125,6 @@ struct Seat {
     channel: Option<Channel>,
 }
 
-/// One member that is not reached counts as much as this many answers that do not help: there are such while leadership
-/// changes hands, and they prove that the member is there.
-const SILENCE: usize = 8;
-
-/// Members that a client keeps connections to: more than a cluster has, with those that have left.
-const SEATS: usize = 32;
-
 impl Channels {
     pub(super) fn new(cluster: &str, members: &[String], dial: Dial) -> Self {
         Self { cluster: cluster.into(), dial, configured: members.to_vec(), seats: Mutex::default() }
@@ -187,6 +186,28 @@ impl Channels {
         match status.and_then(|status| seats.hinted(status.metadata())).filter(|at| *at != from) {
             Some(leader) => seats.leader = leader,
             None => seats.go_on(from, status.is_some_and(|status| !never_connected(status))),
+        }
+    }
+
+    /// Turns an attempt's outcome into an answer or a failure, and notes what it says about who leads.
+    pub(super) fn answered<T>(
+        &self,
+        member: usize,
+        outcome: Result<Result<tonic::Response<T>, Status>, tokio::time::error::Elapsed>,
+    ) -> Result<T, Failure> {
+        match outcome {
+            Ok(Ok(answer)) => {
+                self.hint(member, answer.metadata());
+                Ok(answer.into_inner())
+            }
+            Ok(Err(status)) => {
+                self.failed(member, Some(&status));
+                Err(Failure::of(&status))
+            }
+            Err(_) => {
+                self.failed(member, None);
+                Err(Failure::late())
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The session keeper's own road: its own connections, no queue, no batch, no retry of its own. The
+//! The session keeper's own client: its own connections, no queue, no batch, no retry of its own. The
 //! keeper decides when to send again and to whom (R5).
 
 use std::time::Duration;
@@ -45,22 +45,11 @@ impl KeeperClient {
         for _ in 0..self.channels.len() {
             let member = self.channels.leader();
             let mut client = Wire::new(self.channels.channel(member)?);
-            match tokio::time::timeout(OPEN, client.open(request.clone())).await {
-                Ok(Ok(answer)) => {
-                    self.channels.hint(member, answer.metadata());
-                    return answer.into_inner().try_into().map_err(|e| Failure::unreadable(e).into());
-                }
-                Ok(Err(status)) => {
-                    self.channels.failed(member, Some(&status));
-                    why = Failure::of(&status);
-                    if matches!(why, Failure::Refused(_)) {
-                        break;
-                    }
-                }
-                Err(_) => {
-                    self.channels.failed(member, None);
-                    why = Failure::late();
-                }
+            let outcome = tokio::time::timeout(OPEN, client.open(request.clone())).await;
+            match self.channels.answered(member, outcome) {
+                Ok(answer) => return answer.try_into().map_err(|e| Failure::unreadable(e).into()),
+                Err(refused @ Failure::Refused(_)) => return Err(refused.into()),
+                Err(failure) => why = failure,
             }
         }
         Err(why.into())

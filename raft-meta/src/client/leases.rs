@@ -248,7 +248,7 @@ impl Request for Ops {
             let ops = ops.into_iter().map(Into::into).collect();
             let request =
                 wire::MetaBatchRequest { cluster: self.0.cluster.to_string(), ops, forwarded: false };
-            let answer = answered(&self.0, member, tokio::time::timeout(limit, client.batch(request)).await)?;
+            let answer = self.0.answered(member, tokio::time::timeout(limit, client.batch(request)).await)?;
             Ok(answer
                 .results
                 .into_iter()
@@ -285,7 +285,7 @@ impl Request for Lookups {
             let request =
                 wire::LookupRequest { cluster: self.0.cluster.to_string(), grains, forwarded: false };
             let answer =
-                answered(&self.0, member, tokio::time::timeout(limit, client.lookup(request)).await)?;
+                self.0.answered(member, tokio::time::timeout(limit, client.lookup(request)).await)?;
             let held = |r: wire::LookupResult| {
                 r.held.map(Holder::try_from).transpose().map_err(|e| Failure::unreadable(e).into())
             };
@@ -295,27 +295,5 @@ impl Request for Lookups {
 
     fn given_up(_: &GrainId, why: Failure) -> Self::Answer {
         Err(why.into())
-    }
-}
-
-/// Takes an attempt's outcome apart and keeps the hint where the leader is.
-pub(super) fn answered<T>(
-    channels: &Channels,
-    member: usize,
-    outcome: Result<Result<tonic::Response<T>, tonic::Status>, tokio::time::error::Elapsed>,
-) -> Result<T, Failure> {
-    match outcome {
-        Ok(Ok(answer)) => {
-            channels.hint(member, answer.metadata());
-            Ok(answer.into_inner())
-        }
-        Ok(Err(status)) => {
-            channels.failed(member, Some(&status));
-            Err(Failure::of(&status))
-        }
-        Err(_) => {
-            channels.failed(member, None);
-            Err(Failure::late())
-        }
     }
 }

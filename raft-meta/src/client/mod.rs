@@ -1,4 +1,4 @@
-//! How nodes ask the metadata members: batches of operations, a watch, the keeper's own light road. It
+//! How nodes ask the metadata members: batches of operations, a watch, the keeper's own connections. It
 //! finds the leader by itself and repeats what may be repeated; what it cannot know it says.
 
 mod batch;
@@ -19,8 +19,9 @@ pub use millet_core::lease::{Acquired, MetaError};
 pub use state::StateClient;
 pub use steer::{Moving, SteerClient};
 
-use crate::Dial;
 pub use crate::status::{ClusterStatus, GroupStatus, MemberRow};
+
+use crate::Dial;
 
 /// What a client needs.
 #[derive(Clone)]

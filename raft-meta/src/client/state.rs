@@ -16,7 +16,6 @@ use super::{
     ClientOptions,
     batch::{Batcher, Request},
     channels::{Channels, Failure},
-    leases::answered,
 };
 use crate::raft::MESSAGE_BYTES;
 
@@ -136,7 +135,7 @@ impl Request for Ops {
             let ops = ops.into_iter().map(Into::into).collect();
             let request =
                 wire::StateBatchRequest { cluster: self.0.cluster.to_string(), ops, forwarded: false };
-            let answer = answered(&self.0, member, tokio::time::timeout(limit, client.batch(request)).await)?;
+            let answer = self.0.answered(member, tokio::time::timeout(limit, client.batch(request)).await)?;
             let read = |r| result_from_wire(r).unwrap_or_else(|e| Err(StoreError::Unknown(e.to_string())));
             Ok(answer.results.into_iter().map(read).collect())
         })

@@ -1,6 +1,6 @@
 //! What a node asks of the metadata leader on behalf of an administrator.
 
-use millet_core::{BoxFuture, GrainType, SessionId, ShardId};
+use millet_core::{GrainType, SessionId, ShardId};
 use millet_proto::{
     admin::LabelChange,
     wire::{self, steer_client::SteerClient as Wire},
@@ -29,8 +29,6 @@ pub struct Moving {
     pub to: SessionId,
 }
 
-type Sent<T> = BoxFuture<'static, Result<Response<T>, Status>>;
-
 /// Asks any member, which passes on to the leader.
 pub struct SteerClient {
     channels: Channels,
@@ -49,11 +47,8 @@ impl SteerClient {
     pub async fn evict(&self, session: SessionId, only_check: bool) -> Result<u64, MetaError> {
         let cluster = self.channels.cluster.to_string();
         let message = wire::EvictSessionRequest { cluster, forwarded: false, session: session.0, only_check };
-        let send = move |channel| -> Sent<wire::EvictedSession> {
-            let message = message.clone();
-            Box::pin(async move { Wire::new(channel).evict(message).await })
-        };
-        Ok(self.ask(send, true).await?.ttl_ms)
+        let send = |channel, m| async move { Wire::new(channel).evict(m).await };
+        Ok(self.ask(message, send, true).await?.ttl_ms)
     }
 
     /// Begins to give a shard to a session, or only asks whether it could.
@@ -74,11 +69,8 @@ impl SteerClient {
             to: to.0,
             only_check,
         };
-        let send = move |channel| -> Sent<wire::SteeredShard> {
-            let message = message.clone();
-            Box::pin(async move { Wire::new(channel).shard(message).await })
-        };
-        self.ask(send, true).await.map(|_| ())
+        let send = |channel, m| async move { Wire::new(channel).shard(m).await };
+        self.ask(message, send, true).await.map(|_| ())
     }
 
     /// Pins a shard to the node of a session (`None`: takes its pin off), or only asks whether it could be. Every
@@ -100,11 +92,8 @@ impl SteerClient {
             to: to.map_or(0, |session| session.0),
             only_check,
         };
-        let send = move |channel| -> Sent<wire::SteeredPin> {
-            let message = message.clone();
-            Box::pin(async move { Wire::new(channel).pin(message).await })
-        };
-        self.ask(send, true).await.map(|_| ())
+        let send = |channel, m| async move { Wire::new(channel).pin(m).await };
+        self.ask(message, send, true).await.map(|_| ())
     }
 
     /// Changes the labels of a node, by its name, or only asks whether they could be changed so.
@@ -118,11 +107,8 @@ impl SteerClient {
     ) -> Result<(), MetaError> {
         let cluster = self.channels.cluster.to_string();
         let message = wire::SteerLabelRequest { cluster, forwarded: false, node, changes, only_check };
-        let send = move |channel| -> Sent<wire::SteeredLabel> {
-            let message = message.clone();
-            Box::pin(async move { Wire::new(channel).label(message).await })
-        };
-        self.ask(send, true).await.map(|_| ())
+        let send = |channel, m| async move { Wire::new(channel).label(m).await };
+        self.ask(message, send, true).await.map(|_| ())
     }
 
     /// Begins to even out shards, at most `max_moves` and as many as may change hands at a time, or only asks
@@ -132,31 +118,29 @@ impl SteerClient {
     pub async fn rebalance(&self, max_moves: u32, only_check: bool) -> Result<Vec<Moving>, MetaError> {
         let cluster = self.channels.cluster.to_string();
         let message = wire::SteerRebalanceRequest { cluster, forwarded: false, max_moves, only_check };
-        let send = move |channel| -> Sent<wire::SteeredRebalance> {
-            let message = message.clone();
-            Box::pin(async move { Wire::new(channel).rebalance(message).await })
-        };
+        let send = |channel, m| async move { Wire::new(channel).rebalance(m).await };
         let moving = |m: wire::steered_rebalance::Move| {
             let ty = GrainType::new(&m.r#type).map_err(|e| MetaError::Unavailable(e.to_string()))?;
             Ok(Moving { ty, shard: ShardId(m.shard), from: SessionId(m.from), to: SessionId(m.to) })
         };
-        self.ask(send, false).await?.moves.into_iter().map(moving).collect()
+        self.ask(message, send, false).await?.moves.into_iter().map(moving).collect()
     }
 
     /// `may_repeat`: also where it may have been done already.
-    async fn ask<T>(
+    async fn ask<Q: Clone, T, F>(
         &self,
-        send: impl Fn(Channel) -> Sent<T> + Send,
+        message: Q,
+        send: impl Fn(Channel, Q) -> F,
         may_repeat: bool,
-    ) -> Result<T, MetaError> {
+    ) -> Result<T, MetaError>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         let mut last = Failure::late();
         for n in 1..=ATTEMPTS {
             let member = self.channels.leader();
-            let answer = match self.channels.channel(member) {
-                Ok(channel) => tokio::time::timeout(patience(n), send(channel)).await,
-                Err(failure) => return Err(failure.into()),
-            };
-            match answer {
+            let channel = self.channels.channel(member)?;
+            match tokio::time::timeout(patience(n), send(channel, message.clone())).await {
                 Ok(Ok(answer)) => {
                     self.channels.hint(member, answer.metadata());
                     return Ok(answer.into_inner());

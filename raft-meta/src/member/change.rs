@@ -8,7 +8,7 @@ use std::{
 
 use futures::future::join_all;
 use millet_core::Address;
-use millet_proto::wire::{self, bootstrap_client::BootstrapClient};
+use millet_proto::wire::{self, BegunChange, bootstrap_client::BootstrapClient};
 use tonic::Status;
 
 use super::{
@@ -45,13 +45,6 @@ pub(crate) struct Wish {
     pub(crate) if_revision: u64,
 }
 
-/// What came of it: the change under way (0: nothing was left to do), and the member who comes or goes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Begun {
-    pub(crate) change: u64,
-    pub(crate) member: u64,
-}
-
 /// What is to be done about a wish.
 pub(super) enum Course {
     /// This change is to be given up.
@@ -77,18 +70,27 @@ impl Wish {
     }
 }
 
-fn subject(change: &MemberChange) -> Begun {
+/// The change that the machine's reply to a step names.
+pub(super) fn change_of(reply: Reply) -> Result<MemberChange, MemberError> {
+    match reply {
+        Reply::Change(change) => Ok(change),
+        Reply::Refused(why) => Err(refused(why)),
+        other => Err(MemberError::Unavailable(format!("the state machine answered {other:?}"))),
+    }
+}
+
+fn subject(change: &MemberChange) -> BegunChange {
     let member = change.add.as_ref().map(|(id, _)| *id).or(change.remove).unwrap_or(0);
-    Begun { change: change.id, member }
+    BegunChange { change: change.id, member }
 }
 
 impl Running {
     /// Checks a wish and notes it, at the leader of `meta`.
-    pub(crate) async fn begin(&self, place: &Membership, wish: Wish) -> Result<Begun, MemberError> {
+    pub(crate) async fn begin(&self, place: &Membership, wish: Wish) -> Result<BegunChange, MemberError> {
         match self.decide(place, &wish).await? {
             Course::Cancel(change) => self.note(MemberStep::Cancel { id: change.id }).await,
             Course::GoOn(begin) => self.note(begin).await,
-            Course::Done(member) => Ok(Begun { change: 0, member }),
+            Course::Done(member) => Ok(BegunChange { change: 0, member }),
             Course::Begin(begin, _) => {
                 self.raise_level().await?;
                 self.note(begin).await
@@ -149,15 +151,10 @@ impl Running {
         Ok(())
     }
 
-    async fn note(&self, step: MemberStep) -> Result<Begun, MemberError> {
-        match self.put(Command::Members(step)).await? {
-            Reply::Change(change) => {
-                tracing::info!(%change, "members change");
-                Ok(subject(&change))
-            }
-            Reply::Refused(why) => Err(refused(why)),
-            other => Err(MemberError::Unavailable(format!("the state machine answered {other:?}"))),
-        }
+    async fn note(&self, step: MemberStep) -> Result<BegunChange, MemberError> {
+        let change = change_of(self.put(Command::Members(step)).await?)?;
+        tracing::info!(%change, "members change");
+        Ok(subject(&change))
     }
 
     pub(super) async fn put(&self, command: Command) -> Result<Reply, MemberError> {
@@ -320,14 +317,13 @@ fn half_way(looks: &[(GroupId, Look)], change: &MemberChange) -> Option<String> 
 
 #[cfg(test)]
 mod tests {
+    use millet_proto::wire::GroupNode;
+
     use super::*;
-    use crate::{
-        member::{META, STATE},
-        raft::NodeLook,
-    };
+    use crate::member::{META, STATE};
 
     fn group(voters: &[u64], learners: &[u64]) -> Look {
-        let node = |id: &u64, voter| NodeLook {
+        let node = |id: &u64, voter| GroupNode {
             id: *id,
             addr: format!("m{id}:1"),
             voter,

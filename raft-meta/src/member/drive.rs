@@ -47,7 +47,7 @@ pub(crate) struct KeepaliveIn {
     pub(crate) to: oneshot::Sender<KeepaliveAnswer>,
 }
 
-/// Carries out the duties of the `meta` leader while this member leads.
+/// Does the work of the `meta` leader while this member leads.
 pub(super) struct Driver {
     pub(super) meta: Group,
     pub(super) state: Group,

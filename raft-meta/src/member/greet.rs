@@ -1,6 +1,6 @@
 //! Members greet one another: each says now and then who it is, where, and how far its logs are. What comes of it:
 //!
-//! - They find one another wherever they have gone: one road that is open is enough.
+//! - They find one another wherever they have gone: one connection in either direction is enough.
 //! - A member that was started again takes part once the others know of it. A second process with its identity is
 //!   refused while the first one lives, and one with an older data directory for ever.
 //! - Groups write down what a member calls itself now.

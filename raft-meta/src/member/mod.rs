@@ -1,4 +1,4 @@
-//! One metadata member: its data directory, its log, its two Raft groups, its leader's duties. A member
+//! One metadata member: its data directory, its log, its two Raft groups, its work as leader. A member
 //! with an empty directory belongs to no cluster and serves `Bootstrap` only, until `init` is run once.
 
 mod carry;
@@ -32,9 +32,11 @@ use millet_core::{
     world::{Disk, Entropy, Threads},
 };
 
-pub(crate) use change::{Begun, Wish};
+pub(crate) use change::Wish;
 pub(crate) use drive::{KeepaliveIn, NotSteered, Steer};
+pub(crate) use groups::{GROUPS, META, STATE, group_name};
 pub use look::{Holders, LeaseCount, LeaseCounts, PinnedShards};
+pub(crate) use progress::Progress;
 #[cfg(test)]
 pub(crate) use progress::meta_group;
 pub(crate) use running::{IN_FLIGHT, Running};
@@ -47,8 +49,6 @@ use crate::{
     identity::{IdentityError, Membership},
     status::ClusterStatus,
 };
-pub(crate) use groups::{GROUPS, META, STATE, group_name};
-pub(crate) use progress::Progress;
 
 /// What a member needs from the world, and how it is kept.
 #[derive(Clone)]
@@ -120,7 +120,7 @@ pub enum MemberError {
     Unavailable(String),
 }
 
-/// Where a member stands. Members at the same revision have the same hash.
+/// A summary of a member's applied state. Members at the same revision have the same hash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberSummary {
     /// Whether it leads the `meta` group.
@@ -199,7 +199,7 @@ impl Member {
         self.shared.running().map(|r| (r.machine.read().lease_rows(), r.leadership().established))
     }
 
-    /// Where this member stands, for comparing members with each other. Hashes the whole applied state, some
+    /// A summary for comparing members with each other. Hashes the whole applied state, some
     /// 0.1 s a million leases, during which the member goes on.
     pub fn standing(&self) -> Option<MemberSummary> {
         let running = self.shared.running()?;

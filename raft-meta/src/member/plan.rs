@@ -4,14 +4,14 @@
 use super::{
     MemberError, Running,
     carry::voters,
-    change::{Course, Wish, refused},
+    change::{Course, Wish, change_of},
     groups::group_name,
     quorum,
 };
 use crate::{
     identity::Membership,
     log::GroupId,
-    machine::{MemberChange, MemberStep, Reply},
+    machine::{MemberChange, MemberStep},
     raft::Look,
 };
 
@@ -43,11 +43,7 @@ impl Running {
 
     /// What the log would make of a step.
     fn answer(&self, step: MemberStep) -> Result<MemberChange, MemberError> {
-        match self.machine.read().weigh_member_step(step) {
-            Reply::Change(change) => Ok(change),
-            Reply::Refused(why) => Err(refused(why)),
-            other => Err(MemberError::Unavailable(format!("the state machine answered {other:?}"))),
-        }
+        change_of(self.machine.read().weigh_member_step(step))
     }
 }
 
@@ -87,14 +83,13 @@ fn steps(change: &MemberChange, looks: &[(GroupId, Look)]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use millet_proto::wire::GroupNode;
+
     use super::*;
-    use crate::{
-        member::{META, STATE},
-        raft::NodeLook,
-    };
+    use crate::member::{META, STATE};
 
     fn group(leader: u64, voters: &[(u64, bool)]) -> Look {
-        let node = |(id, answers): &(u64, bool)| NodeLook {
+        let node = |(id, answers): &(u64, bool)| GroupNode {
             id: *id,
             addr: format!("m{id}:1"),
             voter: true,

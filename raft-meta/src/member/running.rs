@@ -1,4 +1,4 @@
-//! The part of a member that runs once it belongs to a cluster: log, groups, leader's duties.
+//! The part of a member that runs once it belongs to a cluster: log, groups, and the leader's driver.
 
 use std::{collections::BTreeMap, io, sync::Arc};
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     log::GroupId,
-    raft::{Look, NodeLook, Roster},
+    raft::{Look, Roster},
 };
 
 /// A step that is not done by then is asked for again.
@@ -135,20 +135,12 @@ impl From<Wire> for Step {
 
 impl From<wire::GroupLook> for Look {
     fn from(l: wire::GroupLook) -> Self {
-        let node = |n: wire::GroupNode| NodeLook {
-            id: n.id,
-            addr: n.addr,
-            voter: n.voter,
-            leaving: n.leaving,
-            matched: n.matched,
-            answers: n.answers,
-        };
         Self {
             leader: l.leader,
             term: l.term,
             applied: l.applied,
             last_log: l.last_log,
-            nodes: l.nodes.into_iter().map(node).collect(),
+            nodes: l.nodes,
             joint: l.joint,
             settled: l.settled,
             stage: l.stage,
@@ -158,21 +150,13 @@ impl From<wire::GroupLook> for Look {
 
 /// A group's look in wire form.
 pub(crate) fn look_to_wire(group: GroupId, l: Look) -> wire::GroupLook {
-    let node = |n: NodeLook| wire::GroupNode {
-        id: n.id,
-        addr: n.addr,
-        voter: n.voter,
-        leaving: n.leaving,
-        matched: n.matched,
-        answers: n.answers,
-    };
     wire::GroupLook {
         group: group.0,
         leader: l.leader,
         term: l.term,
         applied: l.applied,
         last_log: l.last_log,
-        nodes: l.nodes.into_iter().map(node).collect(),
+        nodes: l.nodes,
         joint: l.joint,
         settled: l.settled,
         stage: l.stage,

@@ -25,9 +25,7 @@ impl Member {
             waits(group_name(*group), roster.contact())
         })
     }
-}
 
-impl Member {
     /// What is to be done if another member is too far away for the heartbeats that are set.
     pub fn is_far(&self) -> Option<String> {
         self.shared.running()?.distances.far()

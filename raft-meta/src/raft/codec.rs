@@ -200,7 +200,7 @@ fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     assert_eq!(put(&value).expect("written before"), written);
 }
 
-/// The reverse of [`meta_of`].
+/// The reverse of `machine::meta_of`.
 pub(super) fn applied_of(meta: &SnapshotMeta) -> io::Result<Applied> {
     Ok(Applied {
         index: meta.last_log_id.map_or(0, |id| ours(id.index)),

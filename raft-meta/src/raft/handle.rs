@@ -363,6 +363,19 @@ impl Group {
         let state = self.raft.metrics().borrow_watched().running_state.clone();
         if matches!(state, Err(Fatal::Stopped)) { None } else { self.failed() }
     }
+
+    pub(super) fn contact(&self) -> Contact {
+        let leadership = self.leadership().borrow().clone();
+        let applied = self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| ours(id.index));
+        match (leadership.leader, self.port.contacts.goal()) {
+            _ if leadership.established => Contact::Good,
+            _ if leadership.own => Contact::Beginning,
+            (None, _) => Contact::Leaderless,
+            (Some((id, addr)), None) => Contact::Silent(id, addr),
+            (Some(_), Some(goal)) if applied < goal => Contact::Behind(applied, goal),
+            (Some(_), Some(_)) => Contact::Good,
+        }
+    }
 }
 
 /// What a member calls itself now; the group may know it by another address still.
@@ -430,19 +443,4 @@ fn watch_leadership(
         }
     });
     rx
-}
-
-impl Group {
-    pub(super) fn contact(&self) -> Contact {
-        let leadership = self.leadership().borrow().clone();
-        let applied = self.raft.metrics().borrow_watched().last_applied.map_or(0, |id| ours(id.index));
-        match (leadership.leader, self.port.contacts.goal()) {
-            _ if leadership.established => Contact::Good,
-            _ if leadership.own => Contact::Beginning,
-            (None, _) => Contact::Leaderless,
-            (Some((id, addr)), None) => Contact::Silent(id, addr),
-            (Some(_), Some(goal)) if applied < goal => Contact::Behind(applied, goal),
-            (Some(_), Some(_)) => Contact::Good,
-        }
-    }
 }

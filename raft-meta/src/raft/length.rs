@@ -1,5 +1,5 @@
 //! How long a group's log may get, in bytes: snapshots are made every so many entries, and the longest entry is a
-//! hundred thousand times the shortest.
+//! hundred thousand times the shortest. `shortening` acts on it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -37,6 +37,10 @@ const JOBS: usize = 8;
 type Job = Box<dyn FnOnce() + Send>;
 pub(crate) type OurSnapshot = openraft::type_config::alias::SnapshotOf<Cfg, SnapshotFile>;
 
+/// How often in a row a new snapshot is put off while the last one is being sent. Sending to a member that does not
+/// answer never ends, and the log would fill the disk.
+const DEFERRED: u32 = 4;
+
 /// Where a machine's work runs.
 pub(crate) enum Place {
     /// On the Raft core's own thread: for machines in memory.
@@ -79,9 +83,6 @@ impl Place {
         }
     }
 }
-
-/// So many at most: to a member that does not answer a snapshot travels for ever, and the log would fill the disk.
-const DEFERRED: u32 = 4;
 
 /// One group's machine as openraft drives it.
 pub(crate) struct Machine {
@@ -127,6 +128,17 @@ impl Machine {
             }
         }
         Ok(())
+    }
+
+    async fn builder(&self) -> Builder {
+        let machine = Arc::clone(&self.machine);
+        let source = self.place.run(move || machine.lock().snapshot()).await.and_then(|source| source);
+        Builder {
+            source: Mutex::new(Some(source)),
+            machine: Arc::clone(&self.machine),
+            files: Arc::clone(&self.files),
+            threads: Arc::clone(&self.threads),
+        }
     }
 }
 
@@ -239,19 +251,6 @@ impl RaftStateMachine<Cfg> for Machine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<OurSnapshot>, io::Error> {
         self.files.current()?.map(to_snapshot).transpose()
-    }
-}
-
-impl Machine {
-    async fn builder(&self) -> Builder {
-        let machine = Arc::clone(&self.machine);
-        let source = self.place.run(move || machine.lock().snapshot()).await.and_then(|source| source);
-        Builder {
-            source: Mutex::new(Some(source)),
-            machine: Arc::clone(&self.machine),
-            files: Arc::clone(&self.files),
-            threads: Arc::clone(&self.threads),
-        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::{
 };
 
 use millet_core::BoxFuture;
+use millet_proto::wire::GroupNode;
 use openraft::{
     BasicNode, ChangeMembers, Instant as _, RaftMetrics, async_runtime::WatchReceiver as _,
     type_config::TypeConfigExt as _,
@@ -28,21 +29,6 @@ const ANSWER: Duration = Duration::from_millis(500);
 /// How long a hand-over may take.
 const TRANSFER_WAIT: Duration = Duration::from_secs(1);
 
-/// One member as a group's leader sees it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct NodeLook {
-    pub(crate) id: u64,
-    pub(crate) addr: String,
-    /// Votes in the set that is to be.
-    pub(crate) voter: bool,
-    /// Votes only in the set that was.
-    pub(crate) leaving: bool,
-    /// The end of its log, as far as the leader knows.
-    pub(crate) matched: u64,
-    /// The leader has heard it lately.
-    pub(crate) answers: bool,
-}
-
 /// One group as a member sees it; only the leader knows how far the others are.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Look {
@@ -50,7 +36,7 @@ pub(crate) struct Look {
     pub(crate) term: u64,
     pub(crate) applied: u64,
     pub(crate) last_log: u64,
-    pub(crate) nodes: Vec<NodeLook>,
+    pub(crate) nodes: Vec<GroupNode>,
     pub(crate) joint: bool,
     /// Who is a member is committed, as far as this member knows.
     pub(crate) settled: bool,
@@ -59,7 +45,7 @@ pub(crate) struct Look {
 }
 
 impl Look {
-    pub(crate) fn node(&self, id: u64) -> Option<&NodeLook> {
+    pub(crate) fn node(&self, id: u64) -> Option<&GroupNode> {
         self.nodes.iter().find(|n| n.id == id)
     }
 
@@ -67,7 +53,7 @@ impl Look {
     /// is not heard or far behind is not chosen: a leader that waits for it answers nobody.
     pub(crate) fn heir(&self, to: Option<u64>, avoid: &[u64]) -> Result<u64, String> {
         let fits =
-            |n: &NodeLook| n.voter && n.answers && n.id != self.leader && n.matched + CLOSE >= self.last_log;
+            |n: &GroupNode| n.voter && n.answers && n.id != self.leader && n.matched + CLOSE >= self.last_log;
         let Some(id) = to else {
             let voters = self.nodes.iter().filter(|n| fits(n) && !avoid.contains(&n.id));
             let best = voters.max_by_key(|n| n.matched).map(|n| n.id);
@@ -126,7 +112,7 @@ impl Roster for Group {
             let own = *id == self.member;
             let heard = m.heartbeat.as_ref().and_then(|h| h.get(id).copied().flatten());
             let matched = m.replication.as_ref().and_then(|r| r.get(id).copied().flatten());
-            NodeLook {
+            GroupNode {
                 id: *id,
                 addr: now(&self.book, *id, &node.addr),
                 voter: votes(*id),

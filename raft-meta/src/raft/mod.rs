@@ -25,7 +25,7 @@ pub(crate) use contact::Contact;
 pub(crate) use files::{Damage, SnapshotFile, SnapshotFiles};
 pub(crate) use handle::{Core, Group, GroupMetrics, GroupOptions, Leadership, ProposeError};
 pub(crate) use machine::Place;
-pub(crate) use members::{Look, NodeLook, Roster};
+pub(crate) use members::{Look, Roster};
 pub(crate) use network::{LEFT_HEADER, MESSAGE_BYTES, is_somebody_else, somebody_else};
 pub(crate) use offline::{Content, Founding, found, replay};
 pub(crate) use port::Port;

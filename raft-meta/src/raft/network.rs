@@ -112,7 +112,7 @@ impl RaftNetworkFactory<Cfg> for Factory {
     }
 }
 
-/// The road to one member.
+/// The connection to one member.
 pub(crate) struct Link {
     origin: Origin,
     to: u64,

@@ -4,11 +4,11 @@ use std::future::Future;
 
 use tonic::{Request, Response, Status, transport::Channel};
 
-use super::not_done;
+use super::{not_done, running};
 use crate::{
     client::never_connected,
     headers::LEADER_HEADER,
-    member::Running,
+    member::{Running, Shared},
     raft::{Leadership, is_somebody_else},
 };
 
@@ -18,6 +18,30 @@ pub(super) enum Way {
     Here,
     /// To the leader, at this address.
     There(String, Channel),
+}
+
+/// Serves a request that needs the leader of `meta`: with `here` if this member leads, else with `there`, which sends
+/// it to the leader. `routing` gives the request's cluster, and its mark that it has been passed on.
+pub(super) async fn at_leader<Q, A, F>(
+    shared: &Shared,
+    request: Request<Q>,
+    routing: fn(&mut Q) -> (&str, &mut bool),
+    here: impl AsyncFnOnce(&Running, Q) -> Result<A, Status>,
+    there: impl FnOnce(Channel, Request<Q>) -> F,
+) -> Result<Response<A>, Status>
+where
+    F: Future<Output = Result<Response<A>, Status>>,
+{
+    let mut message = request.into_inner();
+    let (cluster, forwarded) = routing(&mut message);
+    let running = running(shared, cluster)?;
+    match way(&running, &running.leadership(), *forwarded)? {
+        Way::Here => here(&running, message).await.map(Response::new),
+        Way::There(addr, channel) => {
+            *forwarded = true;
+            pass_on(&addr, message, |request| there(channel, request)).await
+        }
+    }
 }
 
 /// Decides where, by what this member knows of `leadership`.

@@ -6,18 +6,15 @@ use futures::{StreamExt as _, stream::BoxStream};
 use millet_core::{
     GrainId, SessionId,
     lease::Op,
-    limits,
     model::{Keepalive, OpenSession, OpenedSession},
 };
-use millet_proto::{
-    WireError, wire,
-    wire::{meta_client::MetaClient, meta_server::Meta},
-};
+use millet_proto::wire::{self, meta_client::MetaClient, meta_server::Meta};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, metadata::MetadataValue};
 
 use super::{
-    forward::{Way, pass_on, way},
+    bad, check_batch, confirm_read,
+    forward::at_leader,
     not_done, refused, running,
     watch::{News, watch},
 };
@@ -35,10 +32,6 @@ const TICK: Duration = Duration::from_secs(2);
 
 /// Serves `Meta` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
-
-fn bad(e: WireError) -> Status {
-    Status::invalid_argument(e.to_string())
-}
 
 fn unfit(reply: &Reply) -> Status {
     Status::internal(format!("the state machine answered {reply:?}"))
@@ -136,14 +129,12 @@ async fn keepalive(
     Ok(answer.map_err(|_| gone())?.into())
 }
 
-async fn batch(running: &Running, ops: Vec<wire::MetaOp>) -> Result<wire::MetaBatchResponse, Status> {
-    if ops.len() > limits::BATCH_OPS {
-        return Err(Status::invalid_argument(format!(
-            "{} operations in one batch, at most {} are taken",
-            ops.len(),
-            limits::BATCH_OPS
-        )));
-    }
+async fn batch(
+    running: &Running,
+    request: wire::MetaBatchRequest,
+) -> Result<wire::MetaBatchResponse, Status> {
+    let ops = request.ops;
+    check_batch(ops.len())?;
     let (secret, level) = (secret(running)?, running.machine.read().feature_level());
     let ops = ops
         .into_iter()
@@ -159,14 +150,10 @@ async fn batch(running: &Running, ops: Vec<wire::MetaOp>) -> Result<wire::MetaBa
     }
 }
 
-async fn lookup(running: &Running, grains: Vec<wire::GrainId>) -> Result<wire::LookupResponse, Status> {
-    let grains = grains.into_iter().map(GrainId::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
-    let read = tokio::time::timeout(COMMIT, running.meta.read_index()).await;
-    // A read changes nothing: whatever went wrong, nothing was done.
-    read.map_err(|_| not_done("no quorum answered in time", None))?.map_err(|e| match e {
-        crate::raft::ProposeError::Unknown(why) => not_done(why, None),
-        e @ crate::raft::ProposeError::NotLeader(_) => refused(e),
-    })?;
+async fn lookup(running: &Running, request: wire::LookupRequest) -> Result<wire::LookupResponse, Status> {
+    let grains =
+        request.grains.into_iter().map(GrainId::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
+    confirm_read(&running.meta, COMMIT).await?;
     let secret = secret(running)?;
     let machine = running.machine.read();
     let held = |grain: &GrainId| machine.holder(LeaseKey::of(&secret, grain)).map(Into::into);
@@ -190,60 +177,32 @@ impl Meta for Service {
         &self,
         request: Request<wire::OpenSessionRequest>,
     ) -> Result<Response<wire::OpenSessionResponse>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => open(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::OpenSessionRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| MetaClient::new(channel).open(m).await).await
-            }
-        }
+        let there = |leader, m| async move { MetaClient::new(leader).open(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), open, there).await
     }
 
     async fn keepalive(
         &self,
         request: Request<wire::KeepaliveRequest>,
     ) -> Result<Response<wire::KeepaliveResponse>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => keepalive(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::KeepaliveRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| MetaClient::new(channel).keepalive(m).await).await
-            }
-        }
+        let there = |leader, m| async move { MetaClient::new(leader).keepalive(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), keepalive, there).await
     }
 
     async fn batch(
         &self,
         request: Request<wire::MetaBatchRequest>,
     ) -> Result<Response<wire::MetaBatchResponse>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => batch(&running, message.ops).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::MetaBatchRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| MetaClient::new(channel).batch(m).await).await
-            }
-        }
+        let there = |leader, m| async move { MetaClient::new(leader).batch(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), batch, there).await
     }
 
     async fn lookup(
         &self,
         request: Request<wire::LookupRequest>,
     ) -> Result<Response<wire::LookupResponse>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => lookup(&running, message.grains).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::LookupRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| MetaClient::new(channel).lookup(m).await).await
-            }
-        }
+        let there = |leader, m| async move { MetaClient::new(leader).lookup(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), lookup, there).await
     }
 
     async fn watch(

@@ -12,11 +12,11 @@ use tonic::{Request, Response, Status, transport::Channel};
 
 use super::{
     leaders::{any, ask_leader, failed, other_leader, place},
-    plan::{Wished as _, plan, weigh},
+    plan::{Wished, plan, weigh},
     running,
     transfer::{Move, transfer},
 };
-use crate::member::{Begun, GROUPS, META, Running, Shared, Step, Wish, look_to_wire};
+use crate::member::{GROUPS, META, Running, Shared, Step, Wish, look_to_wire};
 
 /// How long a request waits for the end of a change unless it says otherwise: a large state takes minutes
 /// to copy.
@@ -37,27 +37,19 @@ fn meant(running: &Running, to: u64) -> Result<(), Status> {
     )))
 }
 
-fn limit(ms: u64) -> Duration {
-    if ms == 0 { LIMIT } else { Duration::from_millis(ms) }
-}
-
-async fn begin(shared: &Shared, running: &Running, wish: Wish) -> Result<Begun, Status> {
+async fn begin(shared: &Shared, running: &Running, wish: Wish) -> Result<wire::BegunChange, Status> {
     let Some(leader) = other_leader(running)? else {
         return running.begin(&place(shared)?, wish).await.map_err(|e| failed(&e));
     };
     let ask = |mut client: MemberStepsClient<Channel>, request| async move { client.begin(request).await };
-    let begun = ask_leader(running, leader, wish, ask).await?;
-    Ok(Begun { change: begun.change, member: begun.member })
+    ask_leader(running, leader, wish, ask).await
 }
 
 /// Begins and waits for the end.
-async fn change(
-    shared: &Shared,
-    cluster: &str,
-    wish: Wish,
-    limit: Duration,
-) -> Result<Response<wire::MemberChanged>, Status> {
-    let running = any(shared, cluster)?;
+async fn change(shared: &Shared, request: impl Wished) -> Result<Response<wire::MemberChanged>, Status> {
+    let (cluster, limit_ms, wish) = request.wished();
+    let limit = if limit_ms == 0 { LIMIT } else { Duration::from_millis(limit_ms) };
+    let running = any(shared, &cluster)?;
     let (cancel, is_own) = (wish.cancel, wish.remove == Some(running.member));
     let begun = begin(shared, &running, wish).await?;
     let answer = |done, text: String| {
@@ -135,32 +127,28 @@ impl MembersService for Service {
         &self,
         request: Request<wire::AddMemberRequest>,
     ) -> Result<Response<wire::MemberChanged>, Status> {
-        let (cluster, limit_ms, wish) = request.into_inner().wished();
-        change(&self.0, &cluster, wish, limit(limit_ms)).await
+        change(&self.0, request.into_inner()).await
     }
 
     async fn replace(
         &self,
         request: Request<wire::ReplaceMemberRequest>,
     ) -> Result<Response<wire::MemberChanged>, Status> {
-        let (cluster, limit_ms, wish) = request.into_inner().wished();
-        change(&self.0, &cluster, wish, limit(limit_ms)).await
+        change(&self.0, request.into_inner()).await
     }
 
     async fn remove(
         &self,
         request: Request<wire::RemoveMemberRequest>,
     ) -> Result<Response<wire::MemberChanged>, Status> {
-        let (cluster, limit_ms, wish) = request.into_inner().wished();
-        change(&self.0, &cluster, wish, limit(limit_ms)).await
+        change(&self.0, request.into_inner()).await
     }
 
     async fn cancel(
         &self,
         request: Request<wire::CancelChangeRequest>,
     ) -> Result<Response<wire::MemberChanged>, Status> {
-        let (cluster, limit_ms, wish) = request.into_inner().wished();
-        change(&self.0, &cluster, wish, limit(limit_ms)).await
+        change(&self.0, request.into_inner()).await
     }
 
     async fn transfer(
@@ -210,8 +198,7 @@ impl MemberSteps for Steps {
         request: Request<wire::BeginChangeRequest>,
     ) -> Result<Response<wire::BegunChange>, Status> {
         let (running, wish) = self.asked_to_lead(request.into_inner())?;
-        let begun = begin(&self.0, &running, wish).await?;
-        Ok(Response::new(wire::BegunChange { change: begun.change, member: begun.member }))
+        begin(&self.0, &running, wish).await.map(Response::new)
     }
 
     async fn weigh(

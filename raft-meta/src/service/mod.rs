@@ -14,17 +14,20 @@ mod steer;
 mod transfer;
 mod watch;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use millet_core::error::beginning;
-use millet_proto::wire::{
-    bootstrap_server::BootstrapServer,
-    member_steps_server::MemberStepsServer,
-    members_server::{Members, MembersServer},
-    meta_server::MetaServer,
-    raft_server::RaftServer,
-    state_server::StateServer,
-    steer_server::SteerServer,
+use millet_core::{error::beginning, limits};
+use millet_proto::{
+    WireError,
+    wire::{
+        bootstrap_server::BootstrapServer,
+        member_steps_server::MemberStepsServer,
+        members_server::{Members, MembersServer},
+        meta_server::MetaServer,
+        raft_server::RaftServer,
+        state_server::StateServer,
+        steer_server::SteerServer,
+    },
 };
 #[cfg(test)]
 pub(crate) use steer::not_steered;
@@ -33,13 +36,20 @@ use tonic::{Status, metadata::MetadataValue, service::Routes};
 use crate::{
     headers::{LEADER_HEADER, NOT_DONE_HEADER},
     member::{Member, Running, Shared},
-    raft::{MESSAGE_BYTES, ProposeError, somebody_else},
+    raft::{Group, MESSAGE_BYTES, ProposeError, somebody_else},
 };
 
 /// The tonic services of a member; all of them on one port.
 #[derive(Clone)]
 pub struct Services {
     pub(crate) shared: Arc<Shared>,
+}
+
+impl Member {
+    /// The tonic services to serve.
+    pub fn services(&self) -> Services {
+        Services { shared: Arc::clone(&self.shared) }
+    }
 }
 
 impl Services {
@@ -106,9 +116,26 @@ pub(crate) fn running(shared: &Shared, cluster: &str) -> Result<Arc<Running>, St
     Err(somebody_else(text))
 }
 
-impl Member {
-    /// The tonic services to serve.
-    pub fn services(&self) -> Services {
-        Services { shared: Arc::clone(&self.shared) }
+/// Refuses a request that cannot be read.
+fn bad(e: WireError) -> Status {
+    Status::invalid_argument(e.to_string())
+}
+
+/// Refuses a batch of too many operations.
+fn check_batch(ops: usize) -> Result<(), Status> {
+    if ops > limits::BATCH_OPS {
+        let text = format!("{ops} operations in one batch, at most {} are taken", limits::BATCH_OPS);
+        return Err(Status::invalid_argument(text));
+    }
+    Ok(())
+}
+
+/// Waits for the group's read index. A read changes nothing: whatever went wrong, nothing was done.
+async fn confirm_read(group: &Group, limit: Duration) -> Result<(), Status> {
+    match tokio::time::timeout(limit, group.read_index()).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(ProposeError::Unknown(why))) => Err(not_done(why, None)),
+        Ok(Err(e @ ProposeError::NotLeader(_))) => Err(refused(e)),
+        Err(_) => Err(not_done("no quorum answered in time", None)),
     }
 }

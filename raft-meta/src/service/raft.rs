@@ -118,21 +118,14 @@ async fn appends(
     // A message with another envelope, a broken link, or another start that speaks for the sender ends the stream.
     let (same, book) = (envelope.clone(), book.clone());
     let rest = input
-        .map_while(move |m| m.ok())
+        .take_while(|m| std::future::ready(m.is_ok()))
+        .filter_map(|m| std::future::ready(m.ok()))
         .inspect(move |m| book.heard(&m.places))
         .map(Envelope::split)
         .take_while(move |(e, _)| std::future::ready(*e == same && e.is_heard(&speakers)));
     let payloads = stream::iter([first]).chain(rest.map(|(_, payload)| payload));
     port.append(payloads.boxed()).map(move |answer| answer.map(|payload| envelope.answer(payload))).boxed()
 }
-
-trait MapWhile: StreamExt + Sized {
-    /// Items while `f` gives some.
-    fn map_while<T>(self, f: impl FnMut(Self::Item) -> Option<T>) -> impl futures::Stream<Item = T> {
-        self.map(f).take_while(|item| std::future::ready(item.is_some())).filter_map(std::future::ready)
-    }
-}
-impl<S: StreamExt> MapWhile for S {}
 
 #[tonic::async_trait]
 impl Raft for Service {

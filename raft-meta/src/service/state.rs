@@ -3,21 +3,21 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{limits, store::StoreError};
+use millet_core::store::StoreError;
 use millet_proto::{
-    WireError,
     state::{Done, Op, result_to_wire},
     wire::{self, state_client::StateClient, state_server::State},
 };
 use tonic::{Request, Response, Status};
 
 use super::{
+    bad, check_batch, confirm_read,
     forward::{Way, pass_on, way},
     not_done, refused, running,
 };
 use crate::{
     member::{IN_FLIGHT, Running, Shared},
-    raft::{MESSAGE_BYTES, ProposeError},
+    raft::MESSAGE_BYTES,
     state::{StateCommand, StateReply, StateResult},
 };
 
@@ -57,11 +57,7 @@ async fn write(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Stat
 
 /// Nothing was done, whatever goes wrong: these only read.
 async fn read(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
-    let index = tokio::time::timeout(COMMIT, running.state.read_index()).await;
-    index.map_err(|_| not_done("no quorum answered in time", None))?.map_err(|e| match e {
-        ProposeError::Unknown(why) => not_done(why, None),
-        e @ ProposeError::NotLeader(_) => refused(e),
-    })?;
+    confirm_read(&running.state, COMMIT).await?;
     let reader = running.reader.clone();
     let load = move || {
         let one = |op: Op| match op {
@@ -76,14 +72,7 @@ async fn read(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Statu
 }
 
 async fn batch(running: &Running, ops: Vec<wire::StateOp>) -> Result<wire::StateBatchResponse, Status> {
-    if ops.len() > limits::BATCH_OPS {
-        return Err(Status::invalid_argument(format!(
-            "{} operations in one batch, at most {} are taken",
-            ops.len(),
-            limits::BATCH_OPS
-        )));
-    }
-    let bad = |e: WireError| Status::invalid_argument(e.to_string());
+    check_batch(ops.len())?;
     let ops = ops.into_iter().map(Op::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
     let reads = ops.iter().all(|op| matches!(op, Op::Load { .. }));
     let results = if reads { read(running, ops).await? } else { write(running, ops).await? };

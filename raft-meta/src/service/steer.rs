@@ -8,10 +8,7 @@ use millet_proto::wire::{self, steer_client::SteerClient, steer_server::Steer};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
-use super::{
-    forward::{Way, pass_on, way},
-    not_done, refused, running,
-};
+use super::{forward::at_leader, not_done, refused};
 use crate::{
     leader::Steering,
     machine::{Decision, Labelling, ShardSet},
@@ -112,74 +109,39 @@ impl Steer for Service {
         &self,
         request: Request<wire::EvictSessionRequest>,
     ) -> Result<Response<wire::EvictedSession>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => evict(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::EvictSessionRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| SteerClient::new(channel).evict(m).await).await
-            }
-        }
+        let there = |leader, m| async move { SteerClient::new(leader).evict(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), evict, there).await
     }
 
     async fn shard(
         &self,
         request: Request<wire::SteerShardRequest>,
     ) -> Result<Response<wire::SteeredShard>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => shard(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::SteerShardRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| SteerClient::new(channel).shard(m).await).await
-            }
-        }
+        let there = |leader, m| async move { SteerClient::new(leader).shard(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), shard, there).await
     }
 
     async fn pin(
         &self,
         request: Request<wire::SteerPinRequest>,
     ) -> Result<Response<wire::SteeredPin>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => pin(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::SteerPinRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| SteerClient::new(channel).pin(m).await).await
-            }
-        }
+        let there = |leader, m| async move { SteerClient::new(leader).pin(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), pin, there).await
     }
 
     async fn label(
         &self,
         request: Request<wire::SteerLabelRequest>,
     ) -> Result<Response<wire::SteeredLabel>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => label(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::SteerLabelRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| SteerClient::new(channel).label(m).await).await
-            }
-        }
+        let there = |leader, m| async move { SteerClient::new(leader).label(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), label, there).await
     }
 
     async fn rebalance(
         &self,
         request: Request<wire::SteerRebalanceRequest>,
     ) -> Result<Response<wire::SteeredRebalance>, Status> {
-        let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        match way(&running, &running.leadership(), message.forwarded)? {
-            Way::Here => rebalance(&running, message).await.map(Response::new),
-            Way::There(addr, channel) => {
-                let message = wire::SteerRebalanceRequest { forwarded: true, ..message };
-                pass_on(&addr, message, async |m| SteerClient::new(channel).rebalance(m).await).await
-            }
-        }
+        let there = |leader, m| async move { SteerClient::new(leader).rebalance(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), rebalance, there).await
     }
 }

@@ -1,8 +1,9 @@
 //! What a Raft group replicates: a deterministic machine that the adapter in `raft/` drives.
 
-use std::io;
+use std::{fmt, io};
 
 use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Visitor};
 
 /// The adapter's bookkeeping, kept by the machine beside its own data so that both move together.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,4 +54,42 @@ pub trait SnapshotSource: Send + 'static {
     /// Writes the content; `restore` reads the same bytes back. [`io::ErrorKind::ResourceBusy`]: the machine
     /// has changed too much meanwhile, another picture has to be taken; nothing is wrong with the disk.
     fn write_to(&mut self, to: &mut dyn io::Write) -> io::Result<()>;
+}
+
+/// Opaque bytes: a command, a reply or a stored value. Serialized in one piece; serde would take them one by one.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Blob(pub Bytes);
+
+impl fmt::Debug for Blob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
+}
+impl fmt::Display for Blob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+impl Serialize for Blob {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_bytes(&self.0)
+    }
+}
+impl<'de> Deserialize<'de> for Blob {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct V;
+        impl Visitor<'_> for V {
+            type Value = Blob;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("bytes")
+            }
+            fn visit_bytes<E>(self, v: &[u8]) -> Result<Blob, E> {
+                Ok(Blob(Bytes::copy_from_slice(v)))
+            }
+            fn visit_byte_buf<E>(self, v: Vec<u8>) -> Result<Blob, E> {
+                Ok(Blob(v.into()))
+            }
+        }
+        from.deserialize_byte_buf(V)
+    }
 }

@@ -22,12 +22,6 @@ use super::{
     writes::writes_to_stream,
 };
 
-/// Opens tonic channels through a [`Net`].
-#[derive(Clone)]
-pub struct Dial(Arc<dyn Net>);
-
-type Connecting = BoxFuture<'static, io::Result<TokioIo<Box<dyn Stream>>>>;
-
 /// A peer that does not answer a connect within this is not there; the caller tries again.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// HTTP/2 windows: one maximal message fits a stream's, so that it never waits for a window update.
@@ -39,6 +33,12 @@ pub(crate) const HEADERS: u32 = 16 * 1024;
 /// A connection that is silent for this long is pinged; without an answer within the same time it is closed.
 pub(crate) const HTTP2_KEEPALIVE: Duration = Duration::from_secs(5);
 
+/// Opens tonic channels through a [`Net`].
+#[derive(Clone)]
+pub struct Dial(Arc<dyn Net>);
+
+type Connecting = BoxFuture<'static, io::Result<TokioIo<Box<dyn Stream>>>>;
+
 impl Dial {
     /// Dials through this network.
     pub fn new(net: Arc<dyn Net>) -> Self {
@@ -47,19 +47,20 @@ impl Dial {
 
     /// A channel that connects when first used, and again after it is lost.
     pub fn lazy(&self, addr: &str) -> Result<Channel, io::Error> {
-        Ok(endpoint(addr)?.connect_with_connector_lazy(self.connector(addr)))
+        Ok(endpoint(addr)?.connect_with_connector_lazy(self.connector(addr, None)))
     }
 
     /// As [`Dial::lazy`], to a server that is no node: gRPC's send clients away that ping more than once in five minutes.
     pub fn lazy_to_others(&self, addr: &str) -> Result<Channel, io::Error> {
-        Ok(limited(addr)?.connect_with_connector_lazy(self.connector(addr)))
+        Ok(limited(addr)?.connect_with_connector_lazy(self.connector(addr, None)))
     }
 
     /// A channel that is connected now; fails if nobody listens.
     ///
     /// Cancel safety: dropping the future gives the attempt up.
     pub async fn connect(&self, addr: &str) -> Result<Channel, io::Error> {
-        self.connected(addr, endpoint(addr)?).await
+        let channel = endpoint(addr)?.connect_with_connector(self.connector(addr, None)).await;
+        channel.map_err(|e| io::Error::new(io::ErrorKind::ConnectionRefused, reason(&e)))
     }
 
     /// A connection without gRPC on it, in both its directions.
@@ -69,20 +70,12 @@ impl Dial {
         Ok(halves(tokio::time::timeout(CONNECT_LIMIT, self.0.connect(addr)).await??))
     }
 
-    async fn connected(&self, addr: &str, endpoint: Endpoint) -> Result<Channel, io::Error> {
-        let channel = endpoint.connect_with_connector(self.connector(addr)).await;
-        channel.map_err(|e| io::Error::new(io::ErrorKind::ConnectionRefused, reason(&e)))
-    }
-
     /// The same as `raft-meta` asks for it: an address that is none gives a channel that fails.
     pub fn or_failing(self) -> millet_raft_meta::Dial {
         let book = self.0.book();
         let connect = move |addr: &str, place: Option<SocketAddr>| {
-            let endpoint = endpoint(addr);
-            let channel = endpoint.map(|endpoint| match place {
-                None => endpoint.connect_with_connector_lazy(self.connector(addr)),
-                Some(place) => endpoint.connect_with_connector_lazy(self.connector_to(addr, place)),
-            });
+            let channel = endpoint(addr)
+                .map(|endpoint| endpoint.connect_with_connector_lazy(self.connector(addr, place)));
             channel.unwrap_or_else(|e| {
                 let (kind, why) = (e.kind(), e.to_string());
                 let fail = tower::service_fn(move |_: Uri| {
@@ -95,9 +88,11 @@ impl Dial {
         millet_raft_meta::Dial::with_book(connect, book)
     }
 
+    /// Connects to `place` and nowhere else; without one, to wherever `addr` leads, until it moves.
     fn connector(
         &self,
         addr: &str,
+        place: Option<SocketAddr>,
     ) -> impl tower::Service<Uri, Response = TokioIo<Box<dyn Stream>>, Error = io::Error, Future = Connecting>
     + Send
     + 'static {
@@ -105,25 +100,13 @@ impl Dial {
         tower::service_fn(move |_: Uri| {
             let (net, addr) = (net.clone(), addr.clone());
             Box::pin(async move {
+                if let Some(place) = place {
+                    return net.connect_to(&addr, place).await.map(TokioIo::new);
+                }
                 let moves = net.book().moves(&addr);
                 let stream = net.connect(&addr).await?;
                 Ok(TokioIo::new(Box::new(UntilMoved::new(stream, addr, moves)) as Box<dyn Stream>))
             }) as Connecting
-        })
-    }
-
-    /// Connects to this place and no other.
-    fn connector_to(
-        &self,
-        addr: &str,
-        place: SocketAddr,
-    ) -> impl tower::Service<Uri, Response = TokioIo<Box<dyn Stream>>, Error = io::Error, Future = Connecting>
-    + Send
-    + 'static {
-        let (net, addr) = (self.0.clone(), addr.to_owned());
-        tower::service_fn(move |_: Uri| {
-            let (net, addr) = (net.clone(), addr.clone());
-            Box::pin(async move { net.connect_to(&addr, place).await.map(TokioIo::new) }) as Connecting
         })
     }
 }

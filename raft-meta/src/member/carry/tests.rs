@@ -11,7 +11,7 @@ use tonic::{
 };
 
 use super::*;
-use crate::{EngineKind, Member, MemberOptions, machine::Secret, member::META, raft::NodeLook};
+use crate::{EngineKind, Member, MemberOptions, machine::Secret, member::META};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -170,7 +170,7 @@ async fn r34_a_voter_counts_only_if_it_answers_as_itself() {
             .serve_with_incoming(TcpIncoming::from(listener)),
     );
     running.inspect(&addr, LIMIT).await.expect("it answers");
-    let heard = |id, addr: &str| NodeLook {
+    let heard = |id, addr: &str| millet_proto::wire::GroupNode {
         id,
         addr: addr.to_owned(),
         voter: true,

@@ -33,6 +33,7 @@ impl Chosen {
         }
         Self { ring: last.clone(), sessions }
     }
+
     pub(super) fn is(&self, session: SessionId) -> bool {
         self.sessions.values().any(|s| *s == session)
     }

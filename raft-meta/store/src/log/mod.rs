@@ -16,8 +16,12 @@ use std::{io, ops::Range};
 use bytes::Bytes;
 
 pub(crate) use self::segment::has_segments;
-pub use self::{error::LogError, recover::TornTail, wal::Wal};
-pub use options::{OnFatal, SyncTimes, WalOptions};
+pub use self::{
+    error::LogError,
+    options::{OnFatal, SyncTimes, WalOptions},
+    recover::TornTail,
+    wal::Wal,
+};
 
 /// A Raft group on this member: 0 `meta`, 1 `state`; more when leases and state are split.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

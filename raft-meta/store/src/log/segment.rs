@@ -1,5 +1,5 @@
-//! Segment files: their names, and how a new one comes to be. A segment appears under its name only when
-//! its header and first batch are durable, so that an unreadable header is always damage.
+//! Segment files: their names, how one is created, how a record is read. A segment appears under its name only
+//! when its header and first batch are durable, so that an unreadable header is always damage.
 
 use std::{
     io,

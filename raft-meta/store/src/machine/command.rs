@@ -312,7 +312,8 @@ pub enum MemberStep {
         /// The id of the change.
         id: u64,
     },
-    /// All groups have it. Written below [`OUTCOMES_LEVEL`], where [`MemberStep::Ended`] says more.
+    /// All groups have it. Written below [`OUTCOMES_LEVEL`](super::OUTCOMES_LEVEL), where
+    /// [`MemberStep::Ended`] says more.
     End {
         /// The id of the change.
         id: u64,

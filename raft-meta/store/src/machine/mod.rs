@@ -5,7 +5,7 @@
 //! `command`, `reply`: what goes in and comes out. `apply` and its kin (`batch`, `decide`): the rules.
 //! `lease`, `session`, `shard`, `worker`, `members`, `pins`, `labels`: rows. `recover`: what a cluster keeps when it does not
 //! start from a quorum. `recent`: what watchers ask for. `snapshot`: bytes.
-//! `group`: the wrapper that the Raft adapter drives.
+//! `levels`: feature levels. The Raft adapter drives the machine through [`crate::meta_group`].
 
 mod apply;
 mod batch;

@@ -7,7 +7,9 @@ use millet_core::{
     store::{StoreError, Stored, Token, Version},
 };
 use millet_proto::state::{Done, Op};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize, de};
+
+use crate::group::Blob;
 
 /// Version of both encodings.
 const VERSION: u8 = 1;
@@ -91,32 +93,6 @@ fn decode<T: de::DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T
             Err(Unreadable { what, why: format!("version {version}, this release reads {VERSION}") })
         }
         None => Err(Unreadable { what, why: "no bytes".into() }),
-    }
-}
-
-/// Bytes in one piece; serde would take them one by one.
-#[derive(Clone)]
-struct Blob(Bytes);
-
-impl Serialize for Blob {
-    fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-        s.serialize_bytes(&self.0)
-    }
-}
-
-impl<'de> Deserialize<'de> for Blob {
-    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        struct Visit;
-        impl de::Visitor<'_> for Visit {
-            type Value = Blob;
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("bytes")
-            }
-            fn visit_bytes<E: de::Error>(self, b: &[u8]) -> Result<Blob, E> {
-                Ok(Blob(Bytes::copy_from_slice(b)))
-            }
-        }
-        d.deserialize_bytes(Visit)
     }
 }
 

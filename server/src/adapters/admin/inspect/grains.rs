@@ -11,6 +11,7 @@ use millet_runtime::{GrainFilter, GrainOrder, GrainReport, GrainRow};
 use prost::Message;
 use tonic::Status;
 
+use super::millis;
 use crate::adapters::admin::Admin;
 
 /// Rows of one page, whatever is asked for: with the longest keys they fit into one message.
@@ -136,8 +137,4 @@ fn state(row: &GrainRow) -> GrainState {
 
 pub(in crate::adapters::admin) fn name_of(grain: &GrainId) -> GrainName {
     GrainName { r#type: grain.ty.to_string(), key: grain.key.to_string() }
-}
-
-fn millis(d: Duration) -> u64 {
-    u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
 }

@@ -86,3 +86,8 @@ impl Inspect for Service {
         leases::pins(&self.0).map(tonic::Response::new)
     }
 }
+
+/// Whole milliseconds, rounded down.
+fn millis(d: std::time::Duration) -> u64 {
+    u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
+}

@@ -11,11 +11,12 @@ use millet_raft_meta::MemberSummary;
 use millet_runtime::RuntimeStats;
 use tonic::Status;
 
+use super::millis;
 use crate::{adapters::admin::Admin, node::waits_for, security::Expiry, world::os};
 
 pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<InspectNodeResponse, Status> {
     // Looks at every lease: not for every screen.
-    let standing = if request.figures { standing(admin).await } else { None };
+    let summary = if request.figures { summary(admin).await } else { None };
     let (directory, runtime) = (admin.directory()?, admin.runtime()?);
     let (now, view, stats) = (admin.world.clock.boottime(), directory.view(), runtime.stats());
     let session = directory.session();
@@ -48,7 +49,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
         types: types.collect(),
         revision: view.revision().0,
         figures: if request.figures { figures(&stats) } else { HashMap::new() },
-        hash: standing.map(|s| StateHash {
+        hash: summary.map(|s| StateHash {
             member: member.unwrap_or_default(),
             answers: true,
             revision: s.revision.0,
@@ -60,7 +61,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
 
 /// Hashes the state of this node's member on a thread of its own, one at a time: a million leases take a tenth of a
 /// second, and those who serve the network have votes and keepalives to answer.
-async fn standing(admin: &Admin) -> Option<MemberSummary> {
+async fn summary(admin: &Admin) -> Option<MemberSummary> {
     let member = admin.member.clone()?;
     let turn = admin.hashes.clone().acquire_owned().await.ok()?;
     let (tell, told) = tokio::sync::oneshot::channel();
@@ -78,10 +79,6 @@ pub(in crate::adapters::admin) fn ownership(ownership: Ownership) -> (&'static s
         Ownership::Leased => ("leased", 0),
         Ownership::Sharded { shards } => ("sharded", shards),
     }
-}
-
-fn millis(d: std::time::Duration) -> u64 {
-    u64::try_from(d.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "figures for people")]
