@@ -1,4 +1,4 @@
-//! What users may set of a client.
+//! The settings of a client.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ pub struct Options {
     /// The certificates (PEM) of the authorities that sign the nodes' ones. With it connections speak TLS,
     /// without it plaintext. Default none.
     pub authority: Option<Vec<u8>>,
-    /// Shown with every call; in plaintext on this machine only. Default none; [`Client::set_token`] replaces it.
+    /// Shown with every call; in plaintext on this machine only. Default none;
+    /// [`Client::set_token`](crate::Client::set_token) replaces it.
     pub token: Option<Secret>,
 }
 

@@ -11,7 +11,7 @@ use crate::{
     limits,
 };
 
-/// Names that are kept for good: few, since they stand in the program's text.
+/// Names that are never freed: few, since they come from the program's text.
 static KNOWN: RwLock<BTreeMap<&'static str, &'static Named>> = RwLock::new(BTreeMap::new());
 
 impl Named {

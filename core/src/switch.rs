@@ -1,4 +1,4 @@
-//! The rules that the proof can switch off. `control` says how, and exports them.
+//! The rules that the proof can switch off. [`crate::control`] explains the switch and exports them.
 
 /// A rule that can be switched off; named as in docs/guarantees.md where it has a number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

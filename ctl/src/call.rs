@@ -14,7 +14,8 @@ use crate::{
     explain::problem,
     input::{json, name, shown},
     output::Answer,
-    session::{AUTHORITY, Session},
+    place::AUTHORITY,
+    session::Session,
     text::{clean, parse_span},
 };
 

@@ -13,8 +13,9 @@ use serde_json::json;
 
 use crate::{
     exit::{Exit, Trouble},
+    input::address,
     output::{Answer, Grid, col},
-    session::{Session, address},
+    session::Session,
     status,
     text::time,
     version,

@@ -1,5 +1,5 @@
-//! How a command ends: exit codes, and errors of three lines (or one JSON object) that name the endpoint and
-//! the next step. What a failed grain call means is in `explain`.
+//! How a command ends: exit codes, and errors that name the endpoint and the next step.
+//! `output` prints them. What a failed grain call means is in `explain`.
 
 use std::process::ExitCode;
 

@@ -45,12 +45,12 @@ pub fn name(text: &str) -> Result<GrainName, String> {
     }
 }
 
-/// As it is written.
+/// A grain's name as `TYPE/KEY`.
 pub fn shown(name: Option<&GrainName>) -> String {
     name.map(|n| format!("{}/{}", n.r#type, n.key)).unwrap_or_default()
 }
 
-/// JSON of at most so many bytes, from where it is.
+/// JSON from the argument itself, from `@FILE`, or from standard input (`-`); the last two are limited to `most` bytes.
 pub fn json(args: &str, most: usize) -> Result<Cow<'_, str>, Trouble> {
     let (read, from) = match args.strip_prefix('@') {
         Some(path) => (read(Path::new(path), most), path),

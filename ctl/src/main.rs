@@ -1,5 +1,6 @@
 //! `milletctl`: sees and steers a cluster from the command line. Here: from arguments to an exit code. The tree
 //! of commands is in `cli`, each noun in its own file, what answers look like in `output`, errors in `exit`.
+//! `global` has the flags of every command, `input` reads arguments.
 //! Knows the cluster only through `millet-client` and the wire contracts.
 
 mod audit;

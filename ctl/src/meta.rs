@@ -22,8 +22,9 @@ use tonic::{Code, Response, Status};
 
 use crate::{
     exit::{Exit, Trouble},
+    input::address,
     output::{Answer, Column, col, tell},
-    session::{Link, Session, address},
+    session::{Link, Session},
     text::{clean, millis, parse_span, yes},
     write::{Once, Sure, again, planned},
 };

@@ -1,5 +1,5 @@
 //! Output forms: one answer as table, JSON, lines of JSON, YAML or names. Verbs build an [`Answer`]; nothing
-//! else decides what standard output looks like.
+//! else decides what standard output looks like. Errors are printed here too: three lines, or one JSON object.
 
 use std::{
     borrow::Cow,

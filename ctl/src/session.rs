@@ -23,7 +23,7 @@ use crate::{
     global::Global,
     input,
     output::Form,
-    place::{Place, Places},
+    place::{AUTHORITY, Place, Places},
 };
 
 /// A node that takes longer to be connected to is passed over.
@@ -32,8 +32,6 @@ const CONNECT: Duration = Duration::from_secs(3);
 pub const READ: Duration = Duration::from_secs(10);
 /// A list of 10,000 grains takes 3 MB; the state of one grain may be 8.
 const ANSWER_BYTES: usize = 32 * 1024 * 1024;
-
-pub use crate::{input::address, place::AUTHORITY};
 
 /// Where to ask, and how to answer.
 pub struct Session {

@@ -16,12 +16,12 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use millet_core::{
-    BootTime, Clock, GrainType, NodeId, Revision, SessionId, SessionLease, limits,
+    BootTime, Clock, GrainId, GrainType, Grant, NodeId, Revision, SessionId, SessionLease, limits,
+    map::HashMap,
     model::TypeDecl,
     store::StateStore,
     world::{Entropy, Spawner},
 };
-use millet_core::{GrainId, Grant, map::HashMap};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -110,6 +110,18 @@ pub struct Directory {
     /// Sessions whose end somebody waits for. Dropping a sender tells them.
     awaited: Mutex<BTreeMap<SessionId, watch::Sender<()>>>,
     stopped: watch::Sender<bool>,
+}
+
+/// To whom a lease goes, and who hears what became of it.
+pub(crate) type Receiver = (SessionId, oneshot::Sender<HandedTo>);
+
+/// A lease on its way back to the metadata store.
+pub(crate) struct HandBack {
+    pub(crate) grain: GrainId,
+    pub(crate) session: SessionId,
+    pub(crate) grant: Grant,
+    /// Who is to get the lease; `None` if it is only released.
+    pub(crate) to: Option<Receiver>,
 }
 
 impl Directory {
@@ -422,16 +434,4 @@ impl Directory {
     pub(crate) fn revision(&self) -> Revision {
         self.view.load().revision()
     }
-}
-
-/// To whom a lease goes, and who hears what became of it.
-pub(crate) type Receiver = (SessionId, oneshot::Sender<HandedTo>);
-
-/// A lease on its way back to the metadata store.
-pub(crate) struct HandBack {
-    pub(crate) grain: GrainId,
-    pub(crate) session: SessionId,
-    pub(crate) grant: Grant,
-    /// Who is to get the lease; `None` if it is only released.
-    pub(crate) to: Option<Receiver>,
 }

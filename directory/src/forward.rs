@@ -1,4 +1,4 @@
-//! The one road: carries a call to wherever its grain is and follows it there.
+//! The call path: carries a call to wherever its grain is and follows it there.
 //!
 //! Only `Moved` and `Fenced` are resent (R13, R30): twice, then once more after asking the metadata
 //! store. What was surely not sent, because the holder can not be reached, waits for the holder or for
@@ -23,7 +23,7 @@ use crate::{
 /// A frozen node, this one or the callee's, may thaw: calls wait for one metadata failover (G3), then
 /// answer `Unavailable` (R4).
 const FROZEN_PATIENCE: Duration = Duration::from_millis(2500);
-/// The runtime ends calls at their deadline itself; this long after it the road does (G5).
+/// The runtime ends calls at their deadline itself; this long after it the call path does (G5).
 const GRACE: Duration = Duration::from_millis(500);
 
 /// Carries `envelope` to its grain; ends at the latest shortly after its deadline.

@@ -38,7 +38,7 @@ pub enum Trigger {
     Stop,
 }
 
-/// Every legal transition: (from, what happened, to).
+/// Every legal transition: (from, trigger, to).
 pub const TABLE: &[(Phase, Trigger, Phase)] = &[
     (Phase::Opening, Trigger::OpenAnswered, Phase::Opened),
     (Phase::Opened, Trigger::Renewed, Phase::Serving),
@@ -61,14 +61,14 @@ pub const TABLE: &[(Phase, Trigger, Phase)] = &[
 
 impl Phase {
     /// The next phase, if the table has one.
-    pub fn try_on(self, happening: Trigger) -> Option<Self> {
-        TABLE.iter().find(|(from, what, _)| *from == self && *what == happening).map(|(_, _, to)| *to)
+    pub fn try_on(self, trigger: Trigger) -> Option<Self> {
+        TABLE.iter().find(|(from, what, _)| *from == self && *what == trigger).map(|(_, _, to)| *to)
     }
 
     /// As [`Phase::try_on`], for the keeper, which asks only for transitions of the table.
-    pub(crate) fn on(self, happening: Trigger) -> Self {
-        let next = self.try_on(happening);
-        debug_assert!(next.is_some(), "{happening:?} in {self:?} is not in the table");
+    pub(crate) fn on(self, trigger: Trigger) -> Self {
+        let next = self.try_on(trigger);
+        debug_assert!(next.is_some(), "{trigger:?} in {self:?} is not in the table");
         next.unwrap_or(self)
     }
 }

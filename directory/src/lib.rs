@@ -1,4 +1,4 @@
-//! The one road that finds and follows owners.
+//! The call path: finds the owner of a grain, and follows it when it moves.
 //!
 //! `locate` decides where a call goes, `forward` carries it there and follows `Moved`, `keeper` keeps
 //! the node's session, `view` is the cluster as the watch stream tells it, `leases` and `shards` hold

@@ -66,7 +66,7 @@ pub trait Meta: Send + Sync + 'static {
     ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Watched, MetaError>>, MetaError>>;
 }
 
-/// The keeper's own, separate road to the metadata members: nothing else may delay it (R5, R21).
+/// The keeper's own, separate connection to the metadata members: nothing else may delay it (R5, R21).
 pub trait KeeperLink: Send + Sync + 'static {
     /// How many members can be addressed.
     fn members(&self) -> usize;

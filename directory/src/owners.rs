@@ -90,7 +90,7 @@ pub trait Owners: Send + Sync + 'static {
     }
 
     /// Carries a call to wherever the grain is, this node included, and follows `Moved` and `Fenced`
-    /// (R13, R30). The one road: the gateway and grain-to-grain calls both take it. Ends by itself, at the
+    /// (R13, R30). Calls from the gateway and from grains both take this path. Ends by itself, at the
     /// latest shortly after the envelope's deadline (G5): callers set no timer of their own. It may leave before
     /// the future is polled.
     fn call(&self, envelope: Envelope) -> BoxFuture<'static, Outcome>;

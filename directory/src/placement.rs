@@ -1,4 +1,4 @@
-//! Where a leased grain that nobody holds should live. One function, so that the road above it does not
+//! Where a leased grain that nobody holds should live. One function, so that the call path does not
 //! know how it is decided.
 
 use std::time::Duration;

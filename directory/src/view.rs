@@ -13,7 +13,7 @@ use millet_core::{
 };
 use millet_placement::Ring;
 
-/// How a session stands, as this node knows.
+/// Whether a session is alive, as far as this node knows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Liveness<'a> {
     /// The session has not ended.
@@ -63,7 +63,7 @@ impl View {
         self.sessions.values()
     }
 
-    /// How a session stands.
+    /// Whether a session is alive.
     pub fn session_state(&self, id: SessionId) -> Liveness<'_> {
         match self.sessions.get(&id) {
             Some(info) => Liveness::Alive(info),

@@ -1,4 +1,4 @@
-//! What names a connection, and how far it is.
+//! A connection's id, and its stage at the gateway.
 
 use std::fmt;
 

@@ -9,6 +9,7 @@
 //! - [`login`]: one user's session, as the grain `millet.User` keeps it.
 //! - [`stream`]: numbered messages, at their owner and in a gateway's copy.
 //! - [`hub`]: a member's place in such a copy.
+//! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
 //! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call.
 //!
 //! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.

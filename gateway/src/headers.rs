@@ -4,9 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
 
 pub(crate) const KEY: &str = "millet-key";
-
 pub(crate) const KEY_BIN: &str = "millet-key-bin";
-
 pub(crate) const REQUEST: &str = "millet-request-id";
 
 /// `json`: as the content type `application/grpc+json`, for clients whose library sets that header itself.

@@ -13,6 +13,9 @@ pub(crate) const API_PART: u64 = 8;
 /// Messages up to this size are bounded by [`API_CALLS`](crate::API_CALLS) alone.
 const SMALL_BYTES: usize = 16 * 1024;
 
+/// What a caller is told to wait when a bound is reached.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
 /// What one message takes of [`API_BYTES`], from its first bytes to the end of its call: as much as has come, so that
 /// who announces much and sends little keeps nobody out.
 pub(crate) struct Room<'a> {
@@ -41,9 +44,6 @@ impl<'a> Room<'a> {
         Ok(())
     }
 }
-
-/// What a caller is told to wait when a bound is reached.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 pub(crate) fn overloaded(what: &str) -> ErrorKind {
     ErrorKind::Overloaded { retry_after: RETRY_AFTER, what: what.to_owned() }

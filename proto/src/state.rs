@@ -151,7 +151,7 @@ impl TryFrom<wire::StateOp> for Op {
     }
 }
 
-/// A result in wire form. `Unavailable` and `Unknown` are not results of an operation but of the road
+/// A result in wire form. `Unavailable` and `Unknown` are not results of an operation but of the connection
 /// to the store: the service answers them as statuses, so they have no form here.
 pub fn result_to_wire(result: Result<Done, StoreError>) -> Option<wire::StateOpResult> {
     use state_op_result::{

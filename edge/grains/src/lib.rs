@@ -1,6 +1,6 @@
 //! The grains behind players' connections, written on the public API, and what a user's grains do with them.
 //!
-//! - `user`: `millet.User`, the session and the stream of one user. `jobs`, `hooks`: its work off the turn.
+//! - `user`: `millet.User`, the session and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
 //! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
 //! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`.

@@ -12,7 +12,7 @@ use crate::{
     Reason,
     hub::{Gap, Place},
     limits,
-    login::{Membership, Rooms, record::Admit},
+    login::{Admit, Membership, Rooms},
     protocol::{EVERYBODY, StreamName},
     stream::{Position, Tail},
     wire::{self, Data, Kind},

@@ -6,7 +6,7 @@
 //! 2. Start those of [`Session::jobs`] that do not run, and stop those that are no longer listed.
 //! 3. Report each job's end with [`Session::done`]. A job that is still listed afterwards starts again.
 
-pub(crate) mod record;
+mod record;
 #[cfg(test)]
 mod tests;
 
@@ -14,14 +14,13 @@ use std::collections::VecDeque;
 
 use millet_core::control::{Rule, off};
 
-pub use self::record::{Current, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash};
+pub use self::record::{Admit, Current, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash};
 use crate::{
     Farewell, Reason,
     connection_id::{ConnectionId, Stage},
     limits,
     stream::Position,
 };
-pub use record::Admit;
 
 /// Work that the driver does off the turn (E23).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

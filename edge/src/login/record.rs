@@ -1,4 +1,4 @@
-//! What `millet.User` stores, and which logins that allows.
+//! What `millet.User` stores, which logins that allows, and the answer to a login.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Calls made by name, from outside any grain: the gateway and tools take the same road as grains do.
+//! Calls made by name, from outside any grain: the gateway and tools take the same call path as grains do.
 
 use std::sync::Arc;
 

@@ -24,6 +24,7 @@ use millet_gateway::{Reject, Rejects, Repair, Repaired, Seats};
 use tonic::service::Routes;
 use tower::Layer as _;
 
+pub use crate::config::ports::Speaks;
 pub use connections::{serve_accepted, serve_service};
 #[cfg(feature = "cluster")]
 pub use routers::{Admin, Inner, admin_server, inner_server, serve, serve_as, serve_connections, server};
@@ -33,11 +34,13 @@ use super::{
     admin::{Guard, Guarded},
     http::{HttpLayer, WithPages},
 };
-pub use crate::config::ports::Speaks;
 use crate::{
     config::ports::{Connections, PortId},
     world::{Accepted, Listener, Net},
 };
+
+/// The one call without a time limit here: it takes as long as the snapshot is large, and its sender has a limit.
+const SNAPSHOT: &str = "/millet.v1.Raft/Snapshot";
 
 /// A port that could not be taken.
 #[derive(Debug, thiserror::Error)]
@@ -64,9 +67,6 @@ pub async fn bind(
     let local = listener.local_addr().map_err(error)?;
     Ok((listener, local))
 }
-
-/// Takes as long as the snapshot is large; its sender has a limit of its own.
-const SNAPSHOT: &str = "/millet.v1.Raft/Snapshot";
 
 /// What nodes ask each other, answered as the gRPC table says where tonic deviates from it. The API's routes bring that
 /// along.

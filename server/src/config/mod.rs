@@ -3,6 +3,8 @@
 //! Two kinds: `[cluster]` settings must be the same on every node, `[node]` and `[security]` may differ. Unknown
 //! keys are refused with file, line and the nearest key; settings that contradict each other are refused
 //! with the rule and the numbers. Units are in the names.
+//!
+//! `ports` is the table of a node's ports. `names` maps environment variables to settings.
 
 mod clients;
 mod names;
@@ -17,11 +19,12 @@ use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duratio
 
 use millet_core::limits;
 use millet_directory::SessionTiming;
-use ports::PortId;
 
-use crate::rights::Level;
 pub use parse::ConfigError;
 pub use settings::{ClusterSettings, KeyDoc, NodeSettings, SecuritySettings};
+
+use self::ports::PortId;
+use crate::rights::Level;
 
 /// A node's settings.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

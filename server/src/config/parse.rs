@@ -176,4 +176,5 @@ pub(super) struct Wrong {
     pub(super) why: String,
 }
 
-pub(crate) type Checked = Result<(), Wrong>;
+/// The result of checking a setting.
+pub(super) type Checked = Result<(), Wrong>;

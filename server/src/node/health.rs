@@ -25,6 +25,13 @@ const FROZEN_READY: Duration = Duration::from_secs(10);
 /// Between two looks.
 const LOOK: Duration = Duration::from_millis(250);
 
+/// Looks for which a node has waited for the same before the log says so: one second.
+const LASTING: u32 = 4;
+/// Between two beats of the pulse.
+const PULSE: Duration = Duration::from_millis(500);
+/// After so long without a pulse a process is not alive: what the keeper's watchdog takes for a hang, too (R26).
+const STANDS_STILL: Duration = limits::WATCHDOG;
+
 /// What a node waits for, in words for people; `None`: it is ready.
 pub fn waits_for(directory: &Directory, member: Option<&Member>) -> Option<String> {
     // Without its member it would have no session either: the deeper reason.
@@ -95,9 +102,6 @@ struct Log {
     looks: u32,
 }
 
-/// Looks for which a node has waited for the same before the log says so: one second.
-const LASTING: u32 = 4;
-
 impl Log {
     fn note(&mut self, waits: &str, ready: bool) {
         if waits != self.waits {
@@ -164,11 +168,6 @@ impl Signs {
         (last > Duration::ZERO && still >= STANDS_STILL).then_some(still)
     }
 }
-
-/// Between two beats of the pulse.
-const PULSE: Duration = Duration::from_millis(500);
-/// After so long without a pulse a process is not alive: what the keeper's watchdog takes for a hang, too (R26).
-const STANDS_STILL: Duration = limits::WATCHDOG;
 
 /// Beats on the grains' threads as long as somebody may ask.
 pub(super) async fn pulse(signs: Weak<Signs>, clock: Arc<dyn Clock>) {

@@ -57,6 +57,11 @@ use absent::Outside;
 use outside::Outside;
 use stores::{Member, Stores};
 
+/// Between two looks whether the node is ready.
+const READY_LOOK: Duration = Duration::from_millis(2);
+/// How often waiting is logged.
+const READY_SAY: Duration = Duration::from_secs(5);
+
 /// Where a node listens; for clients, see [`Node::client_address`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Addresses {
@@ -201,11 +206,6 @@ impl Node {
         }
     }
 }
-
-/// Between two looks whether the node is ready.
-const READY_LOOK: Duration = Duration::from_millis(2);
-/// How often waiting is logged.
-const READY_SAY: Duration = Duration::from_secs(5);
 
 impl Drop for Node {
     fn drop(&mut self) {

@@ -66,7 +66,7 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    pub(crate) fn build(
+    pub(super) fn build(
         world: &World,
         config: &Config,
         security: &Security,
@@ -123,7 +123,7 @@ impl Parts {
     }
 
     /// What readiness depends on.
-    pub(crate) fn health(&self, stores: &Stores) -> health::Organs {
+    pub(super) fn health(&self, stores: &Stores) -> health::Organs {
         health::Organs {
             directory: Arc::downgrade(&self.directory),
             member: stores.member().map(Arc::downgrade),

@@ -1,4 +1,5 @@
 //! Where a node's metadata and state live: in memory, or in the Raft members (`replicated`).
+//! `absent` stands in for `replicated` in a build without the feature `cluster`.
 
 #[cfg(not(feature = "cluster"))]
 mod absent;
@@ -21,6 +22,9 @@ pub(super) use {millet_raft_meta::Member, replicated::Replicated};
 use super::StartError;
 use crate::{adapters::local_meta::LocalMeta, config::Config, world::World};
 
+/// The cluster id of nodes in memory.
+const MEMORY: &str = "memory";
+
 /// An in-memory metadata store and state store that several nodes of one process may share.
 #[derive(Clone)]
 pub struct Memory {
@@ -38,10 +42,7 @@ impl Memory {
     }
 }
 
-/// The cluster id of nodes in memory.
-const MEMORY: &str = "memory";
-
-/// Which of the two it is.
+/// What keeps the metadata and the state.
 pub(crate) enum Backend {
     Memory(Memory),
     Replicated(Replicated),

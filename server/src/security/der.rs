@@ -1,9 +1,7 @@
 //! Keys and signatures as certificates write them (DER): what checks signatures takes only this form.
 
 const INTEGER: u8 = 0x02;
-
 pub(super) const BIT_STRING: u8 = 0x03;
-
 pub(super) const SEQUENCE: u8 = 0x30;
 
 /// An ECDSA signature as certificates have it, from the two plain numbers that tokens have (RFC 7518, section 3.4).

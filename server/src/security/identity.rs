@@ -25,6 +25,12 @@ use rustls::{
 use super::{SecurityError, reasons, validity::Validity, watched::Part};
 use crate::config::ports::{ByPort, PortId, Trust};
 
+/// Sessions of callers that are remembered, so that they connect again without a certificate's worth of arithmetic. Each
+/// takes about 1 KiB.
+const SESSIONS: usize = 1024;
+/// The last second that a certificate can name.
+const END_OF_TIME: Duration = Duration::from_secs(253_402_300_799);
+
 /// One reading of authority, certificate and key.
 pub struct Identity {
     /// For those who connect to each port.
@@ -178,10 +184,6 @@ fn private_key(part: &Part) -> Result<PrivateKeyDer<'static>, SecurityError> {
         .map_err(|_| part.refuse("holds no private key; name a PEM file with one"))
 }
 
-/// Sessions of callers that are remembered, so that they connect again without a certificate's worth of arithmetic. Each
-/// takes about 1 KiB.
-const SESSIONS: usize = 1024;
-
 /// Forgets every session: connections between nodes are checked in full, there are few. The ticket is sent all the
 /// same: it tells the dialler that its certificate was taken (`tls`, `welcomed`).
 #[derive(Debug)]
@@ -303,9 +305,6 @@ fn check(
     let name = ServerName::try_from(host).map_err(|_| format!("cannot name {host:?}, which is no host"))?;
     ParsedCertificate::try_from(own).and_then(|own| verify_server_name(&own, &name)).map_err(said)
 }
-
-/// The last second that a certificate can name.
-const END_OF_TIME: Duration = Duration::from_secs(253_402_300_799);
 
 /// From when until when nodes take this certificate. Who verifies knows it and says it only when refusing: asked at
 /// the end of time, and then whenever the refusal says, until there is none.

@@ -1,5 +1,4 @@
-//! JSON web keys (RFC 7517, 7518, 8037) and the signatures of tokens, as certificates write them (DER): what checks
-//! signatures knows that form only.
+//! JSON web keys (RFC 7517, 7518, 8037), converted to the form that certificates use (`der`).
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde::Deserialize;

@@ -164,12 +164,11 @@ fn split(file: &[u8]) -> (Vec<u8>, Vec<&[u8]>) {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{KeyPair, PublicKeyData as _};
-
     use aws_lc_rs::hmac;
+    use rcgen::{KeyPair, PublicKeyData as _};
+    use webpki::RawPublicKeyEntity;
 
     use super::*;
-    use webpki::RawPublicKeyEntity;
 
     const SECRET_TEXT: &str = "0123456789abcdef0123456789abcdef";
 

@@ -3,28 +3,24 @@
 //! - `setup`: reads the settings into a [`Security`]. `absent` stands in for all that follows in a build without TLS.
 //! - `identity`: a node's certificate, checked, as what TLS needs of it.
 //! - `shown`: which certificate a port shows.
-//! - `expiry`: warns before a certificate expires.
+//! - `validity`: when a certificate is valid. `expiry`: warns before it expires.
 //! - `dev_ca`: an authority for development, made by whoever starts first.
 //! - `tls`: a network that speaks TLS on top of another one.
 //! - `reasons`: what went wrong in a handshake, for people.
 //! - `silent`: who gives way where all places for handshakes are taken.
 //! - `tokens`, `jwt`: what callers show, and the role it gives them; `keys`, `jwk`: who signs it.
+//! - `key_kind`, `der`: how each kind of key checks a signature, and the encoding that takes.
 //! - `client_tokens`: what clients of a gateway log in with.
 //! - `watched`: files that are read again when they change.
-
-#[cfg(feature = "tls")]
-mod der;
-
-#[cfg(feature = "tls")]
-mod key_kind;
-
-#[cfg(feature = "tls")]
-mod validity;
+//!
+//! Roles and levels are in `crate::rights`, which every build of a node has.
 
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(feature = "tls")]
 mod client_tokens;
+#[cfg(feature = "tls")]
+mod der;
 #[cfg(feature = "tls")]
 mod dev_ca;
 #[cfg(feature = "tls")]
@@ -35,6 +31,8 @@ mod identity;
 mod jwk;
 #[cfg(feature = "tls")]
 mod jwt;
+#[cfg(feature = "tls")]
+mod key_kind;
 #[cfg(feature = "tls")]
 mod keys;
 #[cfg(feature = "tls")]
@@ -49,6 +47,8 @@ mod silent;
 mod tls;
 #[cfg(feature = "tls")]
 mod tokens;
+#[cfg(feature = "tls")]
+mod validity;
 #[cfg(feature = "tls")]
 mod watched;
 

@@ -50,6 +50,16 @@ const HANDSHAKE: Duration = FIRST_BYTES;
 /// How a TLS client begins.
 const TLS_RECORD: u8 = 0x16;
 
+/// How long a listener may take for a word before it is taken for one that says nothing by itself.
+const WELCOME: Duration = Duration::from_millis(250);
+/// What an HTTP/2 client shows its user: SETTINGS, then GOAWAY with INADEQUATE_SECURITY and this text.
+const SPEAKS_TLS: &[u8] = b"this port speaks TLS; connect with it";
+/// What an HTTP/1.1 client shows.
+const SPEAKS_HTTPS: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 31\r\n\r\nthis port speaks TLS; use https";
+/// How long somebody who spoke plaintext has to ask something, before the answer.
+const FIRST_REQUEST: Duration = Duration::from_millis(500);
+
 /// TLS with whatever certificate is in force when a connection is made.
 pub struct TlsNet {
     inner: Arc<dyn Net>,
@@ -84,9 +94,7 @@ impl TlsNet {
         let (shared, spawner) = (Arc::new(shared), self.spawner.clone());
         TlsListener { inner, shared, spawner, under_way: 0, most, waits: None, ended, done }
     }
-}
 
-impl TlsNet {
     /// Begins TLS with whoever was reached: it must show a certificate for the host in `addr`, wherever it is.
     async fn begin(&self, addr: &str, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
         let name = ServerName::try_from(host(addr).to_owned()).map_err(|e| {
@@ -130,9 +138,6 @@ impl Net for TlsNet {
         self.inner.resolve(addr)
     }
 }
-
-/// How long a listener may take for a word before it is taken for one that says nothing by itself.
-const WELCOME: Duration = Duration::from_millis(250);
 
 /// Waits for the other side's word. In TLS 1.3 it judges our certificate when the handshake is long done on this side;
 /// nodes send a ticket as soon as they have taken it, so that a refusal is the error of whoever connects, and not a
@@ -287,12 +292,6 @@ impl Shared {
     }
 }
 
-/// What an HTTP/2 client shows its user: SETTINGS, then GOAWAY with INADEQUATE_SECURITY and this text.
-const SPEAKS_TLS: &[u8] = b"this port speaks TLS; connect with it";
-/// What an HTTP/1.1 client shows.
-const SPEAKS_HTTPS: &[u8] =
-    b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 31\r\n\r\nthis port speaks TLS; use https";
-
 /// Tells somebody who spoke plaintext what to do instead, in their own words.
 async fn say_tls(mut stream: Listened<Box<dyn Stream>>, first: u8) -> io::Result<()> {
     const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
@@ -312,9 +311,6 @@ async fn say_tls(mut stream: Listened<Box<dyn Stream>>, first: u8) -> io::Result
     tokio::io::copy(&mut stream.take(MOST), &mut tokio::io::sink()).await?;
     Ok(())
 }
-
-/// How long somebody who spoke plaintext has to ask something, before the answer.
-const FIRST_REQUEST: Duration = Duration::from_millis(500);
 
 /// Reads until an HTTP/2 client has asked something: the rest of its preface, then frame by frame.
 async fn first_request(stream: &mut Listened<Box<dyn Stream>>) -> io::Result<()> {

@@ -1,5 +1,5 @@
-//! The system's own network behind the traits of `sockets`, and the adapter that lets tonic serve on top of it. `dial` is the one that lets
-//! it connect; `places` finds out where.
+//! The system's own network behind the traits of `sockets`, and the adapter that lets tonic serve on top of it.
+//! `dial` lets tonic connect; `places` finds out where.
 //!
 //! Both ends set `tcp_nodelay`: `serve_with_incoming` ignores tonic's own setting, and a write that waits
 //! for an acknowledgement costs 44 ms.
@@ -39,6 +39,9 @@ use super::{
 /// Connections that wait to be accepted; the system may allow fewer. When a gateway dies, all its clients come at once,
 /// and each that finds no room tries again only after a second.
 const BACKLOG: i32 = 16_384;
+
+/// After a failed accept: long enough not to spin, short enough not to be felt.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// The operating system's TCP.
 #[derive(Clone, Copy, Debug)]
@@ -94,9 +97,6 @@ pub struct Incoming {
     listener: Box<dyn Listener>,
     pause: Option<Pin<Box<tokio::time::Sleep>>>,
 }
-
-/// After a failed accept: long enough not to spin, short enough not to be felt.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 impl Incoming {
     /// The connections of this listener.

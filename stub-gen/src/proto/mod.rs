@@ -11,6 +11,7 @@
 //!
 //! A call goes through the files in this order: `sources` reads, `services` chooses and refuses, `names`
 //! settles what everything is called, `code` has it written, `packages` puts it where it is included from.
+//! `opened` keeps the text of the files, which `refusal` quotes.
 
 mod code;
 mod comments;

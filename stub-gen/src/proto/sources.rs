@@ -86,6 +86,19 @@ impl Folder {
         let lookup = IncludeFileResolver::new(path.to_owned());
         Self { path: path.to_owned(), lookup, opened: Rc::clone(opened) }
     }
+
+    fn parse(&self, name: &str, path: &Path, bytes: &[u8]) -> Result<File, protox::Error> {
+        let refused = |why: String| protox::Error::new(format!("{}{why}", path.display()));
+        let text = millet_core::text::read(bytes).map_err(|why| refused(format!(" {why}")))?;
+        if let Some((line, column)) = edition(&text) {
+            return Err(refused(format!(
+                ":{line}:{column}: editions are not supported yet; write syntax = \"proto3\"; in its place, or \
+                 \"proto2\" if the file says `required` or `group`"
+            )));
+        }
+        self.opened.borrow_mut().0.insert(name.to_owned(), (path.to_owned(), text.clone().into_owned()));
+        File::from_source(name, &text)
+    }
 }
 
 impl FileResolver for Folder {
@@ -107,21 +120,6 @@ impl FileResolver for Folder {
             }
             parsed => parsed,
         }
-    }
-}
-
-impl Folder {
-    fn parse(&self, name: &str, path: &Path, bytes: &[u8]) -> Result<File, protox::Error> {
-        let refused = |why: String| protox::Error::new(format!("{}{why}", path.display()));
-        let text = millet_core::text::read(bytes).map_err(|why| refused(format!(" {why}")))?;
-        if let Some((line, column)) = edition(&text) {
-            return Err(refused(format!(
-                ":{line}:{column}: editions are not supported yet; write syntax = \"proto3\"; in its place, or \
-                 \"proto2\" if the file says `required` or `group`"
-            )));
-        }
-        self.opened.borrow_mut().0.insert(name.to_owned(), (path.to_owned(), text.clone().into_owned()));
-        File::from_source(name, &text)
     }
 }
 

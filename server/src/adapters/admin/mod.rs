@@ -8,7 +8,8 @@
 //! - `operations`: writes that happen once, however often they are asked for; the audit log.
 //! - `cluster`, `node`, `grain`, `client`, `placement`, `members`: the services, a file each.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: what single methods of theirs do.
-//! - `meta`: asking the metadata members.
+//! - `moves`: what moving, pinning and rebalancing shards share.
+//! - `ask_members`: asking the metadata members.
 //! - `inspect`: what this node answers other nodes.
 
 mod ask_members;

@@ -1,4 +1,4 @@
-//! What moving, pinning and rebalancing shards share: the wish, and the wait for its end.
+//! What moving, pinning and rebalancing shards share: the requested move, and the wait for its end.
 
 use std::time::Duration;
 

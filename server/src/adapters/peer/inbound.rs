@@ -43,6 +43,9 @@ const BYTES: usize = 64 * 1024 * 1024;
 /// How often a frozen writer is given another look at its session.
 const TICK: Duration = Duration::from_millis(20);
 
+/// A call, a frame of its chain or an entry of its context without its texts, about.
+const CALL: usize = 128;
+
 /// One peer session that sends to us.
 pub(super) struct Inbound {
     /// Which of the peer's links it is: those of one session come after one another.
@@ -165,8 +168,6 @@ fn held(bytes: usize, call: &received::Call) -> usize {
     let parts = call.envelope.as_ref().map_or(0, |e| e.chain.frames().len() + e.context.len());
     bytes + CALL * (1 + parts)
 }
-/// A call, a frame of its chain or an entry of its context without its texts, about.
-const CALL: usize = 128;
 
 impl Reader {
     async fn control(&self, mut incoming: Frames) -> String {
