@@ -39,7 +39,7 @@ pub const ACTIVATE: Count = Count {
     run: activate,
 };
 
-/// The road of the directory.
+/// The path of the directory.
 pub const AWAY: Count = Count {
     name: "ask-away",
     work: "one ask of a grain that is not here, up to the directory, and back from it: reference, look-up in \
