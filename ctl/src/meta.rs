@@ -26,7 +26,7 @@ use crate::{
     output::{Answer, Column, col, tell},
     session::{Link, Session},
     text::{clean, millis, parse_span, yes},
-    write::{Once, Sure, again, planned},
+    write::{Confirmation, Once, again, planned},
 };
 
 /// A new member answers by then, also where names are known late.
@@ -70,7 +70,7 @@ pub enum Command {
         /// Its id.
         member: u64,
         #[command(flatten)]
-        sure: Sure,
+        confirmation: Confirmation,
         #[command(flatten)]
         once: Once,
         #[command(flatten)]
@@ -201,10 +201,10 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
                 wire::ReplaceMemberRequest { cluster, member, addr, limit_ms, operation_id, if_revision };
             write(session, once, &format!("member {member}"), Asked::Replace(ask)).await
         }
-        Command::Remove { member, sure, once, limit, since } => {
-            sure.ask(once, &format!("remove member {member} for ever"))?;
+        Command::Remove { member, confirmation, once, limit, since } => {
+            confirmation.ask(once, &format!("remove member {member} for ever"))?;
             let (limit_ms, operation_id) = (limit.ms(), once.id(session)?);
-            let (member, confirm, if_revision) = (*member, sure.confirm.clone(), since.if_revision);
+            let (member, confirm, if_revision) = (*member, confirmation.confirm.clone(), since.if_revision);
             let ask =
                 wire::RemoveMemberRequest { cluster, member, confirm, limit_ms, operation_id, if_revision };
             write(session, once, &format!("member {member}"), Asked::Remove(ask)).await

@@ -14,7 +14,7 @@ use crate::{
     session::Session,
     status::{said, state, types},
     text::{count, millis, size, some, span, yes},
-    write::{LIMIT, Sure, Write},
+    write::{Confirmation, LIMIT, Write},
 };
 
 /// Who is there.
@@ -53,7 +53,7 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
-        sure: Sure,
+        confirmation: Confirmation,
     },
 }
 
@@ -132,10 +132,11 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
             let answer = write.send(session, &id, nodes.label_node(ask)).await?;
             Ok(write.answer(&answer, answer.result.as_ref(), node))
         }
-        Command::Evict { target: Target { node, write }, sure } => {
-            let options = write.options(session, &sure.confirm)?;
+        Command::Evict { target: Target { node, write }, confirmation } => {
+            let options = write.options(session, &confirmation.confirm)?;
             let id = options.operation_id.clone();
-            sure.ask(&write.once, &format!("evict {node}: what it runs is cut off, and goes to others"))?;
+            confirmation
+                .ask(&write.once, &format!("evict {node}: what it runs is cut off, and goes to others"))?;
             let mut nodes = session.nodes().await?;
             let ask = EvictNodeRequest { node: node.clone(), options: Some(options) };
             let answer = write.send(session, &id, nodes.evict_node(ask)).await?;

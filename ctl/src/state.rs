@@ -17,7 +17,7 @@ use crate::{
     output::{Answer, Column, col},
     session::Session,
     text::clean,
-    write::{Sure, Write},
+    write::{Confirmation, Write},
 };
 
 /// What concerns stored states.
@@ -65,7 +65,7 @@ pub struct Target {
     #[command(flatten)]
     write: Write,
     #[command(flatten)]
-    sure: Sure,
+    confirmation: Confirmation,
 }
 
 const STATES: &[Column<StoredState>] = &[
@@ -95,8 +95,8 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
         Command::Set { target, value, unread } => {
             target.meant()?;
             let value = json(value, limits::STATE_BYTES)?.into_owned();
-            target.sure(&format!("Replace {} with {} bytes", target.subject(), value.len()))?;
-            let options = target.write.options(session, &target.sure.confirm)?;
+            target.confirm(&format!("Replace {} with {} bytes", target.subject(), value.len()))?;
+            let options = target.write.options(session, &target.confirmation.confirm)?;
             let id = options.operation_id.clone();
             let ask = SetStateRequest {
                 name: Some(target.grain.clone()),
@@ -113,8 +113,8 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
         }
         Command::Clear(target) => {
             target.meant()?;
-            target.sure(&format!("Clear {}", target.subject()))?;
-            let options = target.write.options(session, &target.sure.confirm)?;
+            target.confirm(&format!("Clear {}", target.subject()))?;
+            let options = target.write.options(session, &target.confirmation.confirm)?;
             let id = options.operation_id.clone();
             let ask = ClearStateRequest {
                 name: Some(target.grain.clone()),
@@ -145,8 +145,8 @@ impl Target {
         );
         Err(Trouble::usage("which version is to be replaced was not said", next))
     }
-    fn sure(&self, what: &str) -> Result<(), Trouble> {
-        self.sure.ask(&self.write.once, what)
+    fn confirm(&self, what: &str) -> Result<(), Trouble> {
+        self.confirmation.ask(&self.write.once, what)
     }
 }
 

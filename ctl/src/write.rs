@@ -62,7 +62,7 @@ pub struct Write {
 
 /// Of writes that can lose work or redundancy.
 #[derive(Args, Clone, Default)]
-pub struct Sure {
+pub struct Confirmation {
     /// Does not ask; without it, a terminal is asked.
     #[arg(long)]
     pub yes: bool,
@@ -162,7 +162,7 @@ pub fn planned(steps: &[String], subject: &str, revision: u64) -> String {
     format!("{steps}{}: nothing was done (dry run at revision {revision})\n", clean(subject))
 }
 
-impl Sure {
+impl Confirmation {
     /// Asks on a terminal. A script has said what it wants.
     pub fn ask(&self, once: &Once, what: &str) -> Result<(), Trouble> {
         if self.yes || once.dry_run || !io::stdin().is_terminal() {

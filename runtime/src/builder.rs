@@ -24,7 +24,7 @@ use crate::{
     metrics::stats::Counters,
     runtime::Hosts,
     stripe::STRIPES,
-    time::timers::Timers,
+    time::driver::Timers,
 };
 
 /// The clock, spawner and randomness that a runtime uses.

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use crate::{
     metrics::stats::Counters,
     stripe::{Apart, STRIPES, stripe},
-    time::timers::Timers,
+    time::driver::Timers,
 };
 
 pub(crate) struct Deps {

@@ -17,8 +17,8 @@ use crate::{
     calling::message::FirstPoll,
     tasks::RunGroup,
     time::{
+        driver::{Timed, What},
         slab::SlabKey,
-        timers::{Timed, What},
     },
 };
 

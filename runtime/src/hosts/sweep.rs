@@ -10,7 +10,7 @@ use crate::{
     activation::{catalog::PARTS, cold::System, host::Host},
     calling::message::FirstPoll,
     tasks::RunGroup,
-    time::timers::{Timed, What},
+    time::driver::{Timed, What},
 };
 
 /// Activations a sweep ends per part and tick; the rest waits for the next round.

@@ -1,5 +1,5 @@
-//! The timer `wheel`, the `slab` of its entries, and the one task that drives it (`timers`). Knows nothing of grains.
+//! The timer `wheel`, the `slab` of its entries, and the one task that drives it (`driver`). Knows nothing of grains.
 
+pub(crate) mod driver;
 pub(crate) mod slab;
-pub(crate) mod timers;
 pub(crate) mod wheel;

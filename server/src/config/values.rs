@@ -40,7 +40,7 @@ pub(super) fn check(config: &Config) -> Checked {
         ("security.client_cert_file", &s.client_cert_file),
         ("security.client_key_file", &s.client_key_file),
     ] {
-        at_home(key, path)?;
+        no_tilde(key, path)?;
     }
     Ok(())
 }
@@ -62,7 +62,7 @@ fn one_of(key: &'static str, text: &str, known: &[&str]) -> Checked {
 }
 
 /// Nobody wants a folder that is called `~`; one that is there goes on being used.
-fn at_home(key: &'static str, path: &str) -> Checked {
+fn no_tilde(key: &'static str, path: &str) -> Checked {
     if !(path == "~" || path.starts_with("~/")) || world::exists(Path::new(path)) {
         return Ok(());
     }

@@ -63,7 +63,7 @@ impl Reporter {
 }
 
 /// What readiness depends on.
-pub(super) struct Organs {
+pub(super) struct Conditions {
     pub(super) directory: Weak<Directory>,
     /// If it is a metadata member.
     pub(super) member: Option<Weak<Member>>,
@@ -71,7 +71,7 @@ pub(super) struct Organs {
 
 /// Keeps the health service's answer right until the node is gone or leaves.
 pub(super) async fn report(
-    Organs { directory, member }: Organs,
+    Conditions { directory, member }: Conditions,
     clock: Arc<dyn Clock>,
     reporters: Vec<Reporter>,
     leaving: CancellationToken,

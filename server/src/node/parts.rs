@@ -123,8 +123,8 @@ impl Parts {
     }
 
     /// What readiness depends on.
-    pub(super) fn health(&self, stores: &Stores) -> health::Organs {
-        health::Organs {
+    pub(super) fn health(&self, stores: &Stores) -> health::Conditions {
+        health::Conditions {
             directory: Arc::downgrade(&self.directory),
             member: stores.member().map(Arc::downgrade),
         }

@@ -78,7 +78,7 @@ impl Replicated {
     /// Makes the cluster, if this node is a member.
     pub(crate) fn form(&self) -> BoxFuture<'_, Result<(), StartError>> {
         // Boxed, as `assemble` is: else every program that starts a node compiles this part of Raft once more.
-        Box::pin(async { found(self.member().ok_or(StartError::NoMember)?, &self.members).await })
+        Box::pin(async { found_cluster(self.member().ok_or(StartError::NoMember)?, &self.members).await })
     }
 
     /// Whether [`Replicated::join`] needs no other node.
@@ -94,7 +94,7 @@ impl Replicated {
             let cluster = match member {
                 Some(member) => {
                     if alone && member.membership().is_none() {
-                        found(&member, &members).await?;
+                        found_cluster(&member, &members).await?;
                     }
                     member.joined().await.cluster
                 }
@@ -141,7 +141,7 @@ impl Replicated {
 /// not answer yet.
 ///
 /// Cancel safety: safe to repeat.
-async fn found(member: &Member, members: &[String]) -> Result<(), StartError> {
+async fn found_cluster(member: &Member, members: &[String]) -> Result<(), StartError> {
     let mut waited = Duration::ZERO;
     loop {
         match member.init(members).await {
