@@ -100,11 +100,7 @@ impl From<Holder> for meta_op_result::Held {
 impl TryFrom<meta_op_result::Held> for Holder {
     type Error = WireError;
     fn try_from(h: meta_op_result::Held) -> Result<Self, WireError> {
-        Ok(Self {
-            session: SessionId(h.session),
-            node: NodeId(h.node),
-            grant: grant(h.grant, "Holder.grant")?,
-        })
+        Ok(Self { session: SessionId(h.session), node: NodeId(h.node), grant: grant(h.grant, "Held.grant")? })
     }
 }
 

@@ -274,7 +274,9 @@ impl Lives {
             r.looked && r.events.iter().filter(|e| !matches!(e, Event::Try(..))).count() >= more
         };
         let start = Instant::now();
-        while !answered(&running) && running.wrong.is_none() && running.hear() {
+        let mut has_more = true;
+        while has_more && !answered(&running) && running.wrong.is_none() {
+            has_more = running.hear();
             assert!(start.elapsed() < LIMIT, "a child has looked and written");
         }
         if running.wrong.is_some() || !answered(&running) {

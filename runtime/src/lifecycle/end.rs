@@ -26,7 +26,9 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
     let host = &act.host;
     let now = host.deps.clock.boottime();
     let event = if act.lease.get().is_none() { Event::Refused } else { Event::Failed };
-    if let ErrorKind::ActivateFailed { why } = &kind {
+    if let ErrorKind::ActivateFailed { why } = &kind
+        && act.lease.get().is_some()
+    {
         if act.lease_status() == LeaseStatus::Ended {
             kind = ErrorKind::Fenced;
         } else {

@@ -79,14 +79,14 @@ impl Process {
         self.out.next_line(limit)
     }
 
-    /// Its standard output and its standard error so far.
-    pub fn printed(&self) -> [String; 2] {
-        [&self.out, &self.err].map(Pipe::so_far)
+    /// Its standard output and its standard error, once both are closed.
+    pub fn output(&self) -> [String; 2] {
+        self.output_within(Duration::MAX)
     }
 
-    /// Its standard output and its standard error. Waits until both are closed.
-    pub fn output(&self) -> [String; 2] {
-        [&self.out, &self.err].map(Pipe::all)
+    /// As [`Process::output`], but of an output that is still open after `limit`, what it has by then.
+    pub fn output_within(&self, limit: Duration) -> [String; 2] {
+        [&self.out, &self.err].map(|pipe| pipe.all(limit))
     }
 
     /// How it has ended; `None` while it runs.

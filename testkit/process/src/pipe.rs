@@ -56,12 +56,9 @@ impl Pipe {
         Some(line.trim_end_matches('\n').to_owned())
     }
 
-    pub(crate) fn so_far(&self) -> String {
-        self.now().kept.clone()
-    }
-
-    pub(crate) fn all(&self) -> String {
-        self.when(Duration::MAX, |text| !text.is_open).kept.clone()
+    /// All that is kept, once the output is closed or `limit` has passed.
+    pub(crate) fn all(&self, limit: Duration) -> String {
+        self.when(limit, |text| !text.is_open).kept.clone()
     }
 }
 
@@ -85,7 +82,7 @@ mod tests {
     fn of_a_long_output_the_end_is_kept_and_the_cut_is_said() {
         let long = std::io::repeat(b'x').take(2 * MOST_BYTES as u64).chain(&b"\nlast"[..]);
         let pipe = Pipe::read(Some(long));
-        let kept = pipe.all();
+        let kept = pipe.all(Duration::MAX);
         assert!(kept.starts_with(CUT) && kept.len() < 2 * MOST_BYTES);
         assert_eq!(std::iter::from_fn(|| pipe.next_line(Duration::ZERO)).last().unwrap(), "last");
     }

@@ -93,7 +93,7 @@ impl Suite {
             .env("TMPDIR", &self.scratch);
         let mut process = Process::start(command.stdout(Stdio::null()).stderr(Stdio::piped()))?;
         let Some(ended) = process.wait(limit) else { return Ok(Ran::TooLong) };
-        let [_, said] = process.output();
+        let [_, said] = process.output_within(limit);
         Ok(if ended.success() { Ran::Passed(said) } else { Ran::Failed(said) })
     }
 }

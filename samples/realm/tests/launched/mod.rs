@@ -1,7 +1,7 @@
 //! Processes for tests of the launcher: a node with the metadata, and one under a launcher. Everything that
 //! is started here is ended here.
 
-use std::{os::fd::OwnedFd, process::Command};
+use std::{os::fd::OwnedFd, process::Command, time::Duration};
 
 use millet_testkit::{
     process::{self, piped},
@@ -89,7 +89,13 @@ impl Process {
     }
 
     fn lines(&self, with: &str) -> Vec<String> {
-        self.0.printed().concat().lines().filter(|l| l.contains(with)).map(str::to_owned).collect()
+        self.0
+            .output_within(Duration::ZERO)
+            .concat()
+            .lines()
+            .filter(|l| l.contains(with))
+            .map(str::to_owned)
+            .collect()
     }
 
     pub fn has_said(&self, what: &str) -> bool {
@@ -121,7 +127,7 @@ const FIGURES: &str = r#""line":"stats""#;
 impl Drop for Process {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("a process said:\n{}\n", self.0.printed().concat());
+            eprintln!("a process said:\n{}\n", self.0.output_within(Duration::ZERO).concat());
         }
     }
 }
