@@ -1535,7 +1535,7 @@ pub mod node_service_client {
                 .insert(GrpcMethod::new("millet.admin.v1.NodeService", "DrainNode"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Takes a drained node into service again: it opens a new session.
+        /// Takes a drained node into service again: its session may be given grains again.
         pub async fn undrain_node(
             &mut self,
             request: impl tonic::IntoRequest<super::UndrainNodeRequest>,
@@ -1650,7 +1650,7 @@ pub mod node_service_server {
             &self,
             request: tonic::Request<super::DrainNodeRequest>,
         ) -> std::result::Result<tonic::Response<Self::DrainNodeStream>, tonic::Status>;
-        /// Takes a drained node into service again: it opens a new session.
+        /// Takes a drained node into service again: its session may be given grains again.
         async fn undrain_node(
             &self,
             request: tonic::Request<super::UndrainNodeRequest>,
