@@ -87,6 +87,8 @@ pub(crate) struct Timer<G: Runnable> {
     /// `None` while its turn runs.
     pub(crate) fire: Option<G::Fire>,
     pub(crate) every: Option<Duration>,
+    /// How many more times it fires; `None`: without end.
+    pub(crate) left: Option<u32>,
     /// Its entry in the wheel.
     pub(crate) armed: Option<SlabKey>,
 }

@@ -89,7 +89,7 @@ impl<G: Runnable> Activation<G> {
             if timers.len() >= OFF_TURN {
                 return None;
             }
-            timers.insert(Timer { fire: Some(fire), every, armed: None })
+            timers.insert(Timer { fire: Some(fire), every, left: every.is_none().then_some(1), armed: None })
         };
         self.arm(id, after);
         Some(id)
@@ -114,7 +114,8 @@ impl<G: Runnable> Activation<G> {
         let timer = timers.get_mut(id)?;
         timer.armed = None;
         let (fire, every) = (timer.fire.take()?, timer.every);
-        if every.is_none() {
+        timer.left = timer.left.map(|left| left.saturating_sub(1));
+        if timer.left == Some(0) {
             timers.remove(id);
         }
         Some(DueTimer { fire, every })
@@ -175,6 +176,8 @@ impl<G: Runnable> Timed for Activation<G> {
 /// An activation without its type, as a timer handle needs it.
 pub(crate) trait HasTimers: Send + Sync {
     fn cancel_timer(&self, id: SlabKey);
+    /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
+    fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32>;
 }
 
 impl<G: Runnable> HasTimers for Activation<G> {
@@ -183,5 +186,12 @@ impl<G: Runnable> HasTimers for Activation<G> {
         if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {
             self.host.deps.timers.cancel(armed);
         }
+    }
+
+    fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32> {
+        let mut inner = self.inner.lock();
+        let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else { return Some(0) };
+        timer.left = timer.left.into_iter().chain(most).min();
+        timer.left
     }
 }

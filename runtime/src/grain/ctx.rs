@@ -18,7 +18,7 @@ use millet_core::{
     Sender, SessionId,
 };
 
-use super::create::find_resource;
+use super::{create::find_resource, timer::TimerHandle};
 use crate::{
     Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
     activation::{Activation, Lease, cold::System, flags::Flag, off_turn::HasTimers},
@@ -32,7 +32,6 @@ use crate::{
         saving::{self, Changed, encoded, save, write},
     },
     tasks::note_woken_task,
-    time::slab::SlabKey,
     unwind::{caught, caught_now},
 };
 
@@ -78,25 +77,6 @@ impl Future for Ending<'_> {
     #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         self.0.as_mut().map_or(Poll::Ready(()), |ending| ending.as_mut().poll(cx))
-    }
-}
-
-/// A timer of an activation. Dropping the handle leaves it running; it ends with the activation.
-pub struct TimerHandle(Option<(Weak<dyn HasTimers>, SlabKey)>);
-
-impl TimerHandle {
-    /// Stops the timer. A firing that is already queued does not run.
-    pub fn cancel(self) {
-        if let Some((owner, id)) = self.0
-            && let Some(owner) = owner.upgrade()
-        {
-            owner.cancel_timer(id);
-        }
-    }
-
-    /// False if the timer was refused: the activation has too many, or is ending.
-    pub fn is_set(&self) -> bool {
-        self.0.is_some()
     }
 }
 

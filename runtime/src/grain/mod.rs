@@ -1,8 +1,9 @@
-//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`), and the `exclusive` wrapper.
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`), the handle of a `timer`, and the `exclusive` wrapper.
 
 pub(crate) mod create;
 pub(crate) mod ctx;
 pub(crate) mod exclusive;
+pub(crate) mod timer;
 
 use std::future::Future;
 

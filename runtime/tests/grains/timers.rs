@@ -45,6 +45,31 @@ async fn the_handle_of_a_timer_that_has_fired_cancels_no_later_one() {
     until_async("the second has fired", async || bench.get::<A>(1).get().await == Ok(11), LONG).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_counts_down_and_ends() {
+    let bench = Bench::of::<A>();
+    let (tell, told) = mpsc::channel();
+    let setting = bench.get::<A>(1).run(move |_, ctx| {
+        let timer =
+            |by, after, every| ctx.timer(after, every, move |g, _| Box::pin(async move { g.plain += by }));
+        let often = Some(Duration::ZERO);
+        let timers = [
+            timer(1, Duration::ZERO, often).times(3).times(4),
+            timer(10, Duration::ZERO, often).times(0),
+            timer(100, Duration::ZERO, None).times(3),
+            timer(1_000, 100 * LONG, often),
+        ];
+        let sent = tell.send((timers.each_ref().map(TimerHandle::times_left), timers));
+        boxed(async move { Ok(i64::from(sent.is_ok())) })
+    });
+    assert_eq!(setting.await, Ok(1));
+    let (left, timers) = told.recv().expect("sent");
+    assert_eq!(left, [Some(3), Some(0), Some(1), None]);
+    let have_ended = async || timers[..3].iter().all(|timer| timer.times_left() == Some(0));
+    until_async("they have ended", have_ended, LONG).await;
+    assert_eq!(bench.get::<A>(1).get().await, Ok(103));
+}
+
 /// A turn that arms the timer that is due next wakes who looks after all of them, on its own thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_turn_that_arms_a_timer_and_blocks_its_thread_holds_up_no_other_timer() {

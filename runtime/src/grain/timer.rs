@@ -1,0 +1,42 @@
+//! What a grain holds of one of its timers.
+
+use std::sync::{Arc, Weak};
+
+use crate::{activation::off_turn::HasTimers, time::slab::SlabKey};
+
+/// A timer of an activation. Dropping the handle leaves it running; it ends with the activation.
+pub struct TimerHandle(pub(super) Option<(Weak<dyn HasTimers>, SlabKey)>);
+
+impl TimerHandle {
+    /// Stops the timer. A firing that is already queued does not run.
+    pub fn cancel(self) {
+        if let Some((owner, id)) = self.live() {
+            owner.cancel_timer(id);
+        }
+    }
+
+    /// Ends the timer after at most so many more firings: `ctx.timer(…).times(5)`.
+    pub fn times(self, times: u32) -> Self {
+        if let Some((owner, id)) = self.live() {
+            match times {
+                0 => owner.cancel_timer(id),
+                _ => drop(owner.times_left(id, Some(times))),
+            }
+        }
+        self
+    }
+
+    /// How many firings are still to begin: 0 in the turn of the last one. `None`: it fires until it is cancelled.
+    pub fn times_left(&self) -> Option<u32> {
+        self.live().map_or(Some(0), |(owner, id)| owner.times_left(id, None))
+    }
+
+    fn live(&self) -> Option<(Arc<dyn HasTimers>, SlabKey)> {
+        self.0.as_ref().and_then(|(owner, id)| Some((owner.upgrade()?, *id)))
+    }
+
+    /// False if the timer was refused: the activation has too many, or is ending.
+    pub fn is_set(&self) -> bool {
+        self.0.is_some()
+    }
+}
