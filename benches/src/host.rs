@@ -59,7 +59,8 @@ pub fn run(words: &[&str]) -> Result<()> {
     }
 }
 
-fn list(members: &str) -> Vec<String> {
+/// The addresses in a list with commas.
+pub fn list(members: &str) -> Vec<String> {
     members.split(',').filter(|m| !m.is_empty()).map(str::to_owned).collect()
 }
 
@@ -129,7 +130,8 @@ fn joining(dir: &Path, members: &[String]) -> NodeBuilder {
     Node::builder().config(config)
 }
 
-fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
+/// Of a node without the ports `api` and `admin`.
+pub fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
     let mut config = Config::default();
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = peer.to_owned();

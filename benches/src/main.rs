@@ -5,7 +5,7 @@
 //! `row`: what a row is; `rows`: the table, one file each; `floors`: what ours is compared with; `drive` and
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
 //! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
-//! hand. `counts`: single operations whose instructions are counted, not timed.
+//! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`: many, on real processes.
 
 mod bare;
 mod child;
@@ -17,6 +17,7 @@ mod floors;
 mod host;
 mod memory;
 mod node;
+mod reminders;
 mod replica;
 mod row;
 mod rows;
@@ -46,7 +47,8 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches sweeps
        millet-benches sweep NAME POINT [--smoke]
        millet-benches counts
-       millet-benches count NAME OPS";
+       millet-benches count NAME OPS
+       millet-benches reminders kill|idle COUNT";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -70,6 +72,13 @@ fn act(words: &[&str]) -> Result<()> {
         ["sweep", name, point, "--smoke"] => sweep(name, point, Size { smoke: true })?,
         ["counts"] => println!("{}", serde_json::to_string(COUNTS)?),
         ["count", name, ops] => count(name, ops.parse().context("OPS is a number")?)?,
+        ["reminders", "kill", count] => {
+            println!("{}", reminders::kill(count.parse().context("COUNT is a number")?)?)
+        }
+        ["reminders", "idle", count] => {
+            println!("{}", reminders::idle(count.parse().context("COUNT is a number")?)?)
+        }
+        ["child", "reminders", dir, peer, members] => reminders::node(dir, peer, members)?,
         // For the rows' own other processes.
         ["child", "floor"] => {
             drop(child::end_with_parent());

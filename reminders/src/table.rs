@@ -5,16 +5,25 @@
 
 use std::ops::Range;
 
-use millet_core::{GrainId, hash::grain_hash};
+use millet_core::{Epoch, GrainId, hash::grain_hash};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::repeat::Timing;
 
 /// Reminders on one page.
 const ROWS: usize = 32;
 /// Levels of the tree.
 const DEPTH: u32 = 14;
+/// Down to this level the grain alone decides the page, so a list of its reminders reads one path. Below, names count too.
+const BY_GRAIN: u32 = 6;
 /// The keys of the pages at the top.
 pub const ROOTS: Range<u64> = 0x10..0x20;
+/// A time that does not come.
+pub const NEVER: u64 = u64::MAX;
+/// A child with something due within this time is stored as due at once. So pages that are in use cause their parents no
+/// saves, and a restart reads them.
+const SOON_MS: u64 = 600_000;
 
 /// Names a reminder: its grain, and its name within that grain.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -26,110 +35,277 @@ pub struct Id {
 impl Id {
     /// The keys of the pages on which it may lie, from the top. Stored tables depend on this.
     pub fn path(&self) -> impl Iterator<Item = u64> + use<> {
-        let hash = xxh3_64_with_seed(self.name.as_bytes(), grain_hash(&self.grain));
+        let (grain, of_name) = (grain_hash(&self.grain), u64::MAX >> (4 * BY_GRAIN));
+        let hash = grain & !of_name | xxh3_64_with_seed(self.name.as_bytes(), grain) & of_name;
         (1..=DEPTH).map(move |level| 1 << (4 * level) | hash >> (64 - 4 * level))
+    }
+
+    fn below(&self, key: u64) -> Option<u64> {
+        self.path().find(|below| parent(*below) == Some(key))
     }
 }
 
-/// What to call, and when.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Entry {
-    pub method: String,
-    /// The call's encoded arguments, in base64.
-    pub args: String,
-    /// When it is due next, in milliseconds since 1970.
-    pub due_ms: u64,
-    pub every_ms: Option<u64>,
+/// The key of the page above.
+pub fn parent(key: u64) -> Option<u64> {
+    (key >= ROOTS.end).then_some(key >> 4)
 }
 
-/// What one page stores: its reminders, and the pages below it.
+fn level(key: u64) -> u32 {
+    key.max(1).ilog2() / 4
+}
+
+/// What a reminder calls.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Call {
+    pub method: String,
+    /// The encoded arguments, in base64.
+    pub args: String,
+}
+
+/// One reminder.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Row {
+    pub id: Id,
+    pub call: Call,
+    pub timing: Timing,
+    /// Higher each time that the reminder is set or changed (R14).
+    pub series: u64,
+    /// The activation that did so last. Earlier ones are refused (R25).
+    pub by: Epoch,
+}
+
+/// A page below.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Child {
+    pub key: u64,
+    /// Nothing in it or below it is due earlier.
+    pub wake_ms: u64,
+}
+
+/// What a grain asks for one of its reminders.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Change {
+    Set(Call, Timing),
+    Reschedule(Timing),
+    Cancel,
+}
+
+impl Change {
+    pub fn due_ms(&self) -> u64 {
+        match self {
+            Self::Set(_, timing) | Self::Reschedule(timing) => timing.due_ms,
+            Self::Cancel => NEVER,
+        }
+    }
+}
+
+/// A page's answer to a [`Change`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Changed {
+    Done,
+    NotFound,
+    /// Ask the next page of the path.
+    Below,
+    /// A later activation of the grain has set this reminder.
+    Fenced,
+}
+
+/// What one page stores.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Table {
-    pub rows: Vec<(Id, Entry)>,
-    /// The keys of the pages below that reminders were sent on to.
-    pub children: Vec<u64>,
+    pub rows: Vec<Row>,
+    pub children: Vec<Child>,
+    /// Series that this page has begun.
+    series: u64,
 }
 
 impl Table {
-    /// Sets or removes a reminder on the page `key`. False if that is up to the next page of its path.
-    pub fn change(&mut self, key: u64, id: Id, entry: Option<Entry>) -> bool {
-        let next = id.path().find(|below| below >> 4 == key);
-        let is_known = next.is_some_and(|next| self.children.contains(&next));
-        match (self.rows.iter().position(|(other, _)| *other == id), entry) {
-            (Some(at), Some(entry)) => self.rows[at].1 = entry,
-            (Some(at), None) => drop(self.rows.remove(at)),
-            (None, None) => return !is_known,
-            (None, Some(entry)) if self.children.is_empty() && self.rows.len() < ROWS => {
-                self.rows.push((id, entry))
-            }
-            (None, Some(_)) => {
-                self.children.extend(next.filter(|_| !is_known));
-                return false;
-            }
-        }
-        true
+    /// Whether the page `key` has nothing to do with this reminder but to send it on.
+    pub fn sends_on(&self, key: u64, id: &Id) -> bool {
+        self.rows.iter().all(|row| row.id != *id)
+            && id.below(key).is_some_and(|key| self.child(key).is_some())
     }
 
-    /// The call for this row was answered. A reminder that was set anew meanwhile stays as it is.
-    pub fn answered(&mut self, row: &(Id, Entry), now_ms: u64) {
-        let Some(at) = self.rows.iter().position(|other| other == row) else { return };
-        let entry = &mut self.rows[at].1;
-        match entry.every_ms.filter(|every| *every > 0) {
-            Some(every) => {
-                let periods = now_ms.saturating_sub(entry.due_ms) / every + 1;
-                entry.due_ms = entry.due_ms.saturating_add(periods.saturating_mul(every));
+    /// Carries a change out on the page `key`.
+    pub fn change(&mut self, key: u64, (id, by): (Id, Epoch), change: Change, now_ms: u64) -> Changed {
+        if self.sends_on(key, &id) {
+            return Changed::Below;
+        }
+        let at = self.rows.iter().position(|row| row.id == id);
+        let (call, timing) = match (at, change) {
+            (Some(at), _) if self.rows[at].by > by => return Changed::Fenced,
+            (Some(at), Change::Cancel) => {
+                self.rows.remove(at);
+                return Changed::Done;
             }
+            (Some(at), Change::Reschedule(timing)) => (self.rows[at].call.clone(), timing),
+            (None, Change::Cancel | Change::Reschedule(_)) => return Changed::NotFound,
+            (None, Change::Set(_, timing)) if !self.children.is_empty() || self.rows.len() >= ROWS => {
+                self.children
+                    .extend(id.below(key).map(|key| Child { key, wake_ms: early(timing.due_ms, now_ms) }));
+                return Changed::Below;
+            }
+            (_, Change::Set(call, timing)) => (call, timing),
+        };
+        // A reminder that is set anew lies on the same page or a lower one, so its series rises either way.
+        self.series += 1;
+        let series = u64::from(level(key)) << 48 | self.series;
+        self.rows.retain(|row| row.id != id);
+        self.rows.push(Row { id, call, timing, series, by });
+        Changed::Done
+    }
+
+    /// One time of a series is dealt with, and `next` comes after it. A reminder that was set anew meanwhile stays as it is.
+    pub fn advance(&mut self, series: u64, next: Option<Timing>) {
+        let Some(at) = self.rows.iter().position(|row| row.series == series) else { return };
+        match next {
+            Some(next) => self.rows[at].timing = next,
             None => drop(self.rows.remove(at)),
         }
     }
+
+    /// A grain's reminders on the page `key`, and the children that may have more.
+    pub fn of_grain(&self, key: u64, grain: GrainId) -> (Vec<Row>, Vec<u64>) {
+        let rows = self.rows.iter().filter(|row| row.id.grain == grain).cloned().collect();
+        let below = Id { grain, name: String::new() }.below(key);
+        let children = self.children.iter().map(|child| child.key);
+        (rows, children.filter(|child| level(key) >= BY_GRAIN || Some(*child) == below).collect())
+    }
+
+    pub fn child(&self, key: u64) -> Option<Child> {
+        self.children.iter().copied().find(|child| child.key == key)
+    }
+
+    /// What to store for a child that has something due at `due_ms`; `None` if it is woken in time already.
+    pub fn lowered(&self, key: u64, due_ms: u64, now_ms: u64) -> Option<Child> {
+        (self.child(key)?.wake_ms > due_ms).then(|| Child { key, wake_ms: early(due_ms, now_ms) })
+    }
+
+    /// What to store for a child that has nothing due before `next_ms`; `None` if that is not worth a save.
+    pub fn raised(&self, key: u64, next_ms: u64, now_ms: u64) -> Option<Child> {
+        (self.child(key)?.wake_ms < next_ms && next_ms > now_ms + SOON_MS)
+            .then_some(Child { key, wake_ms: next_ms })
+    }
+
+    pub fn put(&mut self, child: Child) {
+        self.children.iter_mut().filter(|old| old.key == child.key).for_each(|old| *old = child);
+    }
+}
+
+/// Half of the way to `due_ms`: most later reminders then need no save of the parent.
+fn early(due_ms: u64, now_ms: u64) -> u64 {
+    if due_ms > now_ms + SOON_MS { now_ms.midpoint(due_ms) } else { 0 }
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use std::collections::BTreeMap;
 
-    use millet_core::GrainType;
+    use millet_core::{GrainType, Grant};
 
     use super::*;
+    use crate::repeat::{Missed, Repeat};
 
-    fn row(key: u64, due_ms: u64, every_ms: Option<u64>) -> (Id, Entry) {
-        let id = Id { grain: GrainId::new(GrainType::new("Inn").unwrap(), key), name: "rent".into() };
-        (id, Entry { method: "pay".into(), args: String::new(), due_ms, every_ms })
+    pub fn id(grain: u64, name: u64) -> Id {
+        Id { grain: GrainId::new(GrainType::new("Inn").unwrap(), grain), name: name.to_string() }
+    }
+
+    pub fn set(due_ms: u64) -> Change {
+        let timing = Timing { due_ms, count: 1, repeat: Repeat::Never, missed: Missed::Once };
+        Change::Set(Call { method: "pay".into(), args: String::new() }, timing)
+    }
+
+    #[derive(Default)]
+    struct Tree(BTreeMap<u64, Table>);
+
+    impl Tree {
+        fn change(&mut self, id: &Id, activation: u32, change: &Change) -> Changed {
+            let by = Epoch::of(Grant::default(), activation);
+            let ask = |key| self.0.entry(key).or_default().change(key, (id.clone(), by), change.clone(), 0);
+            id.path().map(ask).find(|answer| *answer != Changed::Below).unwrap()
+        }
+
+        /// A grain's reminders, and how many pages were read for them.
+        fn list(&self, grain: u64) -> (Vec<Row>, usize) {
+            let (mut keys, mut rows, mut read) = (Vec::from_iter(id(grain, 0).path().next()), vec![], 0);
+            while let Some(key) = keys.pop() {
+                let (found, children) = self.0[&key].of_grain(key, id(grain, 0).grain);
+                rows.extend(found);
+                keys.extend(children);
+                read += 1;
+            }
+            (rows, read)
+        }
     }
 
     #[test]
-    fn every_reminder_lies_on_one_small_page_that_is_reached_from_the_top() {
-        let mut pages = BTreeMap::<u64, Table>::new();
-        let mut change = |(id, entry): (Id, Entry), sets: bool| {
-            let entry = sets.then_some(entry);
-            assert!(id.path().any(|key| pages.entry(key).or_default().change(
-                key,
-                id.clone(),
-                entry.clone()
-            )));
-        };
-        (0..2_000).for_each(|key| change(row(key, 1, None), true));
-        (0..1_000).for_each(|key| change(row(key, 1, None), false));
-        (1_000..2_000).for_each(|key| change(row(key, 2, None), true));
-        let (mut keys, mut found) = (ROOTS.collect::<Vec<_>>(), Vec::new());
-        while let Some(key) = keys.pop() {
-            assert!(pages[&key].rows.len() <= ROWS);
-            keys.extend(&pages[&key].children);
-            found.extend(pages[&key].rows.clone());
+    fn every_reminder_lies_on_one_small_page_and_a_list_reads_one_path() {
+        let mut tree = Tree::default();
+        for (grains, change) in [(0..2_000, set(1)), (0..1_000, Change::Cancel), (1_000..2_000, set(2))] {
+            grains.for_each(|grain| assert_eq!(tree.change(&id(grain, 0), 1, &change), Changed::Done));
         }
-        found.sort_by(|a, b| a.0.cmp(&b.0));
-        assert_eq!(found, (1_000..2_000).map(|key| row(key, 2, None)).collect::<Vec<_>>());
+        for grain in 0..2_000 {
+            let (rows, read) = tree.list(grain);
+            let due: Vec<_> = rows.iter().map(|row| row.timing.due_ms).collect();
+            assert!(due == [2][..usize::from(grain >= 1_000)] && read <= 2, "{grain}: {due:?}, {read} pages");
+        }
+        (0..3_000).for_each(|name| assert_eq!(tree.change(&id(7, name), 1, &set(3)), Changed::Done));
+        assert_eq!(tree.list(7).0.len(), 3_000);
+        assert!(tree.0.values().all(|table| table.rows.len() <= ROWS && table.children.len() <= 16));
     }
 
     #[test]
-    fn a_period_keeps_its_rhythm_and_a_reminder_set_during_its_call_stays() {
-        let mut table = Table {
-            rows: vec![row(1, 100, Some(50)), row(2, 100, None), row(3, 900, None)],
-            children: vec![],
-        };
-        for called in [row(1, 100, Some(50)), row(2, 100, None), row(3, 100, None)] {
-            table.answered(&called, 320);
+    fn r14_a_reminder_that_is_set_again_begins_a_higher_series_on_whichever_page() {
+        let (mut tree, mut last) = (Tree::default(), 0);
+        for other in 1..100 {
+            tree.change(&id(1, other), 1, &set(1));
+            tree.change(&id(1, 0), 1, &set(1));
+            let series = tree.list(1).0.iter().find(|row| row.id == id(1, 0)).unwrap().series;
+            assert!(series > std::mem::replace(&mut last, series));
+            tree.change(&id(1, 0), 1, &Change::Cancel);
         }
-        assert_eq!(table.rows, [row(1, 350, Some(50)), row(3, 900, None)]);
+    }
+
+    #[test]
+    fn r25_an_earlier_activation_changes_no_reminder_that_a_later_one_has_set() {
+        let mut tree = Tree::default();
+        tree.change(&id(1, 0), 9, &set(1));
+        for change in [Change::Cancel, set(2)] {
+            assert_eq!(tree.change(&id(1, 0), 5, &change), Changed::Fenced);
+        }
+        assert_eq!(tree.list(1).0[0].timing.due_ms, 1);
+    }
+
+    #[test]
+    fn a_reminder_that_is_set_during_its_call_stays() {
+        let mut table = Table::default();
+        table.change(0x10, (id(1, 0), Epoch::default()), set(100), 0);
+        let called = table.rows[0].series;
+        table.change(0x10, (id(1, 0), Epoch::default()), set(100), 0);
+        table.advance(called, None);
+        assert_eq!(table.rows.len(), 1);
+    }
+
+    #[test]
+    fn reminders_that_come_ever_earlier_seldom_make_the_parent_save() {
+        let mut table = Table { children: vec![Child { key: 0x100, wake_ms: NEVER }], ..Table::default() };
+        let mut saves = 0;
+        for due_ms in (0..8_760).rev().map(|hour| hour * 3_600_000) {
+            if let Some(child) = table.lowered(0x100, due_ms, 0) {
+                table.put(child);
+                saves += 1;
+            }
+            assert!(table.children[0].wake_ms <= due_ms);
+        }
+        assert!(saves < 16, "{saves}");
+    }
+
+    /// Stored tables depend on these.
+    #[test]
+    fn paths_stay_as_they_are() {
+        assert_eq!(
+            [id(1, 0), id(1, 1)].map(|id| id.path().last()),
+            [Some(0x1de_5133_6fb0_858f), Some(0x1de_5133_73a6_f49e)]
+        );
     }
 }

@@ -67,7 +67,7 @@ pub mod clients {
 /// Calls that are stored, and made when they are due.
 #[cfg(feature = "node")]
 pub mod reminders {
-    pub use millet_reminders::{RemindCtx, Reminder};
+    pub use millet_reminders::{Missed, RemindCtx, Reminded, Reminder, ReminderInfo, Schedule};
 }
 
 /// The `#[event]` attribute: what grains push to users and publish in rooms.

@@ -7,8 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use millet_core::{
-    BoxFuture, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError, Sender,
-    SessionId, limits,
+    BoxFuture, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError, RequestId,
+    Sender, SessionId, limits,
 };
 
 use super::origin::Fence;
@@ -32,6 +32,20 @@ impl Detached {
     /// Cancel safety: dropping the future abandons the reply; a turn that has started runs to its end.
     pub async fn call(
         &self,
+        to: (GrainId, MethodId),
+        args: Bytes,
+        context: Arc<Vec<(String, String)>>,
+        within: Duration,
+    ) -> Outcome {
+        self.call_as(self.deps.fresh_request(), to, args, context, within).await
+    }
+
+    /// As [`call`](Self::call), for a request that keeps its id when it is repeated (R14).
+    ///
+    /// Cancel safety: the same.
+    pub async fn call_as(
+        &self,
+        request: RequestId,
         (target, method): (GrainId, MethodId),
         args: Bytes,
         context: Arc<Vec<(String, String)>>,
@@ -46,8 +60,7 @@ impl Detached {
         if !may_leave {
             return Err(PlatformError::new(ErrorKind::Fenced).into());
         }
-        let (request, chain, sender) =
-            (self.deps.fresh_request(), Chain(None), self.from.as_ref().map(|(sender, _)| *sender));
+        let (chain, sender) = (Chain(None), self.from.as_ref().map(|(sender, _)| *sender));
         let envelope = Envelope {
             target,
             method,

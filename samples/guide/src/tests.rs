@@ -17,6 +17,7 @@ use crate::{
     board::{Board, BoardService},
     cart::{Cart, CartService, Outcome},
     exchange::{Exchange, ExchangeService, PriceFeed},
+    inn::{Inn, InnService},
 };
 
 #[tokio::test(start_paused = true)]
@@ -100,4 +101,19 @@ async fn a_client_calls_with_types_and_with_json() -> Result<(), Box<dyn std::er
 
     node.shutdown().await;
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_inn_charges_without_a_caller_and_knocks_five_times() {
+    let cluster = Cluster::start(1, |node| node.reminders().grain::<Inn>()).await.unwrap();
+    let inn = cluster.get::<InnService>(7);
+    inn.check_in(3).await.unwrap();
+    inn.knock().await.unwrap();
+    pass(Duration::from_secs(10)).await;
+
+    // On weekdays at half past seven in Berlin it knocks five times more.
+    let (names, coins, knocks) = inn.check_out().await.unwrap();
+    assert_eq!((names, coins), (vec!["rent".into(), "wake up".into()], 3));
+    assert!((5..=10).contains(&knocks));
+    assert_eq!(inn.check_out().await.unwrap().0, [""; 0]);
 }

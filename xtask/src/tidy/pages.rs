@@ -21,7 +21,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/src"),
     ("docs/testing.md", "samples/"),
-    ("docs/reminders.md", "server/tests/edge/grains.rs"),
+    ("docs/reminders.md", "samples/guide/src"),
 ];
 
 /// Checks every page.
