@@ -15,8 +15,11 @@ use tokio_util::sync::CancellationToken;
 use crate::world::World;
 
 /// A root can end while its shard stays, for example after a failed save; and the wall clock can be set. Reminders are
-/// then late by this much at most.
+/// then late by about this much.
 const WAKE_EVERY: Duration = Duration::from_secs(1);
+
+/// The wait after a root did not answer, as while a cluster starts.
+const RETRY: Duration = Duration::from_millis(100);
 
 /// Starts the task if this node hosts reminders. It runs until `end`.
 pub(super) fn start(
@@ -43,8 +46,9 @@ async fn wake_roots(directory: Arc<Directory>, runtime: Weak<Runtime>) {
         let changed = async { while own() == woken && changes.changed().await.is_ok() {} };
         // A root that fails is logged by the runtime, and is tried again with the others.
         let waking = async {
-            let all = tokio::time::timeout(WAKE_EVERY, join_all(pages.iter().map(PageRef::wake)));
-            let _late = tokio::join!(all, tokio::time::sleep(WAKE_EVERY));
+            let answers = tokio::time::timeout(WAKE_EVERY, join_all(pages.iter().map(PageRef::wake))).await;
+            let is_complete = answers.is_ok_and(|all| all.iter().all(Result::is_ok));
+            tokio::time::sleep(if is_complete { WAKE_EVERY } else { RETRY }).await;
         };
         tokio::select! {
             biased;
