@@ -44,7 +44,8 @@ impl Cron {
     }
 }
 
-#[cfg(all(test, feature = "cron"))]
+#[cfg(feature = "cron")]
+#[cfg(test)]
 mod tests {
     use super::*;
 
