@@ -247,8 +247,7 @@ mod tests {
 
     #[test]
     fn a_test_module_in_a_file_of_its_own_is_found() {
-        let found =
-            test_modules("runtime/src/activation/catalog.rs", "#[cfg(test)]\nmod checks;\nmod real;\n");
+        let found = test_modules("runtime/src/catalog.rs", "#[cfg(test)]\nmod checks;\nmod real;\n");
         assert_eq!(found, ["runtime/src/catalog/checks.rs", "runtime/src/catalog/checks/mod.rs"]);
     }
 
