@@ -100,7 +100,7 @@ impl fmt::Debug for GrainType {
 pub enum KeyKind {
     /// A 64-bit unsigned integer.
     Int,
-    /// UTF-8 text of 1 to [`limits::KEY_BYTES`] bytes without control characters. Byte for byte: see [`Key::text`].
+    /// UTF-8 text of 1 to [`crate::limits::KEY_BYTES`] bytes without control characters. Byte for byte: see [`Key::text`].
     Text,
 }
 

@@ -66,7 +66,7 @@ impl GrainOptions {
 pub enum EndReason {
     /// Nobody called it for [`GrainOptions::idle_after`].
     Idle,
-    /// It asked to ([`Ctx::deactivate_when_idle`]).
+    /// It asked to ([`crate::Ctx::deactivate_when_idle`]).
     Requested,
     /// The node is leaving.
     Drain,

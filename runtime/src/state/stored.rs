@@ -9,7 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::activation::slots::Slot;
 
-/// What can be kept in a [`Persistent`]: stored as JSON, so fields may be added and removed over time
+/// What can be kept in a [`Persistent`](crate::Persistent): stored as JSON, so fields may be added and removed over time
 /// (`#[serde(default)]`). What a build does not know of a stored value stays in it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be kept as a state",
