@@ -5,7 +5,7 @@
 //! `row`: what a row is; `rows`: the table, one file each; `floors`: what ours is compared with; `drive` and
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
 //! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
-//! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`: many, on real processes.
+//! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
 
 mod bare;
 mod child;
@@ -16,6 +16,7 @@ mod echo;
 mod floors;
 mod host;
 mod memory;
+mod moves;
 mod node;
 mod reminders;
 mod replica;
@@ -48,7 +49,8 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches sweep NAME POINT [--smoke]
        millet-benches counts
        millet-benches count NAME OPS
-       millet-benches reminders kill|idle COUNT";
+       millet-benches reminders kill|idle COUNT
+       millet-benches moves migrate GRAINS | restart ROUNDS";
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
@@ -78,6 +80,13 @@ fn act(words: &[&str]) -> Result<()> {
         ["reminders", "idle", count] => {
             println!("{}", reminders::idle(count.parse().context("COUNT is a number")?)?)
         }
+        ["moves", "migrate", grains] => {
+            println!("{}", moves::migrate(grains.parse().context("GRAINS is a number")?)?)
+        }
+        ["moves", "restart", rounds] => {
+            println!("{}", moves::restart(rounds.parse().context("ROUNDS is a number")?)?)
+        }
+        ["child", "moves", dir, peer, api, members] => moves::node(dir, peer, api, members)?,
         ["child", "reminders", dir, peer, members] => reminders::node(dir, peer, members)?,
         // For the rows' own other processes.
         ["child", "floor"] => {

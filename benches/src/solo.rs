@@ -20,7 +20,7 @@ struct Everything {
 impl Everything {
     fn claim(&self) -> Claim {
         let grant = Grant { generation: 1, index: 1 };
-        Claim { session: self.session.clone(), grant, shard: Some(ShardId(0)) }
+        Claim { session: self.session.clone(), grant, shard: Some(ShardId(0)), previous: None }
     }
 }
 

@@ -175,10 +175,26 @@ impl GrainId {
             Key::Int(_) | Key::Text(_) => None,
         }
     }
+
+    /// The address of the node that has this session.
+    pub fn of_node(session: SessionId) -> Self {
+        Self::new(NODE.clone(), session.0)
+    }
+
+    /// The session that this is an address of: that of a gateway or of a node.
+    pub fn addressed(&self) -> Option<SessionId> {
+        match self.key {
+            Key::Int(session) if self.ty == *NODE => Some(SessionId(session)),
+            Key::Int(_) | Key::Text(_) => self.gateway(),
+        }
+    }
 }
 
 static GATEWAY: LazyLock<GrainType> =
     LazyLock::new(|| GrainType::of_service("millet.Gateway").expect("the name is a valid one"));
+
+static NODE: LazyLock<GrainType> =
+    LazyLock::new(|| GrainType::of_service("millet.Node").expect("the name is a valid one"));
 
 impl fmt::Display for GrainId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

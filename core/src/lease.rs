@@ -98,6 +98,12 @@ impl OpResult {
         }
     }
 
+    /// As [`acquired`](Self::acquired), with the grant that a move has replaced (R23).
+    pub fn acquired_moved(self) -> Result<(Acquired, Option<Grant>), MetaError> {
+        let previous = if let Self::Granted { previous, .. } = self { previous } else { None };
+        Ok((self.acquired()?, previous))
+    }
+
     /// The result as the answer to an acquire.
     pub fn acquired(self) -> Result<Acquired, MetaError> {
         match self.accepted()? {

@@ -112,6 +112,17 @@ pub const KEEPALIVE_WAITERS: usize = 16;
 /// Decisions about shards in one log entry.
 pub const DECISIONS: usize = 4096;
 
+/// Targets of one call to many grains: `TooLarge`, before any is called.
+pub const TARGETS: usize = 65_536;
+/// How many of them are called at a time.
+pub const TARGETS_AT_ONCE: usize = 256;
+/// Grains that a leaving node migrates at a time. The others go on serving meanwhile.
+pub const MIGRATIONS: usize = 256;
+/// Images of migrating grains that a node keeps until their leases arrive. It refuses more.
+pub const IMAGES: usize = 16_384;
+/// See [`IMAGES`]: their bytes.
+pub const IMAGES_BYTES: usize = 128 * 1024 * 1024;
+
 /// How much a cache or queue may hold: `most`, or one part in `parts` of the `memory` that the process may use if that is
 /// less. Whoever needs more than its memory is killed, by the kernel and in the middle of its work.
 pub fn share(most: usize, memory: Option<u64>, parts: u64) -> usize {

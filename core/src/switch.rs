@@ -28,7 +28,7 @@ pub enum Rule {
     R21,
     /// Only sessions that hear their answers are renewed.
     R22,
-    /// An image is used only if the grant names its epoch.
+    /// An image is used only under the grant that its own move has made: off, under every later one.
     R23,
     /// One grant per grain and entry.
     R24,
@@ -92,11 +92,13 @@ pub enum Rule {
     E21Again,
     /// A reminder stands behind every session.
     E22,
+    /// A reminder's call is repeated until it is answered.
+    Remind,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 44] = [
+    pub const ALL: [Rule; 45] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -141,6 +143,7 @@ impl Rule {
         Rule::E21Certain,
         Rule::E21Again,
         Rule::E22,
+        Rule::Remind,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -33,6 +33,10 @@ pub trait Threads: Send + Sync + 'static {
     fn memory(&self) -> Option<u64> {
         None
     }
+    /// How many bytes of this process are resident now, if the system says.
+    fn resident(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// The one place where tasks start. A panic of a task is logged and counted.

@@ -11,10 +11,11 @@ use std::{
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Outcome, SessionId, SessionLease, hash,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, Key, NodeId, Outcome, SessionId,
+    SessionLease, hash,
     lease::{Acquired, Holder, MetaError},
     limits,
-    model::Ownership,
+    model::{Ownership, SessionInfo, SessionState},
 };
 use tokio::sync::oneshot;
 
@@ -23,8 +24,9 @@ use crate::{
     directory::{Directory, HandBack, Receiver},
     leases::AcquireId,
     locate::{Target, no_session},
-    owners::{Claim, HandedTo, Owner, Owners, Placement},
-    placement::BACKOFF_MAX,
+    node_call::NodeCall,
+    owners::{Claim, HandedTo, Owner, Owners},
+    placement::{BACKOFF_MAX, Filter, Host, Placement},
     shards::{ShardKey, Stage},
     view::Liveness,
 };
@@ -41,13 +43,16 @@ impl Owners for Directory {
         Box::pin(async move {
             match self.shard_key(grain) {
                 Some(key) => self.claim_shard(&key).await,
+                None if self.is_local(grain) => self.claim_local(grain),
                 None => self.claim_lease(grain).await,
             }
         })
     }
 
     fn claim_now(&self, grain: &GrainId) -> Option<Claim> {
-        let key = self.shard_key(grain)?;
+        let Some(key) = self.shard_key(grain) else {
+            return self.is_local(grain).then(|| self.claim_local(grain).ok()).flatten();
+        };
         let session = self.valid_session()?;
         self.open_claim(&key, session)
     }
@@ -57,7 +62,7 @@ impl Owners for Directory {
     }
 
     fn give_up(&self, grain: &GrainId, claim: &Claim) {
-        if claim.shard.is_none() {
+        if claim.shard.is_none() && !self.is_local(grain) {
             self.release(grain, claim.session.id(), claim.grant);
         }
     }
@@ -108,7 +113,47 @@ impl Owners for Directory {
     fn prefers_here(&self, grain: &GrainId) -> bool {
         let now = self.deps.clock.boottime();
         let Some(mine) = self.session_at(now) else { return false };
-        matches!(self.locate_in(&self.glance(), mine, grain, None), Target::Here { .. })
+        matches!(self.locate_in(&self.glance(), mine, grain, &[]), Target::Here { .. })
+    }
+
+    fn decline<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, ErrorKind> {
+        Box::pin(async move {
+            if let Some(session) = self.living_session() {
+                self.let_go(grain, session).await;
+            }
+            moved(None)
+        })
+    }
+
+    fn node(&self) -> NodeId {
+        self.node
+    }
+
+    fn takes_grains(&self) -> bool {
+        self.valid_session().is_some() && !self.is_leaving()
+    }
+
+    fn departs(&self) -> bool {
+        self.leaving().departs()
+    }
+
+    fn hosts(&self, ty: &GrainType) -> Vec<Host> {
+        let (view, mine) = (self.view(), self.living_session().unwrap_or_default());
+        self.admitted(&view, mine, &Filter::new(&view, ty, self.wishes(&view, ty).1, &[]))
+    }
+
+    fn declaring(&self, ty: &GrainType) -> Vec<(NodeId, SessionId)> {
+        let declares =
+            |s: &&SessionInfo| s.state != SessionState::Opened && s.node.types.iter().any(|d| d.ty == *ty);
+        self.view().sessions().filter(declares).map(|s| (s.node.id, s.id)).collect()
+    }
+
+    fn elsewhere(&self, grain: &GrainId, avoid: &[SessionId]) -> Option<SessionId> {
+        self.chosen(grain, &[avoid, &[self.living_session()?]].concat()).ok()
+    }
+
+    fn ask_node(&self, to: SessionId, call: NodeCall, within: Duration) -> BoxFuture<'static, Outcome> {
+        self.call_node(to, call, within)
     }
 }
 
@@ -141,9 +186,28 @@ impl Directory {
 
     fn open_claim(&self, key: &ShardKey, session: Arc<SessionLease>) -> Option<Claim> {
         match self.shards.read().stage(key)? {
-            (Stage::Open, grant) => Some(Claim { session, grant, shard: Some(key.1) }),
+            (Stage::Open, grant) => Some(Claim { session, grant, shard: Some(key.1), previous: None }),
             (Stage::Opening | Stage::Closing, _) => None,
         }
+    }
+
+    fn is_local(&self, grain: &GrainId) -> bool {
+        self.types.get(&grain.ty).is_some_and(|t| t.placement.is_local())
+    }
+
+    /// A worker of a pool, or this node's own grain of a type: no other node runs it, so the session is its grant.
+    fn claim_local(&self, grain: &GrainId) -> Result<Claim, ErrorKind> {
+        let session = self.require_session()?;
+        let is_of_another = self.types.get(&grain.ty).is_some_and(|t| t.placement == Placement::PerNode)
+            && grain.key != Key::Int(self.node.0);
+        if self.is_leaving() || is_of_another {
+            return Err(moved(None));
+        }
+        let generation = self.glance().type_row(&grain.ty).map(|row| row.generation);
+        let unknown =
+            || ErrorKind::Unavailable { what: format!("the cluster does not know {} yet", grain.ty) };
+        let grant = Grant { generation: generation.ok_or_else(unknown)?, index: session.id().0 };
+        Ok(Claim { session, grant, shard: None, previous: None })
     }
 
     async fn claim_shard(&self, key: &ShardKey) -> Result<Claim, ErrorKind> {
@@ -207,13 +271,16 @@ impl Directory {
     }
 
     /// A lease that this node holds and nobody uses (its acquire was never heard of, or it was moved here and
-    /// not called since) is given back: a drain may last, and callers wait for whoever holds it (R30).
+    /// not called since) is given back: a drain may last, and callers wait for whoever holds it (R30). Another
+    /// holder is remembered, for tells that this node sends on.
     async fn let_go(&self, grain: &GrainId, session: SessionId) {
         if !self.leases.lock().is_handing_back(grain)
             && let Ok(Some(holder)) = self.deps.meta.lookup(grain).await
-            && holder.session == session
         {
-            self.release(grain, session, holder.grant);
+            match holder.session == session {
+                true => self.release(grain, session, holder.grant),
+                false => self.routes.learn(grain, Route { session: holder.session, grant: holder.grant }),
+            }
         }
     }
 
@@ -224,8 +291,10 @@ impl Directory {
         session: &Arc<SessionLease>,
     ) -> ControlFlow<Result<Claim, ErrorKind>, String> {
         let under_way = UnderWay::new(self, grain);
-        let answer = self.deps.meta.acquire(grain, session.id()).await;
-        let checked = |answer| self.leases.lock().acquire_answered(grain, under_way.id, session.id(), answer);
+        let answer = self.deps.meta.acquire_moved(grain, session.id()).await;
+        let previous = answer.as_ref().ok().and_then(|(_, previous)| *previous);
+        let checked =
+            |(answer, _)| self.leases.lock().acquire_answered(grain, under_way.id, session.id(), answer);
         match answer.and_then(checked) {
             Ok(Acquired::Granted(grant)) if self.is_leaving() => {
                 self.release(grain, session.id(), grant); // R30: adopt or release
@@ -233,7 +302,7 @@ impl Directory {
             }
             Ok(Acquired::Granted(grant)) => {
                 self.remember_own(grain, session.id(), grant);
-                Break(Ok(Claim { session: session.clone(), grant, shard: None }))
+                Break(Ok(Claim { session: session.clone(), grant, shard: None, previous }))
             }
             Ok(Acquired::Held(holder)) => match self.view().session_state(holder.session) {
                 Liveness::Ended => Continue(format!("{} holds it and has just ended", holder.session)),
@@ -252,7 +321,8 @@ impl Directory {
 
     /// Where placement alone would not lead callers here, the route does.
     fn remember_own(&self, grain: &GrainId, session: SessionId, grant: Grant) {
-        if self.types.get(&grain.ty).is_some_and(|t| t.placement == Placement::Hash) {
+        let is_elsewhere = self.glance().offers(&grain.ty).any(|(_, offer)| offer.is_preferred);
+        if is_elsewhere || self.types.get(&grain.ty).is_some_and(|t| t.placement != Placement::PreferLocal) {
             self.routes.learn(grain, Route { session, grant });
         }
     }

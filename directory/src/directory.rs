@@ -27,12 +27,14 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
     cache::RouteCache,
+    census::Census,
     keeper_loop::{KeeperEvent, Vitals},
     leases::LeaseBook,
     leaving::Leaving,
     metadata::Meta,
-    owners::{HandedTo, Placement, Residents},
+    owners::{HandedTo, Residents},
     peer::Peers,
+    placement::{Known, Placement},
     session_figures::{SessionCounters, SessionFigures},
     shards::{ShardBook, ShardEffect, ShardKey},
     snowflake::{NoId, Snowflakes},
@@ -86,6 +88,11 @@ pub struct Directory {
     pub(crate) deps: Deps,
     pub(crate) node: NodeId,
     pub(crate) types: HashMap<GrainType, TypeConfig>,
+    /// Has the hosted types too.
+    pub(crate) known: HashMap<GrainType, Known>,
+    pub(crate) census: Census,
+    /// Makes random placement differ between nodes, and from one probe to the next.
+    pub(crate) salt: AtomicU64,
     pub(crate) residents: RwLock<Option<Arc<dyn Residents>>>,
     /// Every call looks at both, so looking writes nothing that threads share.
     session: ArcSwapOption<SessionLease>,
@@ -127,8 +134,18 @@ pub(crate) struct HandBack {
 impl Directory {
     /// Puts a directory together. Nothing runs before [`Directory::start`].
     pub fn new(deps: Deps, config: DirectoryConfig) -> Arc<Self> {
+        Self::knowing(deps, config, Vec::new())
+    }
+
+    /// As [`Directory::new`], with what the build knows of the types that it calls.
+    pub fn knowing(deps: Deps, config: DirectoryConfig, known: Vec<(GrainType, Known)>) -> Arc<Self> {
+        let hosted =
+            |t: &TypeConfig| (t.decl.ty.clone(), Known { placement: Some(t.placement), version: None });
         Arc::new_cyclic(|me| Self {
             me: me.clone(),
+            known: config.types.iter().map(hosted).chain(known).collect(),
+            census: Census::default(),
+            salt: AtomicU64::new(config.node.0),
             deps,
             node: config.node,
             types: config.types.into_iter().map(|t| (t.decl.ty.clone(), t)).collect(),
@@ -158,11 +175,12 @@ impl Directory {
         *self.residents.write() = Some(residents);
     }
 
-    /// Starts the watch, the release queue and the probe of the async runtime. Once.
+    /// Starts the watch, the release queue, the census and the probe of the async runtime. Once.
     pub fn start(&self) {
         let Some(me) = self.me.upgrade() else { return };
         self.spawn("directory-watch", me.clone().watch_loop());
         self.spawn("directory-releases", me.clone().release_loop());
+        self.spawn("directory-census", me.clone().census_loop());
         self.spawn("directory-probe", me.probe_loop());
     }
 
@@ -386,6 +404,7 @@ impl Directory {
     async fn probe_loop(self: Arc<Self>) {
         let mut stopped = self.stopped();
         loop {
+            self.salt.fetch_add(1, Ordering::Relaxed);
             let activations = self.residents().map_or(0, |r| r.activations());
             self.vitals.beat(activations, self.ids.wanted_ms(self.deps.clock.wall_ms()));
             tokio::select! {

@@ -7,14 +7,16 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError, SessionId,
-    lease::Holder, limits, model::Ownership,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError,
+    RequestId, Sender, SessionId, envelope::no_context, lease::Holder, limits, model::Ownership,
 };
 
 use crate::{
     cache::Route,
     directory::Directory,
     locate::{Target, no_session},
+    node_call::NodeCall,
+    owners::Owners as _,
     peer::PeerId,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     view::Liveness,
@@ -32,7 +34,7 @@ pub(crate) fn call(directory: Arc<Directory>, mut envelope: Envelope) -> BoxFutu
     let now = directory.deps.clock.boottime();
     if envelope.deadline > now
         && !sender_has_ended(&directory, &envelope)
-        && let Target::Peer { peer, grant } = directory.locate(&envelope.target, None, now)
+        && let Target::Peer { peer, grant } = directory.locate(&envelope.target, &[], now)
     {
         envelope.grant = grant;
         let sent = directory.deps.peers.call(&peer, &envelope);
@@ -66,9 +68,9 @@ struct Trip<'d> {
     hops: u32,
     /// The metadata store has been asked, and its answer is the last to be tried.
     asked: bool,
-    /// A session that placement should not choose again.
-    avoid: Option<SessionId>,
-    /// Sessions that said they are leaving: they hold nothing any more, whatever others still say.
+    /// Sessions that placement should not choose again while there are others.
+    avoid: Vec<SessionId>,
+    /// Sessions that said they are leaving or full: they hold nothing, whatever others still say.
     leaving: Vec<SessionId>,
     backoff: Duration,
     /// Why the call has not been delivered yet.
@@ -95,7 +97,7 @@ impl<'d> Trip<'d> {
             seen: 0,
             hops: 0,
             asked: false,
-            avoid: None,
+            avoid: Vec::new(),
             leaving: Vec::new(),
             backoff: BACKOFF_MIN,
             waiting_for: None,
@@ -143,13 +145,14 @@ impl<'d> Trip<'d> {
             let what = "the session that sends has ended".into();
             return Next::Done(fail(ErrorKind::Unavailable { what }));
         }
-        match self.directory.locate(&self.envelope.target, self.avoid, now) {
+        match self.directory.locate(&self.envelope.target, &self.avoid, now) {
             Target::Refuse(kind) => Next::Done(fail(kind)),
             Target::Wait(why) => {
-                // With nobody else to choose, the one that refused is asked again.
-                self.avoid = None;
+                // With nobody else to choose, those that refused are asked again.
+                self.avoid.clear();
                 Next::Park(why)
             }
+            Target::Unfit { holder, grant } => self.move_first(holder, grant).await,
             Target::NoSession => self.frozen(no_session()),
             Target::Here { grant } => self.here(grant).await,
             Target::Peer { peer, grant } => {
@@ -189,7 +192,7 @@ impl<'d> Trip<'d> {
             Ok(ErrorKind::Unavailable { what }) if answered => self.frozen(what),
             Ok(ErrorKind::Unavailable { .. }) => {
                 // Nobody is known to hold it there: placement may choose another node.
-                self.avoid = if grant.is_none() { Some(peer.session) } else { self.avoid };
+                self.shun(grant.is_none().then_some(peer.session));
                 Next::Unreachable(peer)
             }
             Ok(kind) => self.follow(kind, grant, Some(peer.session)).await,
@@ -198,7 +201,7 @@ impl<'d> Trip<'d> {
 
     /// Follows `Moved` and `Fenced`; every other error is the caller's.
     async fn follow(&mut self, kind: ErrorKind, tried: Option<Grant>, at: Option<SessionId>) -> Next {
-        // "Not here, and I know nobody": a node that is leaving.
+        // "Not here, and I know nobody": a node that is leaving or full.
         let adrift = matches!(kind, ErrorKind::Moved { holder: None, .. });
         let hint = match kind {
             ErrorKind::Moved { holder: Some(session), node, grant: Some(grant) } => {
@@ -208,7 +211,7 @@ impl<'d> Trip<'d> {
             kind => return Next::Done(fail(kind)),
         };
         let grain = self.envelope.target.clone();
-        if grain.gateway().is_some() {
+        if grain.addressed().is_some() {
             // An address has no lease to ask for.
             return Next::Park(format!("{grain} takes no calls at the moment"));
         }
@@ -218,13 +221,15 @@ impl<'d> Trip<'d> {
         }
         let refused_by = at.or_else(|| self.directory.session().map(|mine| mine.id()));
         if adrift {
-            // A leave ends by itself: it costs no resend.
+            // A leave ends by itself, and a full node makes room: it costs no resend.
             (self.hops, self.asked) = (0, false);
             self.leaving.extend(refused_by.filter(|by| !self.leaving.contains(by)));
-            return self.ask(&grain, tried, at).await;
+            let next = self.ask(&grain, tried, refused_by).await;
+            self.asked = false;
+            return next;
         }
         if let Some((session, ..)) = hint.filter(|(session, ..)| self.leaving.contains(session)) {
-            return handing_back(&grain, session);
+            return self.handing_back(session);
         }
         self.hops += 1;
         let higher =
@@ -249,7 +254,7 @@ impl<'d> Trip<'d> {
         }
         match found {
             Ok(Ok(Some(holder))) if self.leaving.contains(&holder.session) => {
-                handing_back(grain, holder.session)
+                self.handing_back(holder.session)
             }
             Ok(Ok(Some(Holder { session, grant, .. }))) => {
                 self.asked = true;
@@ -259,14 +264,53 @@ impl<'d> Trip<'d> {
             }
             // Nobody holds it, and whoever was tried did not want it: placement chooses another.
             Ok(Ok(None)) => {
-                let first = self.avoid.is_none() && at.is_some();
-                self.avoid = at;
                 self.hops = 0;
-                if first { Next::Again } else { Next::Park(format!("no node accepts {grain} at the moment")) }
+                if self.shun(at) {
+                    Next::Again
+                } else {
+                    Next::Park(format!("no node accepts {grain} at the moment"))
+                }
             }
             Ok(Err(error)) => Next::Park(error.to_string()),
             Err(_) => Next::Again, // the deadline has passed
         }
+    }
+
+    /// Placement does not choose this session again. False if that is nothing new.
+    fn shun(&mut self, session: Option<SessionId>) -> bool {
+        let new = session.filter(|session| !self.avoid.contains(session));
+        self.avoid.extend(new);
+        new.is_some()
+    }
+
+    /// Waits for a node that has refused the grain to give its lease back. Then that node is tried again if it still has
+    /// it: it may have room by now, or its drain may have been taken back.
+    fn handing_back(&mut self, by: SessionId) -> Next {
+        self.leaving.retain(|session| *session != by);
+        Next::Park(format!("{} is being handed back by {by}", self.envelope.target))
+    }
+
+    /// Has the grain moved from a holder that does not serve this node's version to one that does.
+    async fn move_first(&mut self, holder: SessionId, grant: Grant) -> Next {
+        let (directory, grain) = (self.directory, self.envelope.target.clone());
+        let moved = match directory.chosen(&grain, &[&self.avoid[..], &[holder]].concat()) {
+            Err(why) => {
+                self.avoid.clear();
+                Err(why)
+            }
+            Ok(to) => {
+                // It may be full: the next try chooses another.
+                self.shun(Some(to));
+                let call = NodeCall::Move { grain: grain.clone(), to };
+                let moved = directory.call_node(holder, call, self.remaining()).await;
+                moved.map_err(|e| {
+                    format!("{holder} serves another version of {grain}, and has not moved it: {e}")
+                })
+            }
+        };
+        directory.routes.forget(&grain, grant);
+        (self.hops, self.asked) = (0, false);
+        Next::Park(moved.err().unwrap_or_else(|| format!("{grain} moves to a node that serves this version")))
     }
 
     /// An activation here below a grant that the store has given to somebody else ends at once (R30).
@@ -361,10 +405,6 @@ fn sender_has_ended(directory: &Directory, envelope: &Envelope) -> bool {
     envelope.sender.is_some_and(|sender| directory.living_session() != Some(sender.session))
 }
 
-fn handing_back(grain: &GrainId, by: SessionId) -> Next {
-    Next::Park(format!("{grain} is being handed back by {by}"))
-}
-
 fn ended(directory: &Directory, session: SessionId) -> bool {
     directory.glance().session_state(session) == Liveness::Ended
 }
@@ -376,4 +416,27 @@ fn named(outcome: &Outcome) -> bool {
 
 fn fail(kind: ErrorKind) -> Outcome {
     Err(CallError::Platform(PlatformError::new(kind)))
+}
+
+impl Directory {
+    /// Calls a node itself. It ends `within` this time.
+    pub(crate) fn call_node(
+        &self,
+        to: SessionId,
+        call: NodeCall,
+        within: Duration,
+    ) -> BoxFuture<'static, Outcome> {
+        self.call(Envelope {
+            target: GrainId::of_node(to),
+            method: NodeCall::METHOD,
+            args: NodeCall::encode(&call),
+            request: RequestId(0),
+            deadline: self.deps.clock.boottime().after(within),
+            chain: Chain(None),
+            sender: self.living_session().map(|session| Sender { session, epoch: None }),
+            grant: None,
+            one_way: false,
+            context: no_context(),
+        })
+    }
 }

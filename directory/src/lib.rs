@@ -1,11 +1,13 @@
 //! The call path: finds the owner of a grain, and follows it when it moves.
 //!
-//! `locate` decides where a call goes, `forward` carries it there and follows `Moved`, `keeper` keeps
+//! `locate` decides where a call goes, and `place` where a new grain does, with the loads of `census`. `forward` carries it there and follows `Moved`, `keeper` keeps
 //! the node's session, `view` is the cluster as the watch stream tells it, `leases` and `shards` hold
 //! what this node owns and has given up (R1, R8). This crate knows no tonic, no Raft and no activation:
 //! it reaches them through [`Meta`], [`Peers`] and [`Residents`].
 
 pub mod cache;
+mod census;
+mod census_loop;
 mod claims;
 mod directory;
 mod forward;
@@ -17,8 +19,10 @@ pub mod leases;
 mod leaving;
 mod locate;
 pub mod metadata;
+mod node_call;
 pub mod owners;
 pub mod peer;
+mod place;
 pub mod placement;
 mod session_figures;
 pub mod shards;
@@ -33,8 +37,10 @@ pub use keeper::{Keeper, KeeperSettings};
 pub use keeper_loop::{KeeperEvent, KeeperIdentity, Vitals, keeper_loop};
 pub use metadata::{KeeperLink, Meta, ShardAck};
 pub use millet_core::lease::{Acquired, Holder, MetaError};
-pub use owners::{Answers, Claim, HandedTo, Owner, Owners, Placement, Residents};
+pub use node_call::NodeCall;
+pub use owners::{Answers, Claim, HandedTo, Owner, Owners, Residents};
 pub use peer::{PeerId, Peers, Places, Sent};
+pub use placement::{Host, Known, Placement, Rule};
 pub use session_figures::SessionFigures;
 pub use snowflake::NoId;
 pub use timing::{SessionTiming, TimingError};

@@ -8,9 +8,7 @@ use millet_core::{
 
 use crate::{
     directory::{Directory, TypeConfig},
-    owners::Placement,
     peer::PeerId,
-    placement,
     shards::Stage,
     view::{Liveness, View},
 };
@@ -30,6 +28,13 @@ pub(crate) enum Target<P = PeerId> {
         /// The grant under which the grain is believed to be held, if that is known.
         grant: Option<Grant>,
     },
+    /// On a node that does not serve the version that this node's calls need: the grain must move first.
+    Unfit {
+        /// The session that is believed to hold the grain.
+        holder: SessionId,
+        /// Its grant.
+        grant: Grant,
+    },
     /// Nowhere yet: wait for the view to change.
     Wait(String),
     /// This node's session is not valid: it does not guess (G7).
@@ -44,6 +49,7 @@ impl Target<&SessionInfo> {
         match self {
             Self::Here { grant } => Target::Here { grant },
             Self::Peer { peer, grant } => Target::Peer { peer: peer_id(peer), grant },
+            Self::Unfit { holder, grant } => Target::Unfit { holder, grant },
             Self::Wait(why) => Target::Wait(why),
             Self::NoSession => Target::NoSession,
             Self::Refuse(kind) => Target::Refuse(kind),
@@ -52,8 +58,8 @@ impl Target<&SessionInfo> {
 }
 
 impl Directory {
-    /// Where to try `grain` first; `avoid` is not chosen by placement. The clock was read just before.
-    pub(crate) fn locate(&self, grain: &GrainId, avoid: Option<SessionId>, now: BootTime) -> Target {
+    /// Where to try `grain` first; placement chooses none of `avoid`. The clock was read just before.
+    pub(crate) fn locate(&self, grain: &GrainId, avoid: &[SessionId], now: BootTime) -> Target {
         // The session first: the view is then as new as what renewed it (R17).
         let Some(mine) = self.session_at(now) else { return Target::NoSession };
         self.locate_in(&self.glance(), mine, grain, avoid).owned()
@@ -65,7 +71,7 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        avoid: Option<SessionId>,
+        avoid: &[SessionId],
     ) -> Target<&'v SessionInfo> {
         let row = match self.known_type(view, mine, grain) {
             Ok(row) => row,
@@ -88,8 +94,8 @@ impl Directory {
         grain: &GrainId,
     ) -> Result<&'v TypeRow, Target<&'v SessionInfo>> {
         let Some(row) = view.type_row(&grain.ty) else {
-            if let Some(gateway) = grain.gateway() {
-                return Err(locate_gateway(view, mine, gateway));
+            if let Some(session) = grain.addressed() {
+                return Err(locate_address(view, mine, session, grain));
             }
             if self.types.contains_key(&grain.ty) || view.revision().0 == 0 {
                 return Err(Target::Wait(format!("the cluster does not know the type {} yet", grain.ty)));
@@ -115,6 +121,12 @@ impl Directory {
             let why = format!("shard {shard} of {} has no owner", grain.ty);
             return self.wait_for_another(view, mine, grain, why);
         };
+        if let Some(version) = self.lacks(view, holder.id, grain) {
+            return Target::Wait(format!(
+                "the owner of shard {shard} does not serve version {version} of {}",
+                grain.ty
+            ));
+        }
         if holder.id != mine {
             return Target::Peer { peer: holder, grant: Some(grant) };
         }
@@ -135,11 +147,14 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        avoid: Option<SessionId>,
+        avoid: &[SessionId],
     ) -> Target<&'v SessionInfo> {
         if let Some(route) = self.routes.find(grain) {
             match view.session_state(route.session) {
                 Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
+                Liveness::Alive(s) if self.lacks(view, s.id, grain).is_some() => {
+                    return Target::Unfit { holder: s.id, grant: route.grant };
+                }
                 Liveness::Alive(s) => return Target::Peer { peer: s, grant: Some(route.grant) },
                 Liveness::Newer => {
                     return Target::Wait(format!(
@@ -150,25 +165,17 @@ impl Directory {
                 Liveness::Ended => self.routes.forget(grain, route.grant),
             }
         }
-        let local = self.types.get(&grain.ty);
-        let is_preferred = |t: &TypeConfig| t.placement == Placement::PreferLocal && self.may_host(view, t);
-        if avoid != Some(mine) && local.is_some_and(is_preferred) {
-            return Target::Here { grant: None };
-        }
-        let avoid = if self.is_leaving() { Some(mine) } else { avoid };
-        match placement::choose(view, grain, avoid) {
-            Some(s) if s.id == mine => Target::Here { grant: None },
-            Some(s) => Target::Peer { peer: s, grant: None },
-            None => {
-                let why = format!("no node that may be chosen hosts {}", grain.ty);
-                self.wait_for_another(view, mine, grain, why)
-            }
-        }
+        self.place(view, mine, grain, avoid)
+    }
+
+    /// The version that this node's calls need, if the holder does not serve it.
+    fn lacks(&self, view: &View, holder: SessionId, grain: &GrainId) -> Option<u32> {
+        self.known.get(&grain.ty)?.version.filter(|version| !view.offer(holder, &grain.ty).serves(*version))
     }
 
     /// Waits for a node that may host the grain. A node that stops does so for those that are there: a grain that calls
     /// another one at its own end would hold it up until the call's deadline.
-    fn wait_for_another<'v>(
+    pub(crate) fn wait_for_another<'v>(
         &self,
         view: &View,
         mine: SessionId,
@@ -195,14 +202,20 @@ impl Directory {
     }
 }
 
-/// A gateway's address names its node session, and ends with it (E26).
-fn locate_gateway(view: &View, mine: SessionId, gateway: SessionId) -> Target<&SessionInfo> {
-    match view.session_state(gateway) {
-        _ if gateway == mine => Target::Here { grant: None },
+/// The address of a gateway or a node names its session, and ends with it (E26).
+fn locate_address<'v>(
+    view: &'v View,
+    mine: SessionId,
+    session: SessionId,
+    address: &GrainId,
+) -> Target<&'v SessionInfo> {
+    match view.session_state(session) {
+        _ if session == mine => Target::Here { grant: None },
         Liveness::Alive(peer) => Target::Peer { peer, grant: None },
-        Liveness::Newer => Target::Wait(format!("waiting for news of {gateway}")),
+        Liveness::Newer => Target::Wait(format!("waiting for news of {session}")),
         Liveness::Ended => {
-            Target::Refuse(ErrorKind::Unavailable { what: format!("the gateway of {gateway} has ended") })
+            let what = if address.gateway().is_some() { "gateway" } else { "node" };
+            Target::Refuse(ErrorKind::Unavailable { what: format!("the {what} of {session} has ended") })
         }
     }
 }

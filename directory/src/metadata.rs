@@ -33,6 +33,18 @@ pub trait Meta: Send + Sync + 'static {
         grain: &'a GrainId,
         session: SessionId,
     ) -> BoxFuture<'a, Result<Acquired, MetaError>>;
+    /// As `acquire`; a grant that came by a move also names the one that it replaced (R23).
+    fn acquire_moved<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        session: SessionId,
+    ) -> BoxFuture<'a, Result<(Acquired, Option<Grant>), MetaError>> {
+        Box::pin(async move { Ok((self.acquire(grain, session).await?, None)) })
+    }
+    /// The activations that each session has reported with its last renewal.
+    fn loads(&self) -> BoxFuture<'_, Result<Vec<(SessionId, u64)>, MetaError>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
     /// Gives a lease back. The caller has marked the grant as given up before (R1).
     fn release<'a>(
         &'a self,

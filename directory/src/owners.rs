@@ -1,12 +1,15 @@
 //! The seam between finding owners (this crate) and running grains (`runtime`): what each asks of the
 //! other. `Directory` implements [`Owners`]; the runtime implements [`Residents`].
 
-use std::{future::ready, sync::Arc};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, Outcome, SessionId, SessionLease,
-    ShardId, lease::Holder,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, NodeId, Outcome, PlatformError,
+    SessionId, SessionLease, ShardId, lease::Holder,
 };
+
+pub use crate::placement::Placement;
+use crate::{node_call::NodeCall, placement::Host};
 
 /// The right to run one grain, obtained before its activation starts.
 #[derive(Clone, Debug)]
@@ -17,6 +20,8 @@ pub struct Claim {
     pub grant: Grant,
     /// The shard, for sharded types. The directory has opened it in the state store (`open_shard`).
     pub shard: Option<ShardId>,
+    /// The grant that a move has replaced with this one (R23).
+    pub previous: Option<Grant>,
 }
 
 /// Who holds a grain, for people who ask.
@@ -41,24 +46,14 @@ pub enum HandedTo {
     Unknown(String),
 }
 
-/// Where a grain of a leased type is activated when nobody holds it. (Sharded types follow their table.)
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
-#[non_exhaustive]
-pub enum Placement {
-    /// On the node that calls it first.
-    #[default]
-    PreferLocal,
-    /// On the node that the hash ring names: calls from anywhere go there directly.
-    Hash,
-}
-
 /// What the runtime asks of the directory.
 pub trait Owners: Send + Sync + 'static {
     /// Obtains the right to activate `grain` here. `Moved` if another session holds it, `Unavailable`
     /// without a valid session or metadata quorum, or when the shard has no owner.
     fn claim<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, Result<Claim, ErrorKind>>;
 
-    /// As `claim`, where it needs no waiting: sharded grains whose shard is held here. `None`: use `claim`.
+    /// As `claim`, where it needs no waiting: sharded grains whose shard is held here, and grains that belong to their
+    /// node. `None`: use `claim`.
     fn claim_now(&self, grain: &GrainId) -> Option<Claim>;
 
     /// The node's session of this moment, whatever an activation was born under. No right is decided by it (R12),
@@ -98,6 +93,48 @@ pub trait Owners: Send + Sync + 'static {
     /// Whether a call to the grain should be given to this node's runtime right away: it is held here,
     /// or prefer-local placement would put it here and no other owner is known.
     fn prefers_here(&self, grain: &GrainId) -> bool;
+
+    /// Instead of `claim`, for a leased grain that this node has no room for: gives its lease back if the node holds it
+    /// unused. Returns the error that sends callers elsewhere.
+    fn decline<'a>(&'a self, _grain: &'a GrainId) -> BoxFuture<'a, ErrorKind> {
+        Box::pin(ready(ErrorKind::Fenced))
+    }
+
+    /// This node's id.
+    fn node(&self) -> NodeId {
+        NodeId(0)
+    }
+
+    /// Whether this node has a valid session and is not leaving.
+    fn takes_grains(&self) -> bool {
+        true
+    }
+
+    /// Whether this node is about to stop. An operator's drain is not that: it can be continued, or taken back.
+    fn departs(&self) -> bool {
+        true
+    }
+
+    /// The nodes that placement may choose for a type now, this one included.
+    fn hosts(&self, _ty: &GrainType) -> Vec<Host> {
+        Vec::new()
+    }
+
+    /// Every session that may have activations of a type, leaving ones included.
+    fn declaring(&self, _ty: &GrainType) -> Vec<(NodeId, SessionId)> {
+        Vec::new()
+    }
+
+    /// The session that placement chooses for a grain that leaves this node, other than those in `avoid`.
+    fn elsewhere(&self, _grain: &GrainId, _avoid: &[SessionId]) -> Option<SessionId> {
+        None
+    }
+
+    /// Calls a node itself. It ends `within` this time.
+    fn ask_node(&self, to: SessionId, _call: NodeCall, _within: Duration) -> BoxFuture<'static, Outcome> {
+        let what = format!("{to} is not known here");
+        Box::pin(ready(Err(PlatformError::new(ErrorKind::Unavailable { what }).into())))
+    }
 }
 
 /// What the directory asks of the runtime.

@@ -5,11 +5,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millet_core::map::HashMap;
 use millet_core::{
     GrainType, Grant, NodeId, Revision, SessionId, ShardId,
     control::{Rule, off},
     model::{Change, SessionInfo, SessionState, ShardState, TypeRow, ViewSnapshot, WatchEvent, Watched},
+};
+use millet_core::{
+    map::HashMap,
+    offer::{Offer, Spread},
 };
 use millet_placement::Ring;
 
@@ -35,6 +38,8 @@ pub struct View {
     ring: Arc<Ring>,
     types: Arc<HashMap<GrainType, TypeRow>>,
     shards: Arc<HashMap<GrainType, Arc<Vec<ShardState>>>>,
+    /// The offers that are not the default, by type id. Their declarations are taken out of the sessions and types.
+    offers: Arc<HashMap<u64, BTreeMap<SessionId, Offer>>>,
     /// Sessions known to have ended ahead of the watch (from keepalive answers), until it gets there.
     ended_early: Arc<BTreeMap<SessionId, Revision>>,
 }
@@ -75,6 +80,26 @@ impl View {
     /// The newest session of a node that has not ended.
     pub fn session_of(&self, node: NodeId) -> Option<&SessionInfo> {
         self.by_node.get(&node).and_then(|id| self.sessions.get(id))
+    }
+
+    /// A session that has not ended.
+    pub fn session(&self, id: SessionId) -> Option<&SessionInfo> {
+        self.sessions.get(&id)
+    }
+
+    /// How a session hosts a type.
+    pub fn offer(&self, session: SessionId, ty: &GrainType) -> Offer {
+        self.offers.get(&ty.id()).and_then(|offers| offers.get(&session)).copied().unwrap_or_default()
+    }
+
+    /// The offers for a type that are not the default, from the oldest session to the newest.
+    pub(crate) fn offers(&self, ty: &GrainType) -> impl DoubleEndedIterator<Item = (SessionId, Offer)> {
+        self.offers.get(&ty.id()).into_iter().flatten().map(|(session, offer)| (*session, *offer))
+    }
+
+    /// Whether any type is spread in this way.
+    pub(crate) fn spreads_any(&self, spread: Spread) -> bool {
+        self.offers.values().flat_map(BTreeMap::values).any(|offer| offer.spread == spread)
     }
 
     /// The nodes in ring order, for placement.
@@ -150,6 +175,12 @@ impl View {
         if Arc::ptr_eq(before, &self.sessions) {
             return;
         }
+        if !self.offers.is_empty() {
+            Arc::make_mut(&mut self.offers).retain(|_, offers| {
+                offers.retain(|session, _| self.sessions.contains_key(session));
+                !offers.is_empty()
+            });
+        }
         let by_node: HashMap<_, _> = self.sessions.values().map(|s| (s.node.id, s.id)).collect();
         if by_node != *self.by_node {
             let nodes: Vec<NodeId> = by_node.keys().copied().collect();
@@ -195,6 +226,7 @@ impl View {
             match change {
                 Change::Session(info) => self.put_session(info),
                 Change::Ended(id) => self.end(*id, &mut delta),
+                Change::Type(row) if Offer::is_named(&row.ty) => {}
                 Change::Type(row) => self.put_type(row, &mut delta),
                 Change::Shard { ty, shard, state } => {
                     self.put_shard(ty, *shard, *state);
@@ -216,7 +248,8 @@ impl View {
         self.sessions = Arc::default();
         snapshot.sessions.iter().for_each(|info| self.put_session(info));
         delta.ended = before.sessions.keys().filter(|id| !self.sessions.contains_key(id)).copied().collect();
-        self.types = Arc::new(snapshot.types.iter().map(|row| (row.ty.clone(), row.clone())).collect());
+        let types = snapshot.types.iter().filter(|row| !Offer::is_named(&row.ty));
+        self.types = Arc::new(types.map(|row| (row.ty.clone(), row.clone())).collect());
         self.shards = Arc::default();
         for (ty, shard, state) in &snapshot.shards {
             self.put_shard(ty, *shard, *state);
@@ -235,7 +268,12 @@ impl View {
 
     fn put_session(&mut self, info: &SessionInfo) {
         if info.state != SessionState::Dead && !self.ended_early.contains_key(&info.id) {
-            Arc::make_mut(&mut self.sessions).insert(info.id, info.clone());
+            for (ty, offer) in Offer::all_of(&info.node) {
+                Arc::make_mut(&mut self.offers).entry(ty).or_default().insert(info.id, offer);
+            }
+            let mut info = info.clone();
+            info.node.types.retain(|decl| !Offer::is_named(&decl.ty));
+            Arc::make_mut(&mut self.sessions).insert(info.id, info);
         }
     }
 

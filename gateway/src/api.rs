@@ -38,7 +38,7 @@ use tonic::{Code, Status, body::Body};
 
 use crate::{
     frame::{Answer, Unread, discard, names_encoding, read_one, read_unframed},
-    headers::{Form, KEY, KEY_BIN, REQUEST},
+    headers::{Form, HOW, KEY, KEY_BIN, REQUEST},
     interfaces::{Interfaces, Method, Types},
     json,
     post::Unframed,
@@ -173,7 +173,15 @@ impl Inner {
         let deadline = self.clock.boottime().after(timeout::for_call(caller));
         let (interface, method) = self.interfaces.by_path(head.uri.path()).map_err(early)?;
         self.allow(method, head.uri.path()).map_err(early)?;
-        let grain = key(&head.headers).and_then(|k| interface.grain(&k)).map_err(early)?;
+        let has_key = [KEY, KEY_BIN].iter().any(|name| head.headers.contains_key(*name));
+        let target = match method.key_of.filter(|_| !has_key) {
+            Some(key_of) => Err(key_of),
+            None if is_unframed && !has_key => {
+                let why = format!("no key; {HOW}, or name the grain in the header {KEY}");
+                return Err(early(ErrorKind::BadKey { why }));
+            }
+            None => Ok(key(&head.headers).and_then(|k| interface.grain(&k)).map_err(early)?),
+        };
         let request = self.request_id(&head.headers).map_err(early)?;
         let context = context(&head.headers);
         let what = head.uri.path().trim_start_matches('/');
@@ -198,6 +206,8 @@ impl Inner {
             }
         };
         let args = method.arguments(message, form).map_err(early)?;
+        let grain =
+            target.or_else(|key_of| interface.grain(&key_of(args.clone())?.to_string())).map_err(early)?;
         given_up().await;
         let outcome = self.dispatch((grain, request, context), method, args, deadline).await;
         let late = self.clock.boottime() >= deadline;

@@ -3,6 +3,9 @@
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
 
+/// How to call with a plain POST, for errors.
+pub(crate) const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
+
 pub(crate) const KEY: &str = "millet-key";
 pub(crate) const KEY_BIN: &str = "millet-key-bin";
 pub(crate) const REQUEST: &str = "millet-request-id";

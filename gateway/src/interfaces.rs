@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
 use millet_core::{ErrorKind, GrainId, GrainType, Key, KeyKind, MethodInfo, ServiceInfo};
 use prost_reflect::MessageDescriptor;
 
@@ -42,7 +43,12 @@ pub(crate) struct Method {
     pub(crate) types: Types,
     /// Whether outside callers may call it where the cluster is secured.
     pub(crate) outside: bool,
+    /// Finds the key of a call that names none.
+    pub(crate) key_of: Option<KeyOf>,
 }
+
+/// Finds a grain's key in the encoded arguments of a call.
+pub type KeyOf = fn(Bytes) -> Result<Key, ErrorKind>;
 
 /// What is known of arguments and results.
 #[derive(Clone, Debug)]
@@ -74,6 +80,13 @@ impl Interfaces {
         Ok(all)
     }
 
+    /// Lets callers leave out the key of this method.
+    pub fn route(&mut self, interface: &str, method: &str, key_of: KeyOf) {
+        let methods =
+            self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods);
+        methods.filter(|m| m.info.name == method).for_each(|m| m.key_of = Some(key_of));
+    }
+
     fn read(&mut self, service: &ServiceInfo) -> Result<Interface, String> {
         let ty = GrainType::of_service(service.name).map_err(|e| e.to_string())?;
         let methods = match service.descriptors {
@@ -84,6 +97,7 @@ impl Interfaces {
                 .enumerate()
                 .map(|(n, &info)| Method {
                     info,
+                    key_of: None,
                     outside: service.outside.contains(&info.name),
                     types: Types::Named(service.arguments.get(n).copied().unwrap_or(&[])),
                 })
@@ -104,7 +118,7 @@ impl Interfaces {
                 .find(|m| m.name() == info.name)
                 .ok_or_else(|| format!("its descriptor set has no method {}; build it anew", info.name))?;
             let types = Types::Protobuf { input: m.input(), output: m.output() };
-            Ok(Method { info, types, outside: service.outside.contains(&info.name) })
+            Ok(Method { info, types, key_of: None, outside: service.outside.contains(&info.name) })
         };
         service.methods.iter().map(method).collect()
     }

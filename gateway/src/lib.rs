@@ -36,7 +36,7 @@ pub use api::{API_CALLS, Api};
 pub use calm::{CONTROL_FRAMES, CONTROL_FRAMES_PER_SECOND, Calm};
 pub use frame::discard;
 pub use health::{Health, health_service};
-pub use interfaces::{Interface, InterfaceError, Interfaces};
+pub use interfaces::{Interface, InterfaceError, Interfaces, KeyOf};
 pub use json_caller::{JsonCall, JsonCaller};
 pub use json_form::{JsonMessage, JsonMethod};
 pub use post::{PlainPost, Posted};

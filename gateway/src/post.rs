@@ -22,7 +22,7 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use tonic::{Code, body::Body};
 use tower::{Layer, Service};
 
-use crate::frame::discard;
+use crate::{frame::discard, headers::HOW};
 use answer::Failure;
 
 /// Marks a request whose body is the message itself. Its answer is too, or has a status in its headers and may have the
@@ -120,7 +120,7 @@ fn unlisted(origin: &HeaderValue) -> Failure {
 
 /// The answer to another method. Its connection has no further use.
 fn only_post(version: Version) -> Response<Body> {
-    let failure = Failure::early(Code::Unimplemented, format!("only POST calls a grain; {}", request::HOW));
+    let failure = Failure::early(Code::Unimplemented, format!("only POST calls a grain; {}", HOW));
     let mut response = failure.with_status(StatusCode::METHOD_NOT_ALLOWED).into_response();
     let headers = response.headers_mut();
     headers.insert(header::ALLOW, HeaderValue::from_static("POST"));

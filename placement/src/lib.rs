@@ -5,7 +5,9 @@
 //! - [`shards`]: sticky assignment of shards with bounded load (R27), as plans.
 //! - [`plan`]: what would move if nodes went or came, for people who ask before.
 //! - [`policy`]: which node a leased grain is activated on.
+//! - [`even`]: which leased grains move so that loads even out.
 
+pub mod even;
 pub mod plan;
 pub mod policy;
 pub mod ring;

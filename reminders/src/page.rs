@@ -6,7 +6,9 @@ use std::{fmt::Display, time::Duration};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use millet_core::{
     CallError, Epoch, ErrorKind, GrainId, GrainType, Key, Method as _, MethodId, Outcome, Service as _,
-    envelope::no_context, limits,
+    control::{Rule, off},
+    envelope::no_context,
+    limits,
 };
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, TimerHandle};
 
@@ -175,14 +177,14 @@ impl Page {
     ) {
         match outcome {
             _ if self.table.rows.iter().all(|row| row.series != series) => self.agenda.done(&job),
-            Ok(_) | Err(CallError::App(_)) => {
-                self.agenda.done(&job);
-                self.table.advance(series, next);
-            }
-            Err(CallError::Platform(error)) => {
+            Err(CallError::Platform(error)) if !off(Rule::Remind) => {
                 // Quicker repeats of a panic would put the whole grain into quarantine.
                 let has_panicked = matches!(error.kind(), ErrorKind::Panicked { .. });
                 self.failed(ctx, job, if has_panicked { millis(limits::PANIC_WINDOW) } else { 0 }, error);
+            }
+            Ok(_) | Err(_) => {
+                self.agenda.done(&job);
+                self.table.advance(series, next);
             }
         }
         self.run(ctx);

@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use millet_core::{Epoch, GrainId, hash::grain_hash};
+use millet_core::{Epoch, GrainId, GrainType, Grant, Key, hash::grain_hash};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::repeat::Timing;
+use crate::repeat::{Missed, Repeat, Timing};
 
 /// Reminders on one page.
 const ROWS: usize = 32;
@@ -64,6 +64,7 @@ pub struct Call {
 
 /// One reminder.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "StoredRow", into = "StoredRow")]
 pub struct Row {
     pub id: Id,
     pub call: Call,
@@ -72,6 +73,60 @@ pub struct Row {
     pub series: u64,
     /// The activation that did so last. Earlier ones are refused (R25).
     pub by: Epoch,
+}
+
+/// A row as it is stored: a list, since the names of its fields would take twice as much room as their values. In order:
+/// type, key, name; method, arguments; due, count, repeat, missed; series; generation, index and activation of `by`.
+#[derive(Serialize, Deserialize)]
+struct StoredRow(GrainType, Key, String, String, String, u64, u64, Repeat, Missed, u64, u32, u64, u32);
+
+impl From<Row> for StoredRow {
+    fn from(Row { id: Id { grain, name }, call, timing, series, by }: Row) -> Self {
+        let (Timing { due_ms, count, repeat, missed }, Grant { generation, index }) = (timing, by.grant);
+        let Call { method, args } = call;
+        Self(
+            grain.ty,
+            grain.key,
+            name,
+            method,
+            args,
+            due_ms,
+            count,
+            repeat,
+            missed,
+            series,
+            generation,
+            index,
+            by.activation,
+        )
+    }
+}
+
+impl From<StoredRow> for Row {
+    fn from(row: StoredRow) -> Self {
+        let StoredRow(
+            ty,
+            key,
+            name,
+            method,
+            args,
+            due_ms,
+            count,
+            repeat,
+            missed,
+            series,
+            generation,
+            index,
+            number,
+        ) = row;
+        Self {
+            id: Id { grain: GrainId { ty, key }, name },
+            call: Call { method, args },
+            timing: Timing { due_ms, count, repeat, missed },
+            series,
+            by: Epoch::of(Grant { generation, index }, number),
+        }
+    }
 }
 
 /// A page below.
@@ -201,10 +256,7 @@ fn early(due_ms: u64, now_ms: u64) -> u64 {
 pub mod tests {
     use std::collections::BTreeMap;
 
-    use millet_core::{GrainType, Grant};
-
     use super::*;
-    use crate::repeat::{Missed, Repeat};
 
     pub fn id(grain: u64, name: u64) -> Id {
         Id { grain: GrainId::new(GrainType::new("Inn").unwrap(), grain), name: name.to_string() }

@@ -183,7 +183,7 @@ impl Owners for AllHere {
     }
     fn claim_now(&self, _: &GrainId) -> Option<Claim> {
         let grant = Grant { generation: 1, index: 1 };
-        Some(Claim { session: self.0.clone(), grant, shard: Some(ShardId(0)) })
+        Some(Claim { session: self.0.clone(), grant, shard: Some(ShardId(0)), previous: None })
     }
     fn give_up(&self, _: &GrainId, _: &Claim) {}
     fn until_valid(&self, _: &Arc<SessionLease>, _: BootTime) -> BoxFuture<'static, bool> {

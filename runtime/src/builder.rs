@@ -7,17 +7,19 @@ use std::{
 };
 
 use millet_core::{
-    Clock, GrainType, ServiceInfo, limits,
-    model::{Ownership, TypeDecl},
+    Clock, GrainType, ServiceInfo, labels, limits,
+    model::TypeDecl,
+    offer::Offer,
     store::StateStore,
     world::{Entropy, Spawner},
 };
-use millet_directory::{Owners, Placement};
+use millet_directory::{Known, Owners, Placement};
 use tokio::sync::Semaphore;
 
 use crate::{
-    Grain, GrainOptions, Runtime,
+    Grain, GrainOptions, Runtime, Site,
     activation::host::Host,
+    bounds::Room,
     calling::binding::{Binding, Deliver},
     deps::{Bindings, Deps},
     hosts::AnyHost,
@@ -25,6 +27,7 @@ use crate::{
     runtime::Hosts,
     stripe::STRIPES,
     time::driver::Timers,
+    upkeep,
 };
 
 /// The clock, spawner and randomness that a runtime uses.
@@ -44,12 +47,25 @@ pub struct RuntimeBuilder {
     types: Vec<Registered>,
     resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     stores: HashMap<String, Arc<dyn StateStore>>,
+    site: Site,
 }
 
 struct Registered {
     service: ServiceInfo,
     options: GrainOptions,
+    migrates: bool,
     install: fn(GrainType, GrainOptions, &Arc<Deps>, &mut Hosts, &mut [Bindings]),
+}
+
+impl Registered {
+    fn is_hosted_at(&self, site: &Site) -> bool {
+        !site.only_calls && has(site, self.options.requires)
+    }
+}
+
+/// `build` refuses a wrong selector.
+fn has(site: &Site, selector: &str) -> bool {
+    labels::matches(&site.labels, selector) == Ok(true)
 }
 
 /// Why a runtime cannot start.
@@ -64,6 +80,14 @@ pub enum BuildError {
     /// Two grain types implement the same service.
     #[error("grain type {0:?} is registered twice; register one grain per service")]
     Twice(String),
+    /// A module names its labels wrongly.
+    #[error("the module for {selector:?}: {why}")]
+    BadModule {
+        /// The labels as the program wrote them.
+        selector: String,
+        /// What is wrong.
+        why: String,
+    },
     /// A type cannot be hosted as declared.
     #[error("grain type {ty:?}: {why}")]
     BadType {
@@ -77,7 +101,20 @@ pub enum BuildError {
 impl RuntimeBuilder {
     /// A builder without grain types, resources or stores.
     pub fn new(deps: RuntimeDeps) -> Self {
-        Self { deps, types: Vec::new(), resources: HashMap::new(), stores: HashMap::new() }
+        Self {
+            deps,
+            types: Vec::new(),
+            resources: HashMap::new(),
+            stores: HashMap::new(),
+            site: Site::default(),
+        }
+    }
+
+    /// Says which node it runs on.
+    #[must_use]
+    pub fn site(mut self, site: Site) -> Self {
+        self.site = site;
+        self
     }
 
     /// Hosts grains of type `G`.
@@ -86,6 +123,7 @@ impl RuntimeBuilder {
         self.types.push(Registered {
             service: ServiceInfo::of::<G::Service>(),
             options: G::options(),
+            migrates: G::MIGRATES,
             install: install::<G>,
         });
         self
@@ -112,12 +150,36 @@ impl RuntimeBuilder {
             let ty = GrainType::of_service(r.service.name).ok()?;
             Some((TypeDecl { ty, ownership: r.options.ownership, keys: r.service.keys }, r.options.placement))
         };
-        self.types.iter().filter_map(decl).collect()
+        self.hosted().filter_map(decl).collect()
+    }
+
+    /// What the node's session declares beside its [`types`](Self::types): how it hosts them.
+    pub fn offers(&self) -> Vec<TypeDecl> {
+        let offer = |Registered { service, options, .. }: &Registered| {
+            let is_preferred = !options.prefers.is_empty() && has(&self.site, options.prefers);
+            let versions = (*options.versions.start(), *options.versions.end());
+            Offer { versions, is_preferred, spread: options.placement.spread() }
+                .declaration(&GrainType::of_service(service.name).ok()?)
+        };
+        self.hosted().filter_map(offer).collect()
+    }
+
+    /// What the directory has to know of every type that was given, also those that this node does not host.
+    pub fn known(&self) -> Vec<(GrainType, Known)> {
+        let known = |Registered { service, options, .. }: &Registered| {
+            let known = Known { placement: Some(options.placement), version: Some(*options.versions.end()) };
+            Some((GrainType::of_service(service.name).ok()?, known))
+        };
+        self.types.iter().filter_map(known).collect()
+    }
+
+    fn hosted(&self) -> impl Iterator<Item = &Registered> {
+        self.types.iter().filter(|r| r.is_hosted_at(&self.site))
     }
 
     /// What the gateway has to know of every hosted type.
     pub fn services(&self) -> Vec<ServiceInfo> {
-        self.types.iter().map(|r| r.service).collect()
+        self.hosted().map(|r| r.service).collect()
     }
 
     /// The stores given so far, by name: the directory opens shards in them.
@@ -134,7 +196,12 @@ impl RuntimeBuilder {
         refuse_abort(cfg!(panic = "abort"))?;
         let RuntimeDeps { clock, spawner, entropy } = self.deps;
         let timers = Timers::new(clock.clone(), spawner.clone());
+        let site = self.site;
+        let is_bounded = site.max_activations.is_some() || site.max_memory.is_some();
         let deps = Arc::new(Deps {
+            room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
+            site,
+            arrivals: Default::default(),
             start: clock.boottime(),
             clock,
             request_prefix: entropy.next_u64(),
@@ -154,6 +221,10 @@ impl RuntimeBuilder {
         let mut services = Vec::new();
         for r in self.types {
             let ty = checked(&r, &hosts)?;
+            if !r.is_hosted_at(&deps.site) {
+                tracing::info!(%ty, requires = r.options.requires, "this node calls the type and does not host it");
+                continue;
+            }
             services.push(r.service);
             (r.install)(ty, r.options, &deps, &mut hosts, &mut bindings);
         }
@@ -163,7 +234,9 @@ impl RuntimeBuilder {
         for host in hosts.by_name.values() {
             host.start();
         }
-        Ok(Arc::new(Runtime { deps, hosts, bindings, services }))
+        let runtime = Arc::new(Runtime { deps, hosts, bindings, services });
+        upkeep::start(&runtime);
+        Ok(runtime)
     }
 }
 
@@ -179,11 +252,10 @@ fn checked(r: &Registered, hosts: &Hosts) -> Result<GrainType, BuildError> {
     if hosts.by_name.contains_key(&ty) {
         return Err(BuildError::Twice(ty.to_string()));
     }
-    if let Ownership::Sharded { shards } = r.options.ownership
-        && !(1..=limits::SHARDS).contains(&shards)
-    {
-        return Err(bad(format!("{shards} shards; give it 1 to {}", limits::SHARDS)));
+    if Offer::is_named(&ty) {
+        return Err(bad("Millet keeps this name for itself; rename it".into()));
     }
+    r.options.check(r.service.keys, r.migrates).map_err(bad)?;
     Ok(ty)
 }
 

@@ -19,7 +19,10 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::{
+    arrivals::Arrivals,
+    bounds::Room,
     metrics::stats::Counters,
+    site::Site,
     stripe::{Apart, STRIPES, stripe},
     time::driver::Timers,
 };
@@ -33,6 +36,10 @@ pub(crate) struct Deps {
     pub(crate) resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
+    pub(crate) site: Site,
+    /// `None` on a node without bounds.
+    pub(crate) room: Option<Arc<Room>>,
+    pub(crate) arrivals: Mutex<Arrivals>,
     pub(crate) start: BootTime,
     /// The random high half of the request ids made here. `requests` counts the low half.
     pub(crate) request_prefix: u64,

@@ -2,19 +2,20 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{FutureExt as _, future::join};
 use millet_core::{
-    BootTime, BoxFuture, Call, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key, Outcome,
-    PlatformError, ServiceInfo, SessionId, ShardId, limits,
+    BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
+    Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits,
 };
 use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
 
 use crate::{
-    Detached, GrainRef, Hosted, RuntimeStats, TypeFigures,
+    Detached, GrainRef, Hosted, Many, Routed, RuntimeStats, To, TypeFigures,
     activation::cold::EndGuard,
-    calling::binding::Binding,
+    calling::{binding::Binding, routed, wait::late},
     deps::{Bindings, Deps},
-    hosts::{AnyHost, dispatch::failed},
+    hosts::AnyHost,
     stripe::stripe,
     tasks::RunGroup,
 };
@@ -26,6 +27,15 @@ const TELLS_POLL: Duration = Duration::from_millis(10);
 #[derive(Default)]
 pub(crate) struct Hosts {
     pub(crate) by_name: millet_core::map::HashMap<GrainType, Arc<dyn AnyHost>>,
+}
+
+impl Hosts {
+    /// In the order of their names, which is the same in every process.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<dyn AnyHost>> {
+        let mut all: Vec<_> = self.by_name.iter().collect();
+        all.sort_unstable_by_key(|(ty, _)| *ty);
+        all.into_iter().map(|(_, host)| host)
+    }
 }
 
 /// The grains of one node. Dropping it drops every activation without saving.
@@ -40,8 +50,24 @@ pub struct Runtime {
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        let binding = self.bindings[stripe()].get_or(|| Binding::foreign(&self.deps));
-        GrainRef::<S>::new(binding, key.into(), None).into()
+        GrainRef::<S>::new(self.binding(), key.into(), None).into()
+    }
+
+    /// As [`Ctx::many`](crate::Ctx::many), from outside of any grain.
+    pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
+        Many::new(self.binding(), to, None)
+    }
+
+    /// As [`Ctx::route`](crate::Ctx::route), from outside of any grain.
+    ///
+    /// Cancel safety: as [`GrainRef::call`].
+    pub async fn route<M: Routed>(&self, args: M::Args) -> Result<M::Res, CallError<M::Error>> {
+        routed::call::<M>(args, |key| GrainRef::new(self.binding(), key, None)).await
+    }
+
+    #[inline]
+    fn binding<S: Hosted>(&self) -> Arc<Binding<S>> {
+        self.bindings[stripe()].get_or(|| Binding::foreign(&self.deps))
     }
 
     /// As [`Ctx::detached`](crate::Ctx::detached), from outside of any grain.
@@ -70,6 +96,11 @@ impl Runtime {
         all
     }
 
+    /// The labels of its node.
+    pub fn labels(&self) -> &Labels {
+        &self.deps.site.labels
+    }
+
     /// The services hosted here.
     pub fn services(&self) -> &[ServiceInfo] {
         &self.services
@@ -90,11 +121,19 @@ impl Runtime {
     }
 
     /// The error for a type that is not hosted here. It lists the hosted types.
-    fn unknown(&self, ty: &GrainType) -> ErrorKind {
+    pub(crate) fn unknown(&self, ty: &GrainType) -> ErrorKind {
         let mut known: Vec<_> = self.hosts.by_name.keys().map(GrainType::as_str).collect();
         known.sort_unstable();
         known.truncate(16);
         ErrorKind::NoSuchGrain { ty: ty.to_string(), known: known.join(", ") }
+    }
+
+    /// Ends the leased grains of the types that migrate, or of the others. Returns how many are left at `until`.
+    pub(crate) async fn drain_types(&self, migrating: bool, until: BootTime) -> usize {
+        let drain = |guard: &EndGuard| {
+            self.hosts.all().filter(|host| host.migrates() == migrating).for_each(|host| host.drain(guard));
+        };
+        self.ended(until, drain).await
     }
 
     /// Lets `end` give a guard to every activation that must end, and waits until all guards are dropped. Returns how
@@ -181,7 +220,8 @@ impl Residents for Runtime {
 
     fn drain<'a>(&'a self, until: BootTime) -> BoxFuture<'a, usize> {
         Box::pin(async move {
-            self.ended(until, |guard| self.hosts.by_name.values().for_each(|h| h.drain(guard))).await
+            let (others, migrating) = join(self.drain_types(false, until), self.drain_migrating(until)).await;
+            others + migrating
         })
     }
 
@@ -192,7 +232,7 @@ impl Residents for Runtime {
     fn dispatch(&self, envelope: Envelope) -> BoxFuture<'static, Outcome> {
         match self.hosts.by_name.get(&envelope.target.ty) {
             Some(host) => host.clone().dispatch(envelope),
-            None => failed(self.unknown(&envelope.target.ty), &envelope.target),
+            None => self.not_for_a_grain(&envelope),
         }
     }
 
@@ -203,7 +243,12 @@ impl Residents for Runtime {
             match self.hosts.by_name.get(&envelope.target.ty) {
                 Some(host) => host.deliver_for(envelope, now, &runs, (to, id)),
                 None => {
-                    to.answer(id, Err(PlatformError::new(self.unknown(&envelope.target.ty)).into()));
+                    let to = to.clone();
+                    let mut answer =
+                        self.not_for_a_grain(&envelope).map(move |outcome| _ = to.answer(id, outcome));
+                    if (&mut answer).now_or_never().is_none() {
+                        self.deps.spawner.spawn("node-call", Box::pin(answer));
+                    }
                 }
             }
         }
@@ -212,6 +257,7 @@ impl Residents for Runtime {
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
         match self.hosts.by_name.get(&grain.ty) {
             Some(host) => host.overdue(grain, since),
+            None if grain.addressed().is_some() => late(None, since),
             None => self.unknown(&grain.ty),
         }
     }

@@ -4,6 +4,7 @@
 //! - [`rt`]: what generated code names; not for people.
 //! - `node`, `config`, `world`, `adapters`: how a node is put together (feature `server`).
 //! - `clients`, `reminders`: users, rooms and stored timers, as grains see them. `edge`: the gateway's parts.
+//! - `placement`: rules of one's own, and calls to many grains.
 //! - `testing`: clusters in one process, crashes, and time that a test moves.
 //! - `security`: certificates, tokens, and who may do what with them.
 //! - `metrics`: every metric of a node, and their text.
@@ -70,6 +71,12 @@ pub mod reminders {
     pub use millet_reminders::{Missed, RemindCtx, Reminded, Reminder, ReminderInfo, Schedule};
 }
 
+/// Where grains run, and calls to many of them.
+#[cfg(feature = "node")]
+pub mod placement {
+    pub use millet_runtime::{Host, Many, Placement, Replies, Routed, To};
+}
+
 /// The `#[event]` attribute: what grains push to users and publish in rooms.
 #[cfg(feature = "node")]
 pub use millet_macros::event;
@@ -99,3 +106,10 @@ macro_rules! include_grains {
 /// Lists a grain's persistent fields: `millet::states!(profile, inventory);` inside `impl Grain for …`.
 #[cfg(feature = "node")]
 pub use millet_runtime::states;
+
+/// What the hooks of a migration fill and read.
+#[cfg(feature = "node")]
+pub use millet_runtime::PackedMemory;
+/// Lists the fields that a grain takes along when it moves: `millet::migrates!(board);` inside `impl Grain for …`.
+#[cfg(feature = "node")]
+pub use millet_runtime::migrates;

@@ -65,8 +65,20 @@ impl Cluster {
     /// # Errors
     /// As [`NodeBuilder::start`].
     pub async fn add(&mut self) -> Result<usize, StartError> {
+        self.add_with(|node| node).await
+    }
+
+    /// As [`add`](Self::add), for a node that differs from the others: `more` gets what `describe` has made, and may give
+    /// it settings or grains of its own.
+    ///
+    /// # Errors
+    /// As [`NodeBuilder::start`].
+    pub async fn add_with(
+        &mut self,
+        more: impl FnOnce(NodeBuilder) -> NodeBuilder,
+    ) -> Result<usize, StartError> {
         let (world, life) = in_process::process(&self.world);
-        let builder = (self.describe)(Node::builder()).sharing(self.memory.clone());
+        let builder = more((self.describe)(Node::builder())).sharing(self.memory.clone()).with_modules()?;
         let node = builder.gateway_for_its_clients().launch_in(world).await?;
         node.ready().await;
         self.nodes.push(Some(Running { life, node }));

@@ -2,8 +2,8 @@
 //! reads the tree, `chart` what a platform team installs, `image` what that runs, `kubernetes` both on a real cluster,
 //! `first-hour` what an operator does on real processes, `new-project` what a beginner does, `torture` runs real processes
 //! under faults, `skew` upgrades a cluster from an earlier build, `bench` measures, `sbom` lists what ships, `fuzz` looks
-//! for bytes that a decoder does not bear, `mutants` for rules that no test asks for, `logins` lets logins race.
-//! Nothing here is linked into what ships.
+//! for bytes that a decoder does not bear, `mutants` for rules that no test asks for, `logins` lets logins race,
+//! `conformance` lists what grains do wherever they are. Nothing here is linked into what ships.
 
 mod abuse;
 mod apart;
@@ -11,6 +11,7 @@ mod bench;
 mod cargo;
 mod chart;
 mod check;
+mod conformance;
 mod control_plane;
 mod first_hour;
 mod fuzz;
@@ -32,6 +33,8 @@ use std::{path::PathBuf, process::ExitCode};
 const USAGE: &str = "usage: cargo xtask check [--fast] [--skip STEP]... [--only STEP]...
        cargo xtask tidy [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--json] [--keep]
+       cargo xtask torture --controls
+       cargo xtask conformance [--json]
        cargo xtask abuse [--tls] [--only ROW]
        cargo xtask sbom
 steps of check, in order: fmt, tidy, clippy, test, deny
@@ -64,6 +67,7 @@ fn main() -> ExitCode {
         ["new-project"] => new_project::run(&root(), false),
         ["new-project", "--one-build"] => new_project::run(&root(), true),
         ["skew", options @ ..] => skew::run(&root(), options),
+        ["conformance", options @ ..] => conformance::run(&root(), options),
         ["abuse", options @ ..] => abuse::run(&root(), options),
         ["logins", options @ ..] => logins::run(&root(), options),
         ["sbom"] => sbom::run(&root()),

@@ -7,11 +7,10 @@ use percent_encoding::percent_decode_str;
 use tonic::Code;
 
 use super::{Unframed, answer::Failure};
-use crate::headers::{FORM, Form, KEY, KEY_BIN};
+use crate::headers::{FORM, Form, HOW, KEY, KEY_BIN};
 
 /// Connect's deadline, in milliseconds.
 const TIMEOUT: &str = "connect-timeout-ms";
-pub(super) const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
 
 pub(super) fn rewrite(head: &mut Parts) -> Result<Form, Failure> {
     let Some(form) = form(&head.headers).filter(|_| !head.uri.path().starts_with("/grpc.")) else {
@@ -51,10 +50,8 @@ fn take_key(head: &mut Parts) -> Result<(), Failure> {
     let has_header = head.headers.contains_key(KEY) || head.headers.contains_key(KEY_BIN);
     let path = head.uri.path().strip_prefix('/').and_then(|path| path.split_once('/'));
     let Some((interface, rest)) = path else { return Err(bad(&format!("the path names no method; {HOW}"))) };
-    let Some((key, method)) = rest.rsplit_once('/') else {
-        let why = format!("no key; {HOW}, or name the grain in the header {KEY}");
-        return if has_header { Ok(()) } else { Err(ErrorKind::BadKey { why }.into()) };
-    };
+    // The API knows whether the method needs a key.
+    let Some((key, method)) = rest.rsplit_once('/') else { return Ok(()) };
     if has_header {
         let why = format!("there is a key in the path and one in the header {KEY}; leave one out");
         return Err(ErrorKind::BadKey { why }.into());

@@ -70,6 +70,38 @@ impl MetaClient {
         self.ops.ask(Op::Acquire { grain: grain.clone(), session }).await?.acquired()
     }
 
+    /// As [`MetaClient::acquire`], with the grant that a move has replaced (R23).
+    pub async fn acquire_moved(
+        &self,
+        grain: &GrainId,
+        session: SessionId,
+    ) -> Result<(Acquired, Option<Grant>), MetaError> {
+        self.ops.ask(Op::Acquire { grain: grain.clone(), session }).await?.acquired_moved()
+    }
+
+    /// The activations that each session has reported with its last renewal, from the first member that answers.
+    pub async fn loads(&self) -> Result<Vec<(SessionId, u64)>, MetaError> {
+        let mut why = Failure::NotDone("no metadata members are configured".into());
+        for member in self.channels.around(self.channels.leader()) {
+            let request = wire::LoadsRequest { cluster: self.channels.cluster.to_string() };
+            match tokio::time::timeout(ATTEMPT, Wire::new(self.channels.channel(member)?).loads(request))
+                .await
+            {
+                Ok(Ok(answer)) => {
+                    return Ok(answer
+                        .into_inner()
+                        .by_session
+                        .into_iter()
+                        .map(|(s, n)| (SessionId(s), n))
+                        .collect());
+                }
+                Ok(Err(status)) => why = Failure::of(&status),
+                Err(_) => why = Failure::late(),
+            }
+        }
+        Err(why.into())
+    }
+
     /// Gives a lease back; the caller has marked the grant as given up (R1). Done also if it was gone.
     pub async fn release(&self, grain: &GrainId, session: SessionId, grant: Grant) -> Result<(), MetaError> {
         self.done(Op::Release { grain: grain.clone(), session, grant }).await

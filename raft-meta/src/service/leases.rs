@@ -205,6 +205,15 @@ impl Meta for Service {
         at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), lookup, there).await
     }
 
+    async fn loads(
+        &self,
+        request: Request<wire::LoadsRequest>,
+    ) -> Result<Response<wire::LoadsResponse>, Status> {
+        let running = running(&self.0, &request.into_inner().cluster)?;
+        let by_session = running.machine.read().sessions().map(|s| (s.id.0, s.load)).collect();
+        Ok(Response::new(wire::LoadsResponse { by_session }))
+    }
+
     async fn watch(
         &self,
         request: Request<wire::WatchRequest>,

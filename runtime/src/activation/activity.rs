@@ -176,6 +176,26 @@ impl<G: Runnable> Activation<G> {
         now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
     }
 
+    /// For how many milliseconds nobody has called it; `None` during a turn, and before its first.
+    pub(crate) fn idle_for(&self, now_ms: u32) -> Option<u32> {
+        let age = now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed));
+        // A call that came after `now_ms` was read makes the difference wrap.
+        let is_idle =
+            self.lease.get().is_some() && self.turn.load(Ordering::Acquire) == BETWEEN && age < u32::MAX / 2;
+        is_idle.then_some(age)
+    }
+
+    /// Its messages: those that wait, and one for the turn that runs.
+    pub(crate) fn load(&self) -> usize {
+        let inner = self.inner.lock();
+        match inner.phase {
+            Phase::Idle | Phase::Gone => 0,
+            Phase::New | Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
+                1 + inner.queue.len() + usize::from(self.taken.load(Ordering::Relaxed))
+            }
+        }
+    }
+
     pub(crate) fn touch(&self, now: BootTime) {
         self.last_used.store(self.host.deps.ms(now), Ordering::Relaxed);
     }

@@ -7,8 +7,9 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures::future::AbortHandle;
-use millet_core::{BootTime, BoxFuture, SessionId};
+use millet_core::{BootTime, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
@@ -56,8 +57,8 @@ pub(crate) enum System<G: Runnable> {
     Tick(SlabKey),
     /// Write-behind states are due.
     Flush,
-    /// Ends the activation if it is still idle.
-    Collect,
+    /// Ends the activation if it has still been idle for so many milliseconds.
+    Collect(u32),
     /// Ends the activation, for this reason.
     End(EndReason, Option<EndGuard>),
     /// Ends the activation, and gives its lease to another session.
@@ -91,6 +92,8 @@ pub(crate) struct Timer<G: Runnable> {
     pub(crate) left: Option<u32>,
     /// Its entry in the wheel.
     pub(crate) armed: Option<SlabKey>,
+    /// Of a method timer.
+    pub(crate) call: Option<Box<TimerCall>>,
 }
 
 impl<G: Runnable> Cold<G> {
@@ -144,15 +147,29 @@ impl<G: Runnable> Leftovers<G> {
 /// The session that gets the lease when the activation has ended.
 pub(crate) struct Destination {
     pub(crate) to: SessionId,
-    /// Receives the future result of the handover. Dropped if the activation ends for another reason.
-    pub(crate) told: oneshot::Sender<BoxFuture<'static, HandedTo>>,
+    /// Receives the result of the handover. Dropped if the activation ends for another reason.
+    pub(crate) told: oneshot::Sender<HandedTo>,
 }
 
 impl<G: Runnable> Activation<G> {
     pub(crate) fn set_destination(&self, to: Destination) {
         self.inner.lock().cold().destination = Some(to);
     }
+    pub(crate) fn destination(&self) -> Option<SessionId> {
+        Some(self.inner.lock().cold.as_ref()?.destination.as_ref()?.to)
+    }
+    pub(crate) fn redirect(&self, to: SessionId) {
+        self.inner.lock().cold().destination.iter_mut().for_each(|destination| destination.to = to);
+    }
     pub(crate) fn take_destination(&self) -> Option<Destination> {
         self.inner.lock().cold.as_mut()?.destination.take()
     }
+}
+
+/// What a method timer calls, and when next.
+pub(crate) struct TimerCall {
+    pub(crate) name: String,
+    pub(crate) method: u32,
+    pub(crate) args: Bytes,
+    pub(crate) due: BootTime,
 }

@@ -6,6 +6,7 @@ use std::{
         Arc, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
@@ -15,7 +16,7 @@ use super::{
     Activation, Runnable, catalog::Catalog, failures::Failures, orders::Orders, slots::Slot,
     trouble::Troubles,
 };
-use crate::{GrainOptions, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter};
+use crate::{GrainOptions, bounds::Room, calling::message::FirstPoll, deps::Deps, metrics::meter::Meter};
 
 /// The limit on remembered keys whose last write has an unknown outcome. Beyond it, every activation of the type opens
 /// its states instead of only loading them.
@@ -26,6 +27,8 @@ pub(crate) struct Host<G: Runnable> {
     pub(crate) ty: GrainType,
     pub(crate) options: GrainOptions,
     pub(crate) idle_ms: Option<u32>,
+    /// Its activations count towards the node's bounds. Millet's own grains and those that belong to their node do not.
+    pub(crate) is_bounded: bool,
     pub(crate) deps: Arc<Deps>,
     pub(crate) catalog: Catalog<G>,
     pub(crate) meter: Meter,
@@ -38,6 +41,8 @@ pub(crate) struct Host<G: Runnable> {
     unsettled: Mutex<HashSet<Key>>,
     all_unsettled: AtomicBool,
     pub(crate) swept: AtomicUsize,
+    /// How often a worker of the pool was picked.
+    pub(crate) picks: AtomicUsize,
 }
 
 impl<G: Runnable> Host<G> {
@@ -46,6 +51,7 @@ impl<G: Runnable> Host<G> {
         let catalog = Catalog::new(deps.entropy.next_u64());
         Arc::new_cyclic(|me| Self {
             me: me.clone(),
+            is_bounded: !options.placement.is_local() && !ty.as_str().starts_with("millet."),
             ty,
             options,
             idle_ms,
@@ -61,6 +67,7 @@ impl<G: Runnable> Host<G> {
             unsettled: Mutex::default(),
             all_unsettled: AtomicBool::new(false),
             swept: AtomicUsize::new(0),
+            picks: AtomicUsize::new(0),
         })
     }
 
@@ -94,6 +101,17 @@ impl<G: Runnable> Host<G> {
         }
         let now = self.deps.clock.boottime();
         self.troubles.lock().check(key, now)
+    }
+
+    /// Counts an activation that has found no room, and returns its error. A leased grain goes elsewhere; a sharded one
+    /// cannot.
+    pub(crate) fn full(&self, room: &Room) -> ErrorKind {
+        self.deps.counters.declined.add(1);
+        if self.options.has_leases() {
+            return ErrorKind::Moved { holder: None, node: None, grant: None };
+        }
+        let what = format!("the node that has its shard is full, with {} activations", room.used());
+        ErrorKind::Overloaded { retry_after: Duration::from_secs(1), what }
     }
 
     pub(crate) fn activated(&self, key: &Key) {

@@ -106,8 +106,8 @@ impl<G: Runnable> Activation<G> {
                     return true;
                 }
                 // An activation that serves a call is not idle. One that only runs timers is.
-                Phase::Claiming | Phase::Loading if matches!(item, System::Collect) => return false,
-                Phase::Running if matches!(item, System::Collect) && self.is_called() => return false,
+                Phase::Claiming | Phase::Loading if matches!(item, System::Collect(_)) => return false,
+                Phase::Running if matches!(item, System::Collect(_)) && self.is_called() => return false,
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Idle => {}
             }
             if flag == Flag::Look && !inner.cold().may_look() {

@@ -77,6 +77,8 @@ pub(crate) struct Lease {
     pub(crate) grant: Grant,
     pub(crate) shard: Option<ShardId>,
     pub(crate) number: u32,
+    /// The activation takes a place in the node's room.
+    pub(crate) has_place: bool,
 }
 
 impl Lease {
@@ -87,7 +89,7 @@ impl Lease {
         Token { epoch: self.epoch(), session: self.session.id() }
     }
     pub(crate) fn claim(&self) -> Claim {
-        Claim { session: self.session.clone(), grant: self.grant, shard: self.shard }
+        Claim { session: self.session.clone(), grant: self.grant, shard: self.shard, previous: None }
     }
 }
 

@@ -3,12 +3,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use futures::future::AbortHandle;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::{
     Activation, Runnable,
-    cold::{OFF_TURN, System, Timer},
+    cold::{OFF_TURN, System, Timer, TimerCall},
     flags::Flag,
     panics::drop_caught,
     phase::Phase,
@@ -79,6 +81,7 @@ impl<G: Runnable> Activation<G> {
         after: Duration,
         every: Option<Duration>,
         fire: G::Fire,
+        call: Option<Box<TimerCall>>,
     ) -> Option<SlabKey> {
         let id = {
             let mut inner = self.inner.lock();
@@ -89,7 +92,13 @@ impl<G: Runnable> Activation<G> {
             if timers.len() >= OFF_TURN {
                 return None;
             }
-            timers.insert(Timer { fire: Some(fire), every, left: every.is_none().then_some(1), armed: None })
+            timers.insert(Timer {
+                fire: Some(fire),
+                every,
+                left: every.is_none().then_some(1),
+                armed: None,
+                call,
+            })
         };
         self.arm(id, after);
         Some(id)
@@ -101,10 +110,37 @@ impl<G: Runnable> Activation<G> {
         let mut inner = self.inner.lock();
         if let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
             timer.armed = Some(armed);
+            if let Some(call) = &mut timer.call {
+                call.due = self.host.deps.clock.boottime().after(after);
+            }
         } else {
             drop(inner);
             self.host.deps.timers.cancel(armed);
         }
+    }
+
+    /// Looks at every method timer.
+    fn method_timers<T>(&self, mut see: impl FnMut(SlabKey, &Timer<G>, &TimerCall) -> Option<T>) -> Vec<T> {
+        let inner = self.inner.lock();
+        let timers = inner.cold.iter().flat_map(|cold| cold.timers.iter());
+        timers.filter_map(|(id, timer)| see(id, timer, timer.call.as_ref()?)).collect()
+    }
+
+    pub(crate) fn timer_named(&self, name: &str) -> Option<SlabKey> {
+        self.method_timers(|id, _, call| (call.name == name).then_some(id)).pop()
+    }
+
+    pub(crate) fn cancel_method_timers(&self) {
+        self.method_timers(|id, _, _| Some(id)).into_iter().for_each(|id| self.cancel_timer(id));
+    }
+
+    /// The method timers as they stand now, between two turns.
+    pub(crate) fn pack_timers(&self) -> Vec<PackedTimer> {
+        let now = self.host.deps.clock.boottime();
+        self.method_timers(|_, timer, TimerCall { name, method, args, due }| {
+            let (after, every, times) = (due.since(now), timer.every, timer.left);
+            Some(PackedTimer { name: name.clone(), method: *method, args: args.clone(), after, every, times })
+        })
     }
 
     /// What a due timer runs; `None` if it was cancelled meanwhile.
@@ -156,6 +192,17 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
+/// A method timer in an image.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct PackedTimer {
+    pub(crate) name: String,
+    pub(crate) method: u32,
+    pub(crate) args: Bytes,
+    pub(crate) after: Duration,
+    pub(crate) every: Option<Duration>,
+    pub(crate) times: Option<u32>,
+}
+
 /// A timer whose turn is to run.
 pub(crate) struct DueTimer<G: Runnable> {
     pub(crate) fire: G::Fire,
@@ -167,7 +214,7 @@ impl<G: Runnable> Timed for Activation<G> {
         let item = match what {
             What::Tick(id) => System::Tick(id),
             What::Flush => System::Flush,
-            What::Sweep => System::Collect,
+            What::Sweep => return,
         };
         self.push_system_with(item, FirstPoll::With(others));
     }

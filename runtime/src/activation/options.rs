@@ -1,9 +1,9 @@
 //! What a grain type declares about itself, and the reasons for which an activation ends.
 
-use std::{fmt, time::Duration};
+use std::{fmt, ops::RangeInclusive, time::Duration};
 
-use millet_core::{limits, model::Ownership};
-use millet_directory::Placement;
+use millet_core::{GrainId, KeyKind, NodeId, labels, limits, model::Ownership};
+use millet_directory::{Host, Placement, Rule};
 
 /// How a grain type is owned, placed and bounded.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,6 +19,12 @@ pub struct GrainOptions {
     pub mailbox: usize,
     /// Without a message for this long an activation ends. `None`: never by itself.
     pub idle_after: Option<Duration>,
+    /// The labels that a node must have to host the type, as a selector: `zone=a,gpu`.
+    pub requires: &'static str,
+    /// The labels of the hosts that are chosen while there is one.
+    pub prefers: &'static str,
+    /// The versions of the interface that this build serves. Its own calls need the last one.
+    pub versions: RangeInclusive<u32>,
 }
 
 impl Default for GrainOptions {
@@ -28,6 +34,9 @@ impl Default for GrainOptions {
             placement: Placement::PreferLocal,
             mailbox: limits::MAILBOX_MESSAGES,
             idle_after: Some(limits::IDLE_AFTER),
+            requires: "",
+            prefers: "",
+            versions: 1..=1,
         }
     }
 }
@@ -43,6 +52,77 @@ impl GrainOptions {
     pub fn placed(mut self, placement: Placement) -> Self {
         self.placement = placement;
         self
+    }
+
+    /// Lets a function choose among the hosts when a leased grain is activated. It runs on the caller's node and must
+    /// return at once. With `None` the call waits, and the function is asked again.
+    #[must_use]
+    pub fn placed_by(self, rule: fn(&GrainId, &[Host]) -> Option<NodeId>) -> Self {
+        self.placed(Placement::Rule(Rule(rule)))
+    }
+
+    /// Workers without state: each host has up to `workers` activations (1 to 1,024), and a call goes to the least busy
+    /// one on the caller's node. Keys are integers, and are ignored.
+    pub fn pool(workers: u16) -> Self {
+        Self::default().placed(Placement::Pool(workers))
+    }
+
+    /// One grain on every host, active for as long as its node takes grains. Its key is the node's id.
+    pub fn per_node() -> Self {
+        Self::default().placed(Placement::PerNode).idle_after(None)
+    }
+
+    /// Only nodes with all of these labels host the type: `zone=a,gpu`.
+    #[must_use]
+    pub fn requires(mut self, selector: &'static str) -> Self {
+        self.requires = selector;
+        self
+    }
+
+    /// Grains and shards go to hosts with all of these labels, while there is one.
+    #[must_use]
+    pub fn prefers(mut self, selector: &'static str) -> Self {
+        self.prefers = selector;
+        self
+    }
+
+    /// Sets which versions of the interface this build serves; without this, version 1. Its own calls need the last one.
+    #[must_use]
+    pub fn versions(mut self, versions: RangeInclusive<u32>) -> Self {
+        self.versions = versions;
+        self
+    }
+
+    /// Whether a type with these keys can be hosted so. The error says what to change.
+    pub(crate) fn check(&self, keys: KeyKind, migrates: bool) -> Result<(), String> {
+        for selector in [self.requires, self.prefers] {
+            labels::matches(&labels::Labels::new(), selector)
+                .map_err(|why| format!("in {selector:?}: {why}"))?;
+        }
+        Err(match (self.ownership, self.placement) {
+            _ if self.versions.is_empty() => format!("it serves no version; {:?} is empty", self.versions),
+            (Ownership::Sharded { shards }, _) if !(1..=limits::SHARDS).contains(&shards) => {
+                format!("{shards} shards; give it 1 to {}", limits::SHARDS)
+            }
+            (Ownership::Sharded { .. }, Placement::PreferLocal | Placement::Hash)
+            | (Ownership::Leased, _)
+                if migrates && !self.has_leases() =>
+            {
+                "only grains with a lease of their own migrate; remove `migrates!`".into()
+            }
+            (Ownership::Sharded { .. }, Placement::PreferLocal | Placement::Hash) => return Ok(()),
+            (Ownership::Sharded { .. }, other) => format!("shards cannot be placed as {other:?}; use labels"),
+            (_, Placement::Pool(0 | 1_025..)) => "a pool has 1 to 1024 workers".into(),
+            (_, local) if local.is_local() && keys != KeyKind::Int => {
+                "pools and per-node grains have integer keys; declare `key = int`".into()
+            }
+            (Ownership::Leased, _) => return Ok(()),
+        })
+    }
+
+    /// Whether each grain has a lease of its own, and so can move by itself.
+    pub(crate) fn has_leases(&self) -> bool {
+        self.ownership == Ownership::Leased && !self.placement.is_local()
     }
 
     /// Sets the bound of the mailbox, in messages (at least 1).
@@ -64,7 +144,7 @@ impl GrainOptions {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 #[non_exhaustive]
 pub enum EndReason {
-    /// Nobody called it for [`GrainOptions::idle_after`].
+    /// Nobody called it for [`GrainOptions::idle_after`], or for a second on a node that is short of room.
     Idle,
     /// It asked to ([`crate::Ctx::deactivate_when_idle`]).
     Requested,
@@ -74,7 +154,7 @@ pub enum EndReason {
     ShardMoved,
     /// An operator asked for it.
     Operator,
-    /// An operator moves it to another node.
+    /// It moves to another node.
     Migrated,
     /// The grain's code panicked.
     Panicked,
@@ -106,8 +186,8 @@ impl EndReason {
         }
     }
 
-    /// Whether this node may no longer run the grain, so that waiting calls go elsewhere. After a migration they wait for
-    /// the next activation instead, whose claim learns where the grain is.
+    /// Whether this node may no longer run the grain, so that waiting calls go elsewhere. After a migration they wait
+    /// until it is known where the grain is.
     pub(crate) fn loses_claim(self) -> bool {
         match self {
             Self::Drain | Self::ShardMoved | Self::SessionEnded | Self::Outranked => true,

@@ -6,7 +6,7 @@ use millet_core::{Envelope, ErrorKind, PlatformError, Sender};
 
 use super::{Activation, Runnable, panics::answer_panic};
 use crate::{
-    Hosted,
+    Hosted, Placement,
     calling::message::Message,
     unwind::{caught_now, panic_message},
 };
@@ -19,7 +19,9 @@ impl<G: Runnable> Activation<G> {
     /// Answers a message that has not run and will not run here. If the grain is elsewhere, a tell is forwarded and a
     /// call is resent by its caller (R13).
     pub(crate) fn refuse(&self, message: Message<G::Service>, error: impl Into<PlatformError>) {
-        let error = error.into().at(&self.id());
+        // A worker's key is not the one that was called, and only errors of the called grain are followed.
+        let is_worker = matches!(self.host.options.placement, Placement::Pool(_));
+        let error = if is_worker { error.into() } else { error.into().at(&self.id()) };
         if !message.header.one_way {
             return message.reject(error);
         }
@@ -35,10 +37,13 @@ impl<G: Runnable> Activation<G> {
         if !error.kind().is_followed() {
             return Err(error);
         }
-        self.send_on(message).map_err(|kind| PlatformError::new(kind).at(&self.id()))
+        // The metadata store has named the holder of a lease, so the tell cannot come straight back.
+        let is_placed = self.host.options.has_leases()
+            && matches!(error.kind(), ErrorKind::Moved { holder: Some(_), .. });
+        self.send_on(message, is_placed).map_err(|kind| PlatformError::new(kind).at(&self.id()))
     }
 
-    fn send_on(&self, message: Message<G::Service>) -> Result<(), ErrorKind> {
+    fn send_on(&self, message: Message<G::Service>, is_placed: bool) -> Result<(), ErrorKind> {
         let deps = &self.host.deps;
         // A forwarded tell is an output of the session that accepted it, and ends with that session (G1c).
         let session = match self.lease.get() {
@@ -52,7 +57,7 @@ impl<G: Runnable> Activation<G> {
             Err(ErrorKind::BadArgument { why })
         })?;
         // The node that routed it here may route it here again.
-        let pause = if header.is_routed { FORWARD_PAUSE } else { Duration::ZERO };
+        let pause = if header.is_routed && !is_placed { FORWARD_PAUSE } else { Duration::ZERO };
         let envelope = Envelope {
             target: self.id(),
             method,

@@ -2,6 +2,7 @@
 //!
 //! `refs` sends a `message` through a `binding`, `wait` waits for its `reply`, and `slot` packs its arguments. `origin`
 //! is what a nested call inherits, `tell` sends tells to other nodes, and `detached` calls from outside a turn.
+//! `many` calls several grains at once, and `routed` finds the key in the arguments.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
@@ -9,10 +10,12 @@
 
 pub(crate) mod binding;
 pub(crate) mod detached;
+pub(crate) mod many;
 pub(crate) mod message;
 pub(crate) mod origin;
 pub(crate) mod refs;
 pub(crate) mod reply;
+pub(crate) mod routed;
 #[doc(hidden)]
 pub mod slot;
 pub(crate) mod tell;

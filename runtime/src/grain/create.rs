@@ -9,7 +9,7 @@ use std::{
 use millet_core::Key;
 
 use crate::{
-    Grain, Persistent,
+    Grain, Persistent, Placement,
     activation::{host::Host, slots::Slot},
     state::stored::Storable,
 };
@@ -77,6 +77,11 @@ pub(crate) fn find_resource<T: Send + Sync + 'static>(source: &dyn Source) -> Re
 
 impl<G: Grain> Source for Host<G> {
     fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
+        if let Placement::Pool(_) = self.options.placement {
+            return Err(format!(
+                "the workers of a pool have no state; remove state {name:?}, or make the type leased"
+            ));
+        }
         let mut slots = self.slots.lock();
         if let Some((_, slot)) = slots.iter().find(|(s, slot)| s == store && slot.name == name) {
             return Ok(slot.clone());

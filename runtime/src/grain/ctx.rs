@@ -20,11 +20,12 @@ use millet_core::{
 
 use super::{create::find_resource, timer::TimerHandle};
 use crate::{
-    Detached, Grain, GrainRef, Hosted, Persistent, Reply, Storable,
-    activation::{Activation, Lease, cold::System, flags::Flag, off_turn::HasTimers},
+    Detached, Grain, GrainRef, Hosted, Many, Persistent, Reply, Routed, Storable, To,
+    activation::{Activation, Lease, cold::System, flags::Flag},
     calling::{
         message::Header,
         origin::{Fence, Origin},
+        routed,
     },
     checks::LeaseStatus,
     state::{
@@ -164,6 +165,21 @@ impl<G: Grain> Ctx<G> {
     /// As [`get`](Self::get), for calls that end earlier than this turn's deadline.
     pub fn get_with_deadline<S: Hosted>(&self, key: impl Into<Key>, deadline: Duration) -> S::Ref {
         self.reference::<S>(key.into()).with_deadline(deadline).into()
+    }
+
+    /// Many grains of a type, for one call to each: `ctx.many::<S>(To::all()).each(|grain| async move { … })`.
+    pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
+        Many::new(self.act.host.deps.binding::<S>(), to, Some(self.origin().clone()))
+    }
+
+    /// Calls the grain that [`Routed::key`] names for these arguments.
+    ///
+    /// # Errors
+    /// Those of `key`; else as [`GrainRef::call`].
+    ///
+    /// Cancel safety: as [`GrainRef::call`].
+    pub async fn route<M: Routed>(&self, args: M::Args) -> Result<M::Res, CallError<M::Error>> {
+        routed::call::<M>(args, |key| self.reference(key)).await
     }
 
     /// A handle for work outside the turn: it calls grains by name, reads the clock and waits for sessions to end.
@@ -349,9 +365,7 @@ impl<G: Grain> Ctx<G> {
     where
         F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
     {
-        let id = self.act.add_timer(after, every, Box::new(fire));
-        let owner: Weak<dyn HasTimers> = Arc::downgrade(&self.act) as _;
-        TimerHandle(id.map(|id| (owner, id)))
+        TimerHandle::of(&self.act, self.act.add_timer(after, every, Box::new(fire), None))
     }
 
     /// Ends the activation in good order once no message waits and no spawned work is running.

@@ -1,14 +1,18 @@
-//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`), the handle of a `timer`, and the `exclusive` wrapper.
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `place`), the handle of a `timer`,
+//! `method_timer`s, the `memory` that migrates, and the `exclusive` wrapper.
 
 pub(crate) mod create;
 pub(crate) mod ctx;
 pub(crate) mod exclusive;
+pub(crate) mod memory;
+pub(crate) mod method_timer;
+pub(crate) mod place;
 pub(crate) mod timer;
 
 use std::future::Future;
 
 use crate::{
-    Create, Ctx,
+    Create, Ctx, PackedMemory,
     activation::options::{EndReason, GrainOptions},
     calling::Hosted,
     state::{Stateful, persistent::Persist},
@@ -37,6 +41,9 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// The generated marker type of the one service this grain answers to.
     type Service: Dispatch<Self>;
 
+    /// Whether a grain takes its memory along when it moves. [`migrates!`](crate::migrates) writes this and both hooks.
+    const MIGRATES: bool = false;
+
     /// Ownership, placement, bounds. Called once, when the type is registered.
     fn options() -> GrainOptions {
         GrainOptions::default()
@@ -58,6 +65,16 @@ pub trait Grain: Sized + Send + Sync + 'static {
     /// Runs before an orderly end, not after a panic or a lost lease. Its changes to states are saved.
     fn deactivate(&mut self, _ctx: &Ctx<Self>, _why: EndReason) -> impl Future<Output = ()> + Send {
         async {}
+    }
+
+    /// Packs the fields that go along, after `deactivate`. After an error or a panic the grain moves without them.
+    fn pack_memory(&mut self, _memory: &mut PackedMemory) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Unpacks them on the new node, before `activate`. After an error or a panic the grain is made anew without them.
+    fn unpack_memory(&mut self, _memory: &PackedMemory) -> Result<(), String> {
+        Ok(())
     }
 }
 

@@ -2,12 +2,20 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::{activation::off_turn::HasTimers, time::slab::SlabKey};
+use crate::{
+    activation::{Activation, Runnable, off_turn::HasTimers},
+    time::slab::SlabKey,
+};
 
 /// A timer of an activation. Dropping the handle leaves it running; it ends with the activation.
-pub struct TimerHandle(pub(super) Option<(Weak<dyn HasTimers>, SlabKey)>);
+pub struct TimerHandle(Option<(Weak<dyn HasTimers>, SlabKey)>);
 
 impl TimerHandle {
+    pub(super) fn of<G: Runnable>(act: &Arc<Activation<G>>, id: Option<SlabKey>) -> Self {
+        let owner: Weak<dyn HasTimers> = Arc::downgrade(act) as _;
+        Self(id.map(|id| (owner, id)))
+    }
+
     /// Stops the timer. A firing that is already queued does not run.
     pub fn cancel(self) {
         if let Some((owner, id)) = self.live() {

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{ErrorKind, GrainId, Key};
+use millet_core::{Chain, ErrorKind, GrainId, Key};
 
 use crate::{
-    Grain,
+    Grain, Placement,
     activation::{Activation, host::Host, lanes::NotTaken},
     calling::{
         binding::{Activate, Deliver, NotDelivered, Undelivered},
@@ -26,7 +26,7 @@ impl<G: Grain> Host<G> {
         loop {
             let act = match self.catalog.find(key) {
                 Some(act) => act,
-                None => match self.make(key, activate) {
+                None => match self.make(key, activate, &message.header.chain) {
                     Ok(act) => act,
                     Err(not) => return Err(Box::new((not, message))),
                 },
@@ -49,13 +49,28 @@ impl<G: Grain> Host<G> {
         }
     }
 
-    fn make(&self, key: &Key, activate: Activate) -> Result<Arc<Activation<G>>, NotDelivered> {
+    fn make(&self, key: &Key, activate: Activate, chain: &Chain) -> Result<Arc<Activation<G>>, NotDelivered> {
         if activate == Activate::IfPreferred
             && !self.deps.owners.prefers_here(&GrainId::new(self.ty.clone(), key.clone()))
         {
             return Err(NotDelivered::Elsewhere);
         }
-        self.may_activate(key).map_err(NotDelivered::Refused)?;
+        // Before the mailbox: a tell that was accepted here could not be sent past this node any more.
+        if let Some(room) =
+            self.deps.room.as_ref().filter(|room| self.is_bounded && room.used() >= room.limit())
+            && !self.deps.arrivals.lock().has(&GrainId::new(self.ty.clone(), key.clone()))
+        {
+            return Err(match activate {
+                Activate::IfPreferred if self.options.has_leases() => NotDelivered::Elsewhere,
+                Activate::IfPreferred | Activate::Yes => NotDelivered::Refused(self.full(room)),
+            });
+        }
+        let worker = match self.options.placement {
+            Placement::Pool(workers) => self.pick_worker(workers, chain).map(Some),
+            _ => self.may_activate(key).map(|()| None),
+        };
+        let worker = worker.map_err(NotDelivered::Refused)?;
+        let key = worker.as_ref().unwrap_or(key);
         let made =
             self.me.upgrade().and_then(|me| self.catalog.find_or(key, || Activation::new(key.clone(), me)));
         made.ok_or_else(|| {

@@ -82,7 +82,7 @@ fn accept<G: Grain>(
         Ok(info) => info,
         Err(kind) => return Err((kind, reply)),
     };
-    let Envelope { target, args, request, deadline, chain, one_way, context, .. } = envelope;
+    let Envelope { target, args, request, deadline, chain, one_way, context, grant, .. } = envelope;
     let msg = match caught_now(|| G::Service::decode(info.id, args, reply)) {
         Ok(msg) => msg?,
         Err(panic) => {
@@ -110,6 +110,10 @@ fn accept<G: Grain>(
             NotDelivered::Elsewhere => ErrorKind::Fenced,
             NotDelivered::Refused(kind) => kind,
         };
+        if grant.is_some() && matches!(kind, ErrorKind::Moved { .. }) {
+            // The node is full, and may hold the lease unused. An activation that finds no room gives it back.
+            host.begin(&target.key);
+        }
         message.reject(kind.clone().into());
         (kind, WireReply::nobody())
     })

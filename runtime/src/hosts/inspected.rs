@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, GrainType, Key, model::Ownership};
+use millet_core::{GrainId, GrainType, Key};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -16,7 +16,6 @@ use crate::{
 };
 
 pub(crate) trait Inspected {
-    fn ownership(&self) -> Ownership;
     /// Asks a grain to end. False if it is not active, or has not begun.
     fn end_one(&self, key: &Key, guard: &EndGuard) -> bool;
     /// Asks a grain to move. False as for `end_one`, and also if it is ending already.
@@ -30,10 +29,6 @@ pub(crate) trait Inspected {
 }
 
 impl<G: Grain> Inspected for Host<G> {
-    fn ownership(&self) -> Ownership {
-        self.options.ownership
-    }
-
     fn end_one(&self, key: &Key, guard: &EndGuard) -> bool {
         let end = System::End(EndReason::Operator, Some(guard.clone()));
         self.catalog.find(key).is_some_and(|act| act.push_system(end))

@@ -1,12 +1,15 @@
 //! One grain type on this node, as the runtime sees it without knowing the Rust type.
 //!
 //! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` puts messages into
-//! mailboxes, and `sweep` ends idle activations. `inspected` and `ordered` serve operators.
+//! mailboxes, and `sweep` ends idle activations. `pool` picks workers. `inspected` and `ordered` serve operators, and
+//! `placed` serves placement.
 
 pub(crate) mod deliver;
 pub(crate) mod dispatch;
 pub(crate) mod inspected;
 pub(crate) mod ordered;
+pub(crate) mod placed;
+pub(crate) mod pool;
 pub(crate) mod sweep;
 
 use std::sync::Arc;
@@ -33,9 +36,10 @@ use crate::{
 };
 use inspected::Inspected;
 use ordered::Ordered;
+use placed::Placed;
 
 /// A host without its type.
-pub(crate) trait AnyHost: Inspected + Ordered + Send + Sync {
+pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     fn dispatch(self: Arc<Self>, envelope: Envelope) -> BoxFuture<'static, Outcome>;
     /// `now` is when the envelope arrived.
     fn deliver_for(

@@ -1,10 +1,13 @@
 //! How an activation ends. An orderly end runs `deactivate` and saves. Then the lease is given up (R1).
 //! Waiting calls go to the next activation or are sent elsewhere, never both (R13).
 
-use std::{pin::pin, sync::Arc};
+use std::{pin::pin, sync::Arc, time::Duration};
 
-use millet_core::{ErrorKind, model::Ownership};
+use millet_core::{BoxFuture, ErrorKind, model::Ownership};
+use millet_directory::{HandedTo, Holder, NodeCall};
+use tokio::sync::oneshot;
 
+use super::image;
 use crate::{
     Ctx, EndReason, Grain,
     activation::{
@@ -20,6 +23,11 @@ use crate::{
     state::saving,
     unwind::caught,
 };
+
+/// How long messages wait for the metadata store to move their grain's lease, before they look for it themselves.
+const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+/// How long the new holder has to confirm that it activates the grain.
+const WAKE_WITHIN: Duration = Duration::from_millis(500);
 
 /// Ends an activation that failed to start. Every waiting caller gets the reason.
 pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut kind: ErrorKind) {
@@ -55,10 +63,14 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
 /// Ends an activation that had started.
 pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
     act.go(Event::Ending);
+    let timers = if G::MIGRATES && reason == EndReason::Migrated { act.pack_timers() } else { Vec::new() };
     let reason = match reason.is_orderly() {
         true => watching_mailbox(act, pin!(deactivate_and_save(act, &mut g, reason)), || ()).await,
         false => reason,
     };
+    if G::MIGRATES && reason == EndReason::Migrated {
+        watching_mailbox(act, Box::pin(image::send(act, &mut *g, timers)).as_mut(), || ()).await;
+    }
     let reason = if act.lease_status() == LeaseStatus::Ended { why_lease_ended(act) } else { reason };
     watching_mailbox(act, pin!(wait_for_work(act)), || ()).await;
     count_dirty(act, &mut *g, reason);
@@ -72,13 +84,13 @@ pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>
 /// Gives up the lease and leaves the catalog. The claim is dead before the next activation can ask for one (R1). Waiting
 /// messages go to that activation, in order and before newer ones, or are sent elsewhere, never both (R13).
 pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
-    give_up(act, reason == EndReason::Migrated);
+    let moving = give_up(act, reason == EndReason::Migrated);
     let onward = if reason.loses_claim() { Err(ErrorKind::Fenced) } else { act.host.may_activate(&act.key) };
     let (mut leftovers, mut stranded) = (Leftovers(None), Batch::<G>::new());
     let next = act.host.catalog.succeed(act, |found| {
         let (waiting, left) = act.close(Event::Ended);
         leftovers = left;
-        if found && onward.is_ok() && !waiting.is_empty() {
+        if found && onward.is_ok() && (!waiting.is_empty() || moving.is_some()) {
             return Some(Activation::successor(act, waiting));
         }
         stranded = waiting;
@@ -89,10 +101,54 @@ pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) 
     for message in stranded {
         act.refuse(message, kind.clone());
     }
-    if let Some(next) = next {
-        G::start_run(next, &*act.host.deps.spawner, None, None, FirstPoll::Spawned);
+    let deps = &act.host.deps;
+    match (moving, next) {
+        (Some(moving), next) => {
+            let act = act.clone();
+            // The end guards last until the lease has moved: a drain waits for that.
+            let follow = async move {
+                follow_move(&act, moving, next).await;
+                leftovers.drop_caught(&act);
+            };
+            return deps.spawner.spawn("follow-move", Box::pin(follow));
+        }
+        (None, Some(next)) => G::start_run(next, &*deps.spawner, None, None, FirstPoll::Spawned),
+        (None, None) => {}
     }
     leftovers.drop_caught(act);
+}
+
+/// A lease on its way to another session, and who waits for the result.
+type Moving = (BoxFuture<'static, HandedTo>, oneshot::Sender<HandedTo>);
+
+/// Waits until the lease has moved. Meanwhile `next` never starts and only collects the grain's messages, so that they
+/// follow in their order. Then the new holder is asked to activate the grain: its timers must not wait for a call.
+async fn follow_move<G: Grain>(
+    act: &Activation<G>,
+    (mut handed, told): Moving,
+    next: Option<Arc<Activation<G>>>,
+) {
+    let in_time = tokio::time::timeout(MOVE_PATIENCE, &mut handed).await;
+    if let Some(next) = next {
+        let kind = match &in_time {
+            Ok(HandedTo::Holder(Holder { session, node, grant })) => {
+                ErrorKind::Moved { holder: Some(*session), node: Some(*node), grant: Some(*grant) }
+            }
+            Ok(HandedTo::Nobody | HandedTo::Unknown(_)) | Err(_) => ErrorKind::Fenced,
+        };
+        act.host.orders.refuse(&act.key, &kind);
+        activation_failed(&next, kind).await;
+    }
+    let handed = match in_time {
+        Ok(handed) => handed,
+        Err(_) => handed.await,
+    };
+    if let HandedTo::Holder(holder) = &handed {
+        // If this is lost, a node that has the grain's image wakes it by itself.
+        let _ = act.host.deps.owners.ask_node(holder.session, NodeCall::Wake(act.id()), WAKE_WITHIN).await;
+    }
+    // Whoever asked for the move may have stopped waiting.
+    let _ = told.send(handed);
 }
 
 /// Runs the grain's `deactivate` and a last save. Returns the final reason for the end.
@@ -140,19 +196,23 @@ pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndR
 /// Revokes the lease, so that no reference made by this activation can send any more. Then releases a leased grain's
 /// claim, or hands it to the migration's destination. The directory keeps the old claim dead for good (R1). A write with
 /// an unknown outcome is refused once the next owner has opened the grain (R2, R3).
-fn give_up<G: Grain>(act: &Activation<G>, moves: bool) {
-    let Some(lease) = act.lease.get() else { return };
+fn give_up<G: Grain>(act: &Activation<G>, moves: bool) -> Option<Moving> {
+    let (lease, deps) = (act.lease.get()?, &act.host.deps);
     act.revoke();
+    if let Some(room) = deps.room.as_ref().filter(|_| lease.has_place) {
+        room.give_back();
+    }
     if act.host.options.ownership != Ownership::Leased || lease.session.is_dead() {
-        return;
+        return None;
     }
     match act.take_destination() {
         Some(Destination { to, told }) if moves => {
-            let handed = act.host.deps.owners.move_to(&act.id(), &lease.claim(), to);
-            // The operator may have stopped waiting.
-            let _ = told.send(handed);
+            Some((deps.owners.move_to(&act.id(), &lease.claim(), to), told))
         }
         // A cancelled move's sender drops after the claim is given up, which tells the operator.
-        _not_told => act.host.deps.owners.give_up(&act.id(), &lease.claim()),
+        _not_told => {
+            deps.owners.give_up(&act.id(), &lease.claim());
+            None
+        }
     }
 }

@@ -2,12 +2,17 @@
 
 use std::{pin::pin, sync::Arc};
 
-use millet_core::{BootTime, ErrorKind, Key};
+use millet_core::{BootTime, ErrorKind, GrainId, Grant, Key};
 use millet_directory::Claim;
 
+use super::image;
 use crate::{
     Create, Ctx, Grain,
-    activation::{Activation, Lease, flags::Flag, host::Host, phase::Event, slots::Slot},
+    activation::{
+        Activation, Lease, flags::Flag, host::Host, off_turn::PackedTimer, panics::drop_caught, phase::Event,
+        slots::Slot,
+    },
+    bounds::{Place, Room},
     calling::message::Header,
     checks::LeaseStatus,
     grain::create::CannotCreate,
@@ -19,12 +24,16 @@ use crate::{
 pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
     let host = &act.host;
     let made = claim_and_create(act).await;
-    let (mut g, visited) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
+    let (mut g, visited, previous) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
     edit::carry_out(act, &mut *g).await?;
     if !visited.is_empty() {
         Box::pin(loading::load(act, &mut *g, &visited)).await?;
     }
+    let timers = if G::MIGRATES { Box::pin(arrive(act, &mut g, previous)).await? } else { None };
     run_activate(act, &mut g).await?;
+    if let Some(timers) = timers.filter(|_| G::MIGRATES) {
+        image::restore_timers(act, timers);
+    }
     let now = host.deps.clock.boottime();
     if act.lease_status_at(now) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
@@ -37,28 +46,70 @@ pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<
     Ok((g, host.deps.clock.boottime()))
 }
 
-/// Claims the lease and creates the grain. Loads no state.
-async fn claim_and_create<G: Grain>(act: &Activation<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), ErrorKind> {
+/// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
+/// replaced with a fresh grain.
+async fn arrive<G: Grain>(
+    act: &Activation<G>,
+    g: &mut Box<G>,
+    previous: Option<Grant>,
+) -> Result<Option<Vec<PackedTimer>>, ErrorKind> {
+    let Some(packed) = act.host.deps.arrivals.lock().take(&act.id()) else { return Ok(None) };
+    match image::unpack(&mut **g, &packed, previous) {
+        Ok(timers) => return Ok(Some(timers)),
+        Err(why) => image::lost(act, &why),
+    }
+    let (fresh, _) = create(&act.key, &act.host).map_err(failed)?;
+    drop_caught(act, std::mem::replace(g, fresh));
+    let slots = saving::slots(&mut **g);
+    loading::load(act, &mut **g, &slots).await?;
+    Ok(None)
+}
+
+/// A place on a node with bounds.
+async fn find_place<G: Grain>(host: &Host<G>, room: &Arc<Room>, id: &GrainId) -> Result<Place, ErrorKind> {
+    let reserved = host.deps.arrivals.lock().take_place(id);
+    if let Some(place) = reserved.or_else(|| room.take()) {
+        return Ok(place);
+    }
+    let full = host.full(room);
+    Err(if host.options.has_leases() { host.deps.owners.decline(id).await } else { full })
+}
+
+/// Claims the lease and creates the grain. Loads no state. Also returns the grant that a move has replaced.
+async fn claim_and_create<G: Grain>(
+    act: &Activation<G>,
+) -> Result<(Box<G>, Vec<Arc<Slot>>, Option<Grant>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
+    let place = match &host.deps.room {
+        Some(room) if host.is_bounded => Some(Box::pin(find_place(host, room, &id)).await?),
+        Some(_) | None => None,
+    };
     let claim = match host.deps.owners.claim_now(&id) {
         Some(claim) => claim,
         None => {
             act.note_since(host.deps.clock.boottime());
-            host.deps.owners.claim(&id).await?
+            match host.deps.owners.claim(&id).await {
+                Ok(claim) => claim,
+                Err(kind) => {
+                    place.into_iter().for_each(|place| host.deps.arrivals.lock().return_place(&id, place));
+                    return Err(kind);
+                }
+            }
         }
     };
     let number = host.next_number().ok_or_else(|| ErrorKind::Unavailable {
         what: "activation numbers are used up; restart this node".into(),
     })?;
-    let Claim { session, grant, shard } = claim;
-    act.lease.get_or_init(|| Lease { session, grant, shard, number });
+    let Claim { session, grant, shard, previous } = claim;
+    let has_place = place.map(Place::keep).is_some();
+    act.lease.get_or_init(|| Lease { session, grant, shard, number, has_place });
     act.go(Event::Claimed);
 
     let (mut g, declared) = create(&act.key, &**host).map_err(failed)?;
     let visited = saving::slots(&mut *g);
     check_slots(&declared, &visited).map_err(failed)?;
-    Ok((g, visited))
+    Ok((g, visited, previous))
 }
 
 /// Creates a grain with its declared states, none of them loaded.

@@ -12,6 +12,11 @@ pub(crate) struct Counters {
     pub(crate) dirty_dropped: Counter,
     pub(crate) tells_lost: Counter,
     pub(crate) spawns_refused: Counter,
+    pub(crate) declined: Counter,
+    pub(crate) shed: Counter,
+    pub(crate) migrated_in: Counter,
+    pub(crate) images_lost: Counter,
+    pub(crate) rebalance_planned: Counter,
 }
 
 impl Counters {
@@ -25,6 +30,11 @@ impl Counters {
             dirty_dropped: self.dirty_dropped.get(),
             tells_lost: self.tells_lost.get(),
             spawns_refused: self.spawns_refused.get(),
+            declined: self.declined.get(),
+            shed: self.shed.get(),
+            migrated_in: self.migrated_in.get(),
+            images_lost: self.images_lost.get(),
+            rebalance_planned: self.rebalance_planned.get(),
             ..RuntimeStats::default()
         }
     }
@@ -76,4 +86,14 @@ pub struct RuntimeStats {
     pub tells_lost: u64,
     /// Spawned work refused because too much of one activation was under way.
     pub spawns_refused: u64,
+    /// Activations refused because the node was full.
+    pub declined: u64,
+    /// Idle activations that were ended early to make room.
+    pub shed: u64,
+    /// Grains that have arrived with their memory.
+    pub migrated_in: u64,
+    /// Migrating grains whose image was not sent or not used.
+    pub images_lost: u64,
+    /// Moves that rebalancing has planned, those of dry runs included.
+    pub rebalance_planned: u64,
 }

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, SessionId, model::Ownership};
+use millet_core::{GrainId, Key, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use crate::{Runtime, activation::cold::Destination};
+use crate::{Runtime, activation::cold::Destination, hosts::AnyHost};
 
 /// What became of an activation that was to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,7 +34,7 @@ pub enum Migrated {
     /// Its activation had not ended within the limit, or the metadata store had not answered: it moves when
     /// it can.
     Later,
-    /// Its type has no leases: shards move, not grains.
+    /// Its type has no leases: it moves with its shard, or belongs to its node.
     Sharded,
 }
 
@@ -56,29 +56,39 @@ impl Runtime {
 
     /// Ends the activation of a leased grain after its turn and gives its lease to session `to` in one step of the
     /// metadata store (R23). The old grant is dead here from then on, no matter which session gets the grain (R1).
-    /// Waiting and new messages follow the grain.
+    /// Waiting and new messages follow the grain, and so does its memory if its type [migrates](crate::migrates). If `to`
+    /// refuses that memory, the grain goes to another node that takes it.
     ///
     /// Cancel safety: dropping the future does not cancel the request.
     pub async fn migrate(&self, grain: &GrainId, to: SessionId, limit: Duration) -> Migrated {
         let Some(host) = self.hosts.by_name.get(&grain.ty) else { return Migrated::NotActive };
-        if host.ownership() != Ownership::Leased {
+        if !host.options().has_leases() {
             return Migrated::Sharded;
         }
-        let (told, handed) = oneshot::channel();
-        if !host.move_one(&grain.key, Destination { to, told }) {
-            return Migrated::NotActive;
-        }
-        let moved = async {
-            match handed.await {
-                Ok(handed) => Migrated::Handed(handed.await),
-                Err(_) => Migrated::Ended,
-            }
-        };
-        tokio::time::timeout(limit, moved).await.unwrap_or(Migrated::Later)
+        hand_over(&**host, &grain.key, to, limit).await
     }
 
     /// Ends a grain's quarantine, or its backoff after a failed activation. False if it had neither.
     pub fn release(&self, grain: &GrainId) -> bool {
         self.hosts.by_name.get(&grain.ty).is_some_and(|host| host.release(&grain.key))
+    }
+}
+
+/// Asks a grain to move at once; the future waits for the result.
+pub(super) fn hand_over(
+    host: &dyn AnyHost,
+    key: &Key,
+    to: SessionId,
+    limit: Duration,
+) -> impl Future<Output = Migrated> + Send + use<> {
+    let (told, handed) = oneshot::channel();
+    let is_active = host.move_one(key, Destination { to, told });
+    async move {
+        match tokio::time::timeout(limit, handed).await {
+            _ if !is_active => Migrated::NotActive,
+            Ok(Ok(handed)) => Migrated::Handed(handed),
+            Ok(Err(_)) => Migrated::Ended,
+            Err(_) => Migrated::Later,
+        }
     }
 }

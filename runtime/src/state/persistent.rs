@@ -144,6 +144,8 @@ pub(crate) trait Field {
     fn show(&self, limit: usize) -> Result<String, String>;
     /// Takes over what the store has.
     fn load(&mut self, version: Version, value: Option<&[u8]>) -> Result<(), String>;
+    /// Takes over a value that the store does not have.
+    fn load_unsaved(&mut self, json: &[u8]) -> Result<(), String>;
     /// Records that the store has accepted the value.
     fn saved(&mut self, version: Version);
 }
@@ -179,6 +181,11 @@ impl<T: Storable> Field for Persistent<T> {
             }
         }
         self.dirty = false;
+        Ok(())
+    }
+    fn load_unsaved(&mut self, json: &[u8]) -> Result<(), String> {
+        self.load(self.version, Some(json))?;
+        self.dirty = true;
         Ok(())
     }
     fn saved(&mut self, version: Version) {

@@ -92,6 +92,13 @@ impl<T> Slab<T> {
         self.len() == 0
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (SlabKey, &T)> {
+        let slots = self.slots.iter().zip(0..);
+        slots.filter_map(|(slot, index)| {
+            Some((SlabKey { index, generation: slot.generation }, slot.item.as_ref()?))
+        })
+    }
+
     pub(crate) fn into_items(self) -> impl Iterator<Item = T> {
         self.slots.into_iter().filter_map(|slot| slot.item)
     }

@@ -27,7 +27,9 @@ const AHEAD: usize = 16;
 pub(crate) async fn system_lane<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
-        if matches!(item, System::Collect) && items.iter().any(|other| !matches!(other, System::Collect)) {
+        if matches!(item, System::Collect(_))
+            && items.iter().any(|other| !matches!(other, System::Collect(_)))
+        {
             // Collect last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
             continue;
@@ -63,10 +65,11 @@ async fn system_item<G: Grain>(
             show::show(act, g, look);
             Ok(())
         }
-        System::Collect => {
+        System::Collect(idle_ms) => {
             let now = act.host.deps.clock.boottime();
-            let idle = act.host.idle_ms.is_some_and(|idle| act.may_be_collected(act.host.deps.ms(now), idle));
+            let idle = act.may_be_collected(act.host.deps.ms(now), idle_ms);
             if idle && act.lease_status_at(now) == LeaseStatus::Valid {
+                act.host.deps.counters.shed.add(u64::from(Some(idle_ms) != act.host.idle_ms));
                 return Err(EndReason::Idle);
             }
             // Check it again only after another idle period, so that the sweep reaches other activations.

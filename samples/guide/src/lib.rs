@@ -1,10 +1,12 @@
-//! The code that `docs/grains.md`, `docs/calling.md`, `docs/reminders.md` and `docs/testing.md` show. `cargo xtask tidy`
-//! compares the pages with these files word for word.
+//! The code that the manual's pages on writing, placing, calling and testing grains show. `cargo xtask tidy` compares the
+//! pages with these files word for word.
 
 pub mod account;
+pub mod auction;
 pub mod board;
 pub mod cart;
 pub mod exchange;
 pub mod inn;
+pub mod places;
 #[cfg(test)]
 mod tests;

@@ -11,13 +11,19 @@ use millet::{
     prelude::*,
     testing::{Cluster, eventually, pass},
 };
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 
 use crate::{
     account::{Account, AccountService, account},
+    auction::{Auction, AuctionService},
     board::{Board, BoardService},
     cart::{Cart, CartService, Outcome},
     exchange::{Exchange, ExchangeService, PriceFeed},
     inn::{Inn, InnService},
+    places::{self, BannerService, RegionService, region},
 };
 
 #[tokio::test(start_paused = true)]
@@ -116,4 +122,57 @@ async fn the_inn_charges_without_a_caller_and_knocks_five_times() {
     assert_eq!((names, coins), (vec!["rent".into(), "wake up".into()], 3));
     assert!((5..=10).contains(&knocks));
     assert_eq!(inn.check_out().await.unwrap().0, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn regions_run_in_their_zone_and_chat_nodes_hear_an_announcement() {
+    let mut cluster = Cluster::start(0, places::describe).await.unwrap();
+    for labels in [["zone=eu", "role=map"], ["zone=us", "role=chat"], ["rack=7", "role=chat"]] {
+        let mut config = Config::default();
+        config.node.labels = labels.map(String::from).into();
+        cluster.add_with(|node| node.config(config)).await.unwrap();
+    }
+    let node = cluster.node(2);
+    let visit = node.route::<region::Visit>(region::VisitArgs { spot: "us/harbour/pier".into() }).await;
+    assert_eq!(visit.unwrap().1, cluster.node(1).id());
+    assert_eq!(cluster.get::<RegionService>(Key::text("us/harbour").unwrap()).visitors().await, Ok(1));
+
+    assert_eq!(places::announce(cluster.node(0), "darn good prices").await, Ok(2));
+    let banner = node.get::<BannerService>(node.id().0);
+    assert_eq!(banner.show(String::new()).await.unwrap(), "**** good prices");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_auction_goes_on_through_a_deploy() {
+    let mut cluster = Cluster::start(1, |node| node.grain::<Auction>()).await.unwrap();
+    cluster.get::<AuctionService>(1).bid(30).await.unwrap();
+    pass(Duration::from_secs(40)).await;
+
+    cluster.add().await.unwrap();
+    cluster.leave(0).await;
+    pass(Duration::from_secs(25)).await;
+    assert_eq!(cluster.get::<AuctionService>(1).price().await, Ok(Some(30)));
+}
+
+#[tokio::test]
+async fn an_outside_caller_leaves_the_key_of_a_routed_method_out() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut config = Config::default();
+    (config.node.data_dir, config.node.labels) =
+        (folder.path().display().to_string(), vec!["zone=eu".into()]);
+    for listen in [&mut config.node.peer_listen, &mut config.node.api_listen, &mut config.node.admin_listen] {
+        *listen = "127.0.0.1:0".into();
+    }
+    let node = places::describe(Node::builder().config(config)).start().await.unwrap();
+    for (spot, status) in [("eu/harbour/pier", "200"), ("nowhere", "400")] {
+        let (body, mut answer) = (format!(r#"{{"spot": "{spot}"}}"#), String::new());
+        let head = "POST /guide.Region/visit HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-type: application/json";
+        let mut api = TcpStream::connect(node.addresses().api.unwrap()).await.unwrap();
+        api.write_all(format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())
+            .await
+            .unwrap();
+        api.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+    }
+    assert_eq!(node.get::<RegionService>(Key::text("eu/harbour").unwrap()).visitors().await, Ok(1));
 }

@@ -158,6 +158,19 @@ impl Meta for LocalMeta {
         ready(self.op(op).and_then(OpResult::acquired))
     }
 
+    fn acquire_moved<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        session: SessionId,
+    ) -> BoxFuture<'a, Result<(Acquired, Option<Grant>), MetaError>> {
+        let op = Op::Acquire { key: self.key(grain), ty: grain.ty.id(), session };
+        ready(self.op(op).and_then(OpResult::acquired_moved))
+    }
+
+    fn loads(&self) -> BoxFuture<'_, Result<Vec<(SessionId, u64)>, MetaError>> {
+        ready(Ok(self.inner.lock().machine.sessions().map(|s| (s.id, s.load)).collect()))
+    }
+
     fn release<'a>(
         &'a self,
         grain: &'a GrainId,

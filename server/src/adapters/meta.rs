@@ -55,6 +55,18 @@ impl Meta for ClusterMeta {
         Box::pin(async move { self.0.meta()?.acquire(grain, session).await })
     }
 
+    fn acquire_moved<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        session: SessionId,
+    ) -> BoxFuture<'a, Result<(Acquired, Option<Grant>), MetaError>> {
+        Box::pin(async move { self.0.meta()?.acquire_moved(grain, session).await })
+    }
+
+    fn loads(&self) -> BoxFuture<'_, Result<Vec<(SessionId, u64)>, MetaError>> {
+        Box::pin(async move { self.0.meta()?.loads().await })
+    }
+
     fn release<'a>(
         &'a self,
         grain: &'a GrainId,

@@ -209,6 +209,16 @@ settings! {
         /// What the node does: `meta` (a member of the metadata store), `worker` (hosts grains), `gateway` (holds
         /// clients' connections), or several of them.
         roles: Vec<String> = ["meta", "worker"].map(String::from);
+        /// Labels such as `zone=a`. They decide which grain types and modules the node hosts, and which prefer it.
+        labels: Vec<String> = [];
+        /// The most activations that the node has at a time; 0: no bound. Above nine tenths, idle ones end early.
+        max_activations: u64 = 0_u64;
+        /// Resident bytes above which the node takes no more activations, and ends idle ones early; 0: no bound.
+        max_memory_bytes: u64 = 0_u64;
+        /// Whether the node moves leased grains to nodes with fewer: `off`, `on`, or `dry-run`, which only logs the moves.
+        rebalance: String = "off";
+        /// The most grains that it moves away for that in a second.
+        rebalance_moves_per_second: u64 = 100_u64;
         /// Where the node keeps its id and, as a member, the log, snapshots and grain state. One process
         /// at a time; the lock file says which.
         data_dir: String = "millet-data";

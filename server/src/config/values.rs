@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use millet_core::Address;
+use millet_core::{Address, labels};
 
 use super::{
     Config,
@@ -24,6 +24,14 @@ pub(super) fn check(config: &Config) -> Checked {
     super::clients::check_values(n)?;
     n.members.iter().try_for_each(|member| dialled("node.members", member))?;
     one_of("node.state_engine", &n.state_engine, &["sled", "redb"])?;
+    one_of("node.rebalance", &n.rebalance, &["off", "on", "dry-run"])?;
+    if n.rebalance_moves_per_second == 0 {
+        return Err(Wrong {
+            key: "node.rebalance_moves_per_second",
+            why: "is 0; set node.rebalance to \"off\" instead".into(),
+        });
+    }
+    labels::parse(&n.labels).map_err(|why| Wrong { key: "node.labels", why: format!("is wrong: {why}") })?;
     one_of("node.log", &n.log, &["text", "json"])?;
     n.roles.iter().try_for_each(|role| one_of("node.roles", role, &["meta", "worker", "gateway"]))?;
     Level::parse(&n.admin_permission, None)

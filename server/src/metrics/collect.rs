@@ -116,6 +116,11 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
     out.number(Metric::TellsLost, stats.tells_lost);
     out.number(Metric::TellsRefused, stats.tells_overloaded);
     out.number(Metric::SpawnsRefused, stats.spawns_refused);
+    out.number(Metric::ActivationsDeclined, stats.declined);
+    out.number(Metric::ActivationsShed, stats.shed);
+    out.number(Metric::MigratedIn, stats.migrated_in);
+    out.number(Metric::ImagesLost, stats.images_lost);
+    out.number(Metric::RebalancePlanned, stats.rebalance_planned);
 }
 
 fn grain_type(out: &mut Exposition, figures: &TypeFigures) {

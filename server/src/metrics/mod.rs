@@ -129,6 +129,17 @@ metrics! {
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
 
+    ActivationsDeclined = Counter "millet_activations_declined_total" []
+        "Activations refused because the node was full.";
+    ActivationsShed = Counter "millet_activations_shed_total" []
+        "Idle activations that were ended early to make room.";
+    MigratedIn = Counter "millet_migrations_arrived_total" []
+        "Grains that have arrived with their memory.";
+    ImagesLost = Counter "millet_migration_images_lost_total" []
+        "Migrating grains whose image was not sent or not used.";
+    RebalancePlanned = Counter "millet_rebalance_planned_total" []
+        "Moves that rebalancing has planned, those of dry runs included.";
+
     Sessions = Counter "millet_session_starts_total" []
         "Sessions of this node that have begun.";
     SessionsEnded = Counter "millet_session_ends_total" []

@@ -12,7 +12,7 @@ use super::{
     Node, Outside, Plan, StartError, health,
     listeners::Listeners,
     parts::{ApiListener, Assembly, Parts},
-    reminders,
+    rebalance, reminders,
     stores::{MakeLink, Replicated, Stores},
 };
 use crate::{
@@ -127,6 +127,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         );
     }
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
+    rebalance::start(&world, &config.node, &parts.directory, &parts.runtime, leaving.clone());
     tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
         config,

@@ -2,8 +2,8 @@
 
 use std::{path::Path, sync::Arc};
 
-use millet_core::{Service, store::StateStore};
-use millet_runtime::{Grain, RuntimeBuilder};
+use millet_core::{Service, labels, store::StateStore};
+use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder};
 
 use super::{Departure, Node, StartError, assemble, plan::Plan, stores::Memory};
 use crate::{
@@ -22,7 +22,11 @@ pub struct NodeBuilder {
     /// Whether the program is to make the cluster; `None`: it has no way to say so.
     init: Option<bool>,
     plan: Plan,
+    /// Each with the selector that switches it on.
+    modules: Vec<(String, Module)>,
 }
+
+type Module = Box<dyn FnOnce(NodeBuilder) -> NodeBuilder + Send>;
 
 impl NodeBuilder {
     /// Hosts grains of type `G`. A node with the role `gateway` and without `worker` only [offers](Self::offer) them.
@@ -36,6 +40,29 @@ impl NodeBuilder {
     #[must_use]
     pub fn offer<S: Service>(mut self) -> Self {
         self.plan.hosting.offer::<S>();
+        self
+    }
+
+    /// As [`offer`](Self::offer), for an interface with [versions](millet_runtime::GrainOptions::versions): calls from
+    /// this node go to hosts that serve this one.
+    #[must_use]
+    pub fn offer_version<S: Service>(mut self, version: u32) -> Self {
+        self.plan.hosting.versions.push((S::NAME, version));
+        self.offer::<S>()
+    }
+
+    /// Lets the API's callers leave out the key of the method `M`: [`Routed::key`] finds it in the arguments.
+    #[must_use]
+    pub fn route<M: Routed>(mut self) -> Self {
+        self.plan.hosting.route::<M>();
+        self.offer::<M::Service>()
+    }
+
+    /// Adds what `module` adds, such as grains and their resources, if `node.labels` has all that `selector` names:
+    /// `role=chat`. Otherwise `module` is not run.
+    #[must_use]
+    pub fn module(mut self, selector: &str, module: impl FnOnce(Self) -> Self + Send + 'static) -> Self {
+        self.modules.push((selector.to_owned(), Box::new(module)));
         self
     }
 
@@ -173,7 +200,8 @@ impl NodeBuilder {
 
     /// As [`NodeBuilder::launch`]; a signal gives it up.
     async fn launch_until(self, ended: impl Future<Output = Ending>) -> Result<Node, StartError> {
-        if !self.plan.in_memory {
+        let described = self.with_modules()?;
+        if !described.plan.in_memory {
             Config::strays().iter().for_each(|stray| tracing::warn!("{stray}"));
         }
         if let Err(e) = os::raise_file_limit() {
@@ -181,7 +209,7 @@ impl NodeBuilder {
         }
         let mut grains = tokio::runtime::Builder::new_multi_thread();
         grains.enable_all().thread_name("millet-grains");
-        if let Ok(n @ 1..) = usize::try_from(self.config.node.worker_threads) {
+        if let Ok(n @ 1..) = usize::try_from(described.config.node.worker_threads) {
             grains.worker_threads(n);
         }
         let marked = Marked::mark(&mut grains);
@@ -194,7 +222,7 @@ impl NodeBuilder {
         world.spawner = Arc::new(Tasks::on(grains.handle().clone(), marked));
         world.handshakes = Arc::new(Tasks::new(handshakes.handle().clone()));
         world.caller_handshakes = Arc::new(Tasks::new(caller_handshakes.handle().clone()));
-        let Self { config, mut plan, .. } = self;
+        let Self { config, mut plan, .. } = described;
         plan.launcher = Launcher::inherited();
         let assembled = io.spawn(assemble(world, config, plan));
         let result = tokio::select! {
@@ -221,7 +249,22 @@ impl NodeBuilder {
     /// As [`NodeBuilder::launch`], in a world of the caller's, who keeps its runtimes: for simulators and
     /// fault injection. Runs on the runtime behind the world's `io`.
     pub async fn launch_in(self, world: World) -> Result<Node, StartError> {
-        assemble(world, self.config, self.plan).await
+        let Self { config, plan, .. } = self.with_modules()?;
+        assemble(world, config, plan).await
+    }
+
+    /// Runs the modules that the node's labels switch on, and those that they add.
+    pub(crate) fn with_modules(mut self) -> Result<Self, StartError> {
+        // `assemble` refuses wrong labels.
+        let own = labels::parse(&self.config.node.labels).unwrap_or_default();
+        while !self.modules.is_empty() {
+            let (selector, module) = self.modules.remove(0);
+            let wrong = |why| BuildError::BadModule { selector: selector.clone(), why };
+            if labels::matches(&own, &selector).map_err(wrong)? {
+                self = module(self);
+            }
+        }
+        Ok(self)
     }
 
     /// Adds the role `gateway` if the node hosts users and rooms.

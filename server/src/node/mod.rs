@@ -3,7 +3,7 @@
 //! - `builder`, `plan`: what users say.
 //! - `assemble`: how the `parts` are put together, on any World.
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
-//! - `clients`: the role `gateway`. `reminders`: keeps their table active.
+//! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
 //! - `stores`: where its metadata and state live.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready.
@@ -23,16 +23,17 @@ mod listeners;
 mod outside;
 mod parts;
 mod plan;
+mod rebalance;
 mod reminders;
 mod stats;
 mod stores;
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
-use millet_core::{Caller, Key, NodeId};
+use millet_core::{CallError, Caller, Key, NodeId};
 use millet_directory::Directory;
 use millet_edge_grains::{RoomHandle, UserHandle};
-use millet_runtime::{Hosted, Runtime};
+use millet_runtime::{Hosted, Many, Routed, Runtime, To};
 use tokio_util::sync::CancellationToken;
 
 pub use assemble::assemble;
@@ -108,6 +109,18 @@ impl Node {
     /// A typed reference to a grain, wherever it lives.
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
         self.runtime.get::<S>(key)
+    }
+
+    /// Many grains of a type, for one call to each: as `ctx.many` in a grain.
+    pub fn many<S: Hosted>(&self, to: To) -> Many<S> {
+        self.runtime.many::<S>(to)
+    }
+
+    /// Calls the grain that [`Routed::key`] names for these arguments: as `ctx.route` in a grain.
+    ///
+    /// Cancel safety: dropping the future abandons the reply; a turn that has started runs to its end.
+    pub async fn route<M: Routed>(&self, args: M::Args) -> Result<M::Res, CallError<M::Error>> {
+        self.runtime.route::<M>(args).await
     }
 
     /// A user of the client edge, wherever he is connected: as `ctx.user(id)` in a grain.

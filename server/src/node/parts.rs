@@ -83,7 +83,8 @@ impl Parts {
         let builder = RuntimeBuilder::new(deps).store("default", stores.store.clone());
         let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
         let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
-        let builder = hosting.install(builder, &config.node, &streams);
+        let called = hosting.known();
+        let builder = hosting.install(builder, &config.node, &world.threads, &streams);
         let named = builder.stores().into_iter().map(|(_, store)| store);
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
@@ -93,9 +94,9 @@ impl Parts {
             name: if name.is_empty() { stores.node.to_string() } else { name.clone() },
             peer_addr,
             api_addr,
-            types: types.iter().map(|t| t.decl.clone()).collect(),
+            types: types.iter().map(|t| t.decl.clone()).chain(builder.offers()).collect(),
         };
-        let directory = Directory::new(
+        let directory = Directory::knowing(
             Deps {
                 meta: stores.meta.clone(),
                 peers: transport.clone(),
@@ -105,6 +106,7 @@ impl Parts {
                 entropy: world.entropy.clone(),
             },
             DirectoryConfig { node: stores.node, types },
+            [called, builder.known()].concat(),
         );
         let owners: Arc<dyn Owners> = directory.clone();
         let caller: Arc<dyn Caller> = Arc::new(NodeCaller::new(owners.clone(), world.clock.clone()));

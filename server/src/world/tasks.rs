@@ -129,6 +129,10 @@ impl Threads for OsThreads {
         super::memory::memory_limit()
     }
 
+    fn resident(&self) -> Option<u64> {
+        super::os::process().map(|process| process.resident_bytes)
+    }
+
     fn spawn(&self, name: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()> {
         std::thread::Builder::new().name(name.to_owned()).spawn(body).map(drop)
     }

@@ -178,6 +178,10 @@ pub enum Workload {
     Snowflake,
     /// Ledgers that are saved some time after the answer, several entries at once.
     WriteBehind,
+    /// Ledgers in grains that migrate, and answer from their memory.
+    Nomad,
+    /// Ledgers to which reminders append; an append is answered when its reminder is set.
+    Reminder,
 }
 
 /// What a client asks.
@@ -218,6 +222,8 @@ pub enum Call {
     },
     /// End the activation, so that the next call makes a new one.
     StepDown,
+    /// Move to another node, with the memory.
+    Migrate,
 }
 
 /// What an operation was answered.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What is checked. I6 (reminders) and I7 (confirmed pushes) are not.
+/// What is checked. I7 (confirmed pushes) is not.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Invariant {
@@ -27,6 +27,8 @@ pub enum Invariant {
     Linearizable,
     /// I5: every answer carries the epoch that served it.
     Routing,
+    /// I6: every reminder that was set has its call.
+    Reminders,
     /// I8: ids are unique, and rise per issuer.
     Ids,
     /// I9: what was reported as not run is never visible.
@@ -53,7 +55,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::SingleActivation,
         Self::AcceptedWrites,
         Self::GrainLeases,
@@ -64,6 +66,7 @@ impl Invariant {
         Self::MonotoneEpochs,
         Self::Linearizable,
         Self::Routing,
+        Self::Reminders,
         Self::Ids,
         Self::HonestFailure,
         Self::Convergence,
@@ -93,6 +96,7 @@ impl Invariant {
             Self::MonotoneEpochs => "I3  epochs never go back",
             Self::Linearizable => "I4  registers linearizable",
             Self::Routing => "I5  answers carry their epoch",
+            Self::Reminders => "I6  no reminder lost",
             Self::Ids => "I8  ids unique and rising",
             Self::HonestFailure => "I9  failed means not run",
             Self::Convergence => "I10 convergence",

@@ -388,6 +388,22 @@ fn i9_a_refused_transfer_that_left_is_refused() {
 }
 
 #[test]
+fn i6_a_reminder_that_was_set_and_never_called_is_refused() {
+    let history = |entries| {
+        let mut h = History::new();
+        h.op((10, 15), 1, (Workload::Reminder, "A/1"), Call::Append, (5, Value::Done));
+        h.op((90, 95), 2, (Workload::Reminder, "A/1"), Call::Ledger, (5, Value::Ledger { entries }));
+        h
+    };
+    accepted(&history(vec![entry(1, 1, 5)]), Invariant::Reminders);
+    refused(
+        &history(Vec::new()),
+        Invariant::Reminders,
+        "the reminder of op 1 was set, and has never had its call",
+    );
+}
+
+#[test]
 fn idle_a_grain_that_comes_back_without_its_state_is_refused() {
     let touch = |h: &mut History, from: u64, op, index, position| {
         let value = Value::Appended { position, version: position };

@@ -174,6 +174,9 @@ impl Params {
                 (Workload::Idle, 1),
                 (Workload::Snowflake, 1),
                 (Workload::WriteBehind, 1),
+                (Workload::Nomad, 2),
+                // In half of the runs, since their pages and shards cost time.
+                (Workload::Reminder, if seed % 2 == 1 { 2 } else { 0 }),
                 (Workload::Store, if seed % 4 == 1 { 2 } else { 0 }),
             ],
             split: dice.below(4) == 0,
@@ -207,6 +210,11 @@ impl Params {
     /// Within which every grain answers once faults are over (I10).
     pub fn bound(&self) -> Duration {
         Duration::from_millis(2 * self.ttl_ms + 5_000)
+    }
+
+    /// Whether callers set reminders.
+    pub fn has_reminders(&self) -> bool {
+        self.clients.iter().any(|(workload, count)| *workload == Workload::Reminder && *count > 0)
     }
 
     /// When a client begins: one after the other.

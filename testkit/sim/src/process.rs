@@ -58,6 +58,9 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
     let lingers = move || if *stage.borrow() == Stage::Faults { linger } else { Duration::ZERO };
     let host = Host::simulated(STARTS.fetch_add(1, Ordering::Relaxed), Some(shared.leases.clone()), lingers);
     let mut builder = install(Node::builder().config(config), &host);
+    if shared.params.has_reminders() {
+        builder = builder.reminders();
+    }
     if shared.params.is_gateway(roles.0, roles.1) {
         builder = Players::install(builder);
     }

@@ -22,8 +22,8 @@ use crate::{
 
 /// Between two looks at the cluster, at least. A prime, so that faults meet every phase of the product's timers.
 const LOOK_MS: u64 = 7;
-/// What every stage after the faults may take: the longest is a call's deadline and what follows it.
-const STAGE: Duration = Duration::from_secs(60);
+/// What every stage after the faults may take: the longest waits for reminders whose calls have failed.
+const STAGE: Duration = Duration::from_secs(120);
 
 /// What an answer takes to its caller at most, where no fault holds it up: two links, and plenty to spare.
 const LATE_US: u64 = 200_000;
@@ -195,6 +195,11 @@ fn drive(
             since = now;
             if stage == Stage::Converge {
                 nemesis.heal(cluster, sim);
+            }
+            if stage == Stage::ReadBack {
+                // Reminders are as late as a wall clock is slow.
+                let now_ms = nemesis.recorder().wall_ms();
+                cluster.nodes.iter().for_each(|host| host.machine.clock.catch_up_wall(now_ms));
             }
             cluster.enter(stage);
         }

@@ -36,6 +36,9 @@ pub struct Options {
     /// Keeps logs, data and history of a good run too.
     #[arg(long)]
     keep: bool,
+    /// For a control: the run is good if it violates this invariant, such as `I6`.
+    #[arg(long, hide = true)]
+    must_break: Option<String>,
     /// Does without namespaces, images and packet filters even as root.
     #[arg(long)]
     pub unprivileged: bool,
@@ -80,7 +83,12 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
     if let Err(error) = outcome {
         report.violations.push(format!("{error:#}"));
     }
-    let good = report.is_good();
+    let good = match &options.must_break {
+        None => report.is_good(),
+        Some(name) => {
+            report.verdict.violations.iter().any(|v| v.invariant.title().split(' ').next() == Some(name))
+        }
+    };
     if good && !options.keep {
         std::fs::remove_dir_all(&dir).context("removing the files of a good run")?;
     }

@@ -37,11 +37,12 @@ const PLAYER_PAUSE: Duration = Duration::from_millis(400);
 const READ_BACK: Duration = Duration::from_secs(60);
 
 /// What must have been checked, or the run shows nothing.
-const REQUIRED: [Invariant; 9] = [
+const REQUIRED: [Invariant; 10] = [
     Invariant::NoLostWrite,
     Invariant::ExactlyOnce,
     Invariant::MonotoneEpochs,
     Invariant::Linearizable,
+    Invariant::Reminders,
     Invariant::Ids,
     Invariant::Convergence,
     Invariant::Memory,
@@ -79,7 +80,7 @@ impl Traffic {
     /// Starts the clients.
     pub fn start(cluster: &Cluster, seed: u64, recorder: Arc<Recorder>, file: PathBuf) -> Result<Self> {
         let mut settings = Settings { seed, deadline: DEADLINE, ..Settings::default() };
-        settings.clients.push((Workload::Store, 2));
+        settings.clients.extend([(Workload::Store, 2), (Workload::Nomad, 2), (Workload::Reminder, 1)]);
         let settings = Arc::new(settings);
         let ways: Arc<[Client]> =
             cluster.apis.iter().map(|a| Client::connect([a])).collect::<Result<_, _>>()?;

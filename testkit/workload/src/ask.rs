@@ -10,9 +10,11 @@ use crate::{
     grains::{
         Appended, Pages,
         account::{AccountService, OPENING, Statement, account},
+        alarm::{AlarmService, alarm},
         counter::{CounterService, counter},
         diary::{DiaryService, diary},
         issuer::{IssuerService, issuer},
+        nomad::{NomadService, nomad},
         register::{RegisterService, register},
         singleton::{SingletonService, singleton},
         sleeper::{SleeperService, sleeper},
@@ -64,6 +66,8 @@ pub(crate) fn type_name(workload: Workload) -> &'static str {
         Workload::Singleton => SingletonService::NAME,
         Workload::Idle => SleeperService::NAME,
         Workload::WriteBehind => DiaryService::NAME,
+        Workload::Nomad => NomadService::NAME,
+        Workload::Reminder => AlarmService::NAME,
         Workload::Snowflake => IssuerService::NAME,
     }
 }
@@ -120,6 +124,17 @@ pub(crate) async fn tell<W: Way>(
     }
 }
 
+/// Has an alarm set a reminder that appends `op` at `due_ms`.
+pub(crate) async fn remind<W: Way>(
+    way: &W,
+    key: u64,
+    (op, due_ms): (OpId, u64),
+    deadline: Duration,
+) -> Result<(Served, Value), Failed> {
+    let set = way.call::<alarm::Set>(Key::Int(key), alarm::SetArgs { op, due_ms }, deadline);
+    in_time((Workload::Reminder, key), op, deadline, async { Ok((set.await?, Value::Done)) }).await
+}
+
 /// What a call ends with, or that it does not end.
 async fn in_time<T>(
     (workload, key): (Workload, u64),
@@ -170,6 +185,8 @@ async fn dispatch<W: Way>(
             pages(way.call::<singleton::Read>(k, singleton::ReadArgs {}, d).await?)
         }
         (Workload::Idle, Call::Ledger) => pages(way.call::<sleeper::Read>(k, sleeper::ReadArgs {}, d).await?),
+        (Workload::Nomad, _) => nomad(way, k, op, call, d).await?,
+        (Workload::Reminder, Call::Ledger) => pages(way.call::<alarm::Read>(k, alarm::ReadArgs {}, d).await?),
         (Workload::Counter, Call::StepDown) => {
             (way.call::<counter::StepDown>(k, counter::StepDownArgs {}, d).await?, Value::Done)
         }
@@ -204,6 +221,22 @@ async fn dispatch<W: Way>(
             }
         }
         _ => return Err(Failed::not_run(format!("{workload:?} has no {call:?}: the workload is wrong"))),
+    })
+}
+
+async fn nomad<W: Way>(
+    way: &W,
+    k: Key,
+    op: OpId,
+    call: &Call,
+    d: Duration,
+) -> Result<(Served, Value), Failed> {
+    Ok(match call {
+        Call::Append => appended(way.call::<nomad::Append>(k, nomad::AppendArgs { op }, d).await?),
+        Call::Ledger => pages(way.call::<nomad::Read>(k, nomad::ReadArgs {}, d).await?),
+        Call::Migrate => (way.call::<nomad::Wander>(k, nomad::WanderArgs {}, d).await?, Value::Done),
+        Call::StepDown => (way.call::<nomad::StepDown>(k, nomad::StepDownArgs {}, d).await?, Value::Done),
+        _ => return Err(Failed::not_run(format!("a nomad has no {call:?}: the workload is wrong"))),
     })
 }
 

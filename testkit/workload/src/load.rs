@@ -7,7 +7,7 @@ use millet_oracle::history::{Call, Served, Value, Workload};
 use tokio::time::Instant;
 
 use crate::{
-    ask::{Failed, ask, perform, record, tell, type_name},
+    ask::{Failed, ask, perform, record, remind, tell, type_name},
     dice::Dice,
     grains::sleeper,
     recorder::Recorder,
@@ -20,6 +20,8 @@ use crate::{
 const TRIES: u32 = 3;
 /// The most that one transfer moves.
 const AMOUNT: u64 = 20;
+/// Long enough for a fault to begin before a reminder is due.
+const REMIND_WITHIN_MS: u64 = 3_000;
 
 /// Runs one client until it is stopped.
 ///
@@ -92,6 +94,8 @@ impl<W: Way> Client<W> {
             // Its own, or others would keep it awake.
             Workload::Idle => self.ledger(u64::from(self.role.client) << 32 | self.base()).await,
             Workload::WriteBehind => self.diary(key).await,
+            Workload::Nomad => self.nomad(key).await,
+            Workload::Reminder => self.remind(key).await,
             Workload::Account => self.transfer(key).await,
             Workload::Register => self.register(key).await,
             Workload::Snowflake => {
@@ -138,6 +142,30 @@ impl<W: Way> Client<W> {
             end => end,
         };
         let _ = record(&self.recorder, op, end);
+    }
+
+    async fn nomad(&mut self, key: u64) {
+        let call = match self.dice.below(100) {
+            0..=14 => Call::Ledger,
+            15..=34 => Call::Migrate,
+            35..=49 => Call::StepDown,
+            _ => Call::Append,
+        };
+        let way = self.way();
+        let _ = self.perform(way, key, call).await;
+    }
+
+    /// An append that a reminder makes. Its time is by the callers' clock, which is never wrong.
+    async fn remind(&mut self, key: u64) {
+        let (way, workload) = (self.way(), Workload::Reminder);
+        let (op, _) =
+            self.recorder.invoke(self.role.client, workload, (type_name(workload), key), |_| Call::Append);
+        let due_ms = self.recorder.wall_ms() + self.dice.below(REMIND_WITHIN_MS);
+        let _ = record(
+            &self.recorder,
+            op,
+            remind(&self.ways[way], key, (op, due_ms), self.settings.deadline).await,
+        );
     }
 
     /// An append that the key's neighbour tells it, or that a timer of its own makes.

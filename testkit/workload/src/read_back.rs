@@ -3,10 +3,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use millet::Key;
 use millet_oracle::history::{Call, Phase, Value, Workload};
 use tokio::{task::JoinSet, time::Instant};
 
-use crate::{ask::perform, recorder::Recorder, store_register::StoreRegisters, way::Way};
+use crate::{
+    ask::perform, grains::alarm::alarm, recorder::Recorder, store_register::StoreRegisters, way::Way,
+};
 
 /// Readers at a time.
 const WIDTH: usize = 16;
@@ -16,6 +19,9 @@ const FIRST_CLIENT: u32 = 1 << 24;
 const PAUSE: Duration = Duration::from_millis(100);
 /// The deadline of one try: shorter than the bound, so that a call that hangs is seen and repeated.
 const TRY: Duration = Duration::from_secs(2);
+
+/// A reminder whose calls failed during the faults is tried again within a minute.
+const REMINDERS: Duration = Duration::from_secs(70);
 
 /// Writes the end of faults into the history, then asks every grain that was called before until it
 /// answers, for at most `bound` (give it 2 TTL + 5 s). Returns how many did not.
@@ -64,8 +70,24 @@ pub async fn read_back<W: Way>(
     // First what is still under way, then what is there.
     unread += everyone(reading(true), accounts.clone()).await;
     unread += everyone(reading(true), accounts).await;
+    let alarms = others.iter().filter(|(workload, _)| *workload == Workload::Reminder);
+    let until = Instant::now() + REMINDERS;
+    for (_, key) in alarms {
+        until_reminded(&ways, *key, until).await;
+    }
     unread += everyone(reading(false), others).await;
     unread
+}
+
+/// Waits until an alarm has no reminder left. One that it still has at `until` is missing from its ledger (I6).
+async fn until_reminded<W: Way>(ways: &[W], key: u64, until: Instant) {
+    for way in ways.iter().cycle() {
+        let pending = way.call::<alarm::Pending>(Key::Int(key), alarm::PendingArgs {}, TRY).await;
+        if pending == Ok(0) || Instant::now() >= until {
+            return;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 struct Reading<W> {
@@ -125,7 +147,12 @@ async fn once<W: Way>(
 /// Asks one grain once.
 async fn one<W: Way>(reading: &Reading<W>, client: u32, workload: Workload, key: u64, way: usize) -> bool {
     let call = match workload {
-        Workload::Counter | Workload::Singleton | Workload::Idle | Workload::WriteBehind => Call::Ledger,
+        Workload::Counter
+        | Workload::Singleton
+        | Workload::Idle
+        | Workload::WriteBehind
+        | Workload::Nomad
+        | Workload::Reminder => Call::Ledger,
         Workload::Account => Call::Account,
         Workload::Register | Workload::Store => Call::Read,
         Workload::Snowflake => Call::Ids { count: 1 },

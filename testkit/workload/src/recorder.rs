@@ -55,6 +55,11 @@ impl Recorder {
         u64::try_from(self.clock.monotonic().saturating_sub(self.zero).as_micros()).unwrap_or(Micros::MAX)
     }
 
+    /// The time of day by the same clock, in milliseconds since 1970.
+    pub fn wall_ms(&self) -> u64 {
+        self.clock.wall_ms()
+    }
+
     /// A client is about to send an operation; `call` may depend on the operation's number.
     pub fn invoke(
         &self,

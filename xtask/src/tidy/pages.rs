@@ -22,6 +22,8 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/calling.md", "samples/guide/src"),
     ("docs/testing.md", "samples/"),
     ("docs/reminders.md", "samples/guide/src"),
+    ("docs/placement.md", "samples/guide/src"),
+    ("docs/migration.md", "samples/guide/src"),
 ];
 
 /// Checks every page.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use millet_core::{NodeId, SessionId, ShardId, model::ShardState};
+use millet_core::{NodeId, SessionId, ShardId, model::ShardState, offer::Offer};
 use millet_placement::Ring;
 
 use crate::machine::{Machine, Session, TypeEntry};
@@ -27,6 +27,13 @@ impl Chosen {
         if sessions.is_empty() {
             sessions = all;
         }
+        // Only the newest version serves all callers during an upgrade, so it counts more than preferred labels.
+        let rank = |session: &SessionId| {
+            let offer = machine.session(*session).map(|s| Offer::of(&s.node, ty));
+            offer.map(|offer| (offer.versions.1, offer.is_preferred))
+        };
+        let best = sessions.values().filter_map(rank).max();
+        sessions.retain(|_, session| rank(session) == best);
         let nodes: Vec<_> = sessions.keys().copied().collect();
         if last.nodes() != nodes {
             *last = Arc::new(Ring::new(&nodes));

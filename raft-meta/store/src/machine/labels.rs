@@ -3,22 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millet_core::{Revision, error::beginning, limits};
+pub use millet_core::labels::LABELS_PER_NODE;
+use millet_core::{Revision, labels, limits};
 use serde::{Deserialize, Serialize};
 
 use super::{Labelling, Machine, PINS_LEVEL, Reply, State};
 
-/// Labels of one node: what a person still reads in one row of a table.
-pub const LABELS_PER_NODE: usize = 32;
 /// Labels of one cluster, and so also nodes with labels. Every snapshot holds all, and one answer tells them: at
 /// their greatest lengths, with names of nodes of 256 bytes, they take 3 MB of the 4 MiB of a message.
 pub const LABELS: usize = 4_096;
 /// A change may replace every label of a node.
 const CHANGES: usize = 2 * LABELS_PER_NODE;
-/// Of a key's prefix, as in Kubernetes.
-const PREFIX_BYTES: usize = 253;
-/// Of a key without its prefix, and of a value, as in Kubernetes.
-const WORD_BYTES: usize = 63;
 
 /// The labels of one node; it has at least one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,8 +34,7 @@ pub struct Labels {
 }
 
 impl Labelling {
-    /// Checks what comes from outside: keys and values are restricted as in Kubernetes, so that what is valid
-    /// there is valid here.
+    /// Checks what comes from outside.
     ///
     /// # Errors
     /// What is wrong, in words for people.
@@ -53,42 +47,13 @@ impl Labelling {
         }
         let mut keys = BTreeSet::new();
         for (key, value) in &changes {
-            if !is_key(key) {
-                return Err(format!(
-                    "{:?} is no key of a label: as in Kubernetes it has up to {WORD_BYTES} letters, digits, '-', '_' and '.', begins and ends with a letter or digit, and may follow a domain and '/'",
-                    beginning(key, 80)
-                ));
-            }
-            if let Some(value) = value.as_ref().filter(|value| !value.is_empty() && !is_word(value)) {
-                return Err(format!(
-                    "{:?} is no value of a label: as in Kubernetes it is empty, or has up to {WORD_BYTES} letters, digits, '-', '_' and '.', and begins and ends with a letter or digit",
-                    beginning(value, 80)
-                ));
-            }
+            labels::check(key, value.as_deref())?;
             if !keys.insert(key) {
                 return Err(format!("{key} is there twice; say once what it is to be"));
             }
         }
         Ok(Self { node, changes })
     }
-}
-
-fn is_key(text: &str) -> bool {
-    let Some((prefix, word)) = text.split_once('/') else { return is_word(text) };
-    let is_lower = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-    let is_part = |part: &str| is_framed(part, is_lower, |b| b == b'-');
-    prefix.len() <= PREFIX_BYTES && prefix.split('.').all(is_part) && is_word(word)
-}
-
-fn is_word(text: &str) -> bool {
-    text.len() <= WORD_BYTES && is_framed(text, |b| b.is_ascii_alphanumeric(), |b| b"-_.".contains(&b))
-}
-
-/// Whether a text begins and ends with one kind of characters, and has only these and `inner` ones between.
-fn is_framed(text: &str, outer: impl Fn(u8) -> bool, inner: impl Fn(u8) -> bool) -> bool {
-    let bytes = text.as_bytes();
-    let ends = [bytes.first(), bytes.last()];
-    ends.iter().all(|end| end.is_some_and(|b| outer(*b))) && bytes.iter().all(|b| outer(*b) || inner(*b))
 }
 
 impl Machine {

@@ -133,12 +133,12 @@ impl Owners for FakeOwners {
             let grant = *self.held.lock().entry(grain.clone()).or_insert_with(|| self.fresh());
             assert!(!self.dead.lock().contains(&(grain.clone(), grant)), "R1: {grain} {grant} was given up");
             let shard = (grain.ty.as_str() == "t.Stub").then_some(ShardId(0));
-            Ok(Claim { session, grant, shard })
+            Ok(Claim { session, grant, shard, previous: None })
         })
     }
     fn claim_now(&self, grain: &GrainId) -> Option<Claim> {
         let grant = *self.sharded.lock().get(grain.ty.as_str())?;
-        Some(Claim { session: self.session(), grant, shard: Some(ShardId(0)) })
+        Some(Claim { session: self.session(), grant, shard: Some(ShardId(0)), previous: None })
     }
     fn own_session(&self) -> Option<Arc<SessionLease>> {
         Some(self.session())

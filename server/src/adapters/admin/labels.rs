@@ -19,7 +19,9 @@ pub(super) fn note(nodes: &mut [NodeState], pins: Result<Pins, Status>) -> Vec<S
     };
     let labels: BTreeMap<_, _> = pins.told.labels.into_iter().map(|of| (of.node, of.values)).collect();
     for node in nodes {
-        node.labels = labels.get(&node.name).cloned().unwrap_or_default();
+        // Those of its settings win: placement goes by them.
+        let own = std::mem::take(&mut node.labels);
+        node.labels = labels.get(&node.name).cloned().into_iter().flatten().chain(own).collect();
     }
     Vec::new()
 }

@@ -8,6 +8,7 @@ mod leases;
 mod ledger;
 mod players;
 mod register;
+mod reminders;
 pub(crate) mod surroundings;
 mod transfers;
 mod writes;
@@ -26,6 +27,7 @@ pub(crate) fn all(findings: &mut Findings<'_>) {
     leases::check(findings);
     late::check(findings);
     register::check(findings);
+    reminders::check(findings);
     ids::check(findings);
     transfers::check(findings);
     players::check(findings);

@@ -138,7 +138,7 @@ impl World {
                 self.last_id += u64::from(*count);
                 Value::Ids { ids: (first..=self.last_id).collect() }
             }
-            Call::StepDown => Value::Done,
+            Call::StepDown | Call::Migrate => Value::Done,
         }
     }
 }
@@ -176,6 +176,7 @@ fn call(p: &Planned, seen: u64) -> Call {
         (Workload::Register | Workload::Store, 0..=3) => Call::Read,
         (Workload::Register | Workload::Store, 4..=6) => Call::Write { value: p.op },
         (Workload::Register | Workload::Store, _) => Call::Cas { from: seen, to: p.op },
+        (Workload::Nomad | Workload::Reminder, _) => unreachable!("not among the workloads that are played"),
         (Workload::Snowflake, _) => Call::Ids { count: 1 + (p.roll % 5) as u32 },
     }
 }

@@ -107,6 +107,11 @@ impl SimClock {
     pub fn jump_wall(&self, by_ms: i64) {
         self.0.lock().wall_offset_ms += by_ms;
     }
+
+    /// The wall clock jumps to `now_ms`, if it is behind that.
+    pub fn catch_up_wall(&self, now_ms: u64) {
+        self.jump_wall(now_ms.saturating_sub(self.wall_ms()).cast_signed());
+    }
 }
 
 impl Clock for SimClock {

@@ -43,7 +43,11 @@ impl Ledger {
     }
 
     pub(super) fn append<G: Grain>(&mut self, ctx: &Ctx<G>, op: OpId) -> Appended {
-        let by = self.by(ctx);
+        self.append_as(self.by(ctx), op)
+    }
+
+    /// For a turn that has asked who it is before it waited.
+    pub(super) fn append_as(&mut self, by: Served, op: OpId) -> Appended {
         let version = self.entries.version().0 + 1;
         self.entries.push(Entry { op, version, epoch: by.epoch, life: by.life });
         Appended { position: self.entries.len() as u64, version, by }

@@ -2,11 +2,13 @@
 //! oracle can tell activations apart. `lobby` and `player` do not; they are for [`Players`](crate::Players).
 
 pub mod account;
+pub mod alarm;
 pub mod counter;
 pub mod diary;
 pub mod issuer;
 mod ledger;
 pub mod lobby;
+pub mod nomad;
 pub mod player;
 pub mod register;
 pub mod singleton;
@@ -18,7 +20,7 @@ pub use ledger::{Appended, Pages};
 
 use crate::host::Host;
 
-/// Gives a node all grains of the workload but the players'.
+/// Gives a node all grains of the workload but the players'. [`alarm`] also needs a node that keeps reminders.
 #[must_use]
 pub fn install(node: NodeBuilder, host: &Host) -> NodeBuilder {
     node.resource(host.clone())
@@ -29,4 +31,6 @@ pub fn install(node: NodeBuilder, host: &Host) -> NodeBuilder {
         .grain::<sleeper::Sleeper>()
         .grain::<diary::Diary>()
         .grain::<issuer::Issuer>()
+        .grain::<nomad::Nomad>()
+        .grain::<alarm::Alarm>()
 }

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{
     GrainId,
     model::{Ownership, SessionInfo},
+    offer::Spread,
 };
 use millet_directory::Owner;
 use millet_proto::{
@@ -197,6 +198,9 @@ async fn migration(admin: &Admin, grain: &GrainId, to: &str, unchanged_since: u6
             grain.ty, to.node.name
         );
         return Err(Status::failed_precondition(text));
+    }
+    if matches!(view.offer(to.id, &grain.ty).spread, Spread::Pool | Spread::PerNode) {
+        return Err(Status::failed_precondition(format!("grains of {} belong to their node", grain.ty)));
     }
     if !view.is_eligible(&to, &grain.ty) {
         let text =

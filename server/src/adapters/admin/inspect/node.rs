@@ -43,6 +43,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
             memory_bytes: os::process().map_or(0, |p| p.resident_bytes),
             member: member.unwrap_or_default(),
             quarantined: stats.quarantined,
+            labels: runtime.labels().clone().into_iter().collect(),
             certificate_ends_in_ms: admin.expiry.as_ref().and_then(Expiry::ending).map(millis),
             ..NodeState::default()
         }),

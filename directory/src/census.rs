@@ -1,0 +1,17 @@
+//! The loads and labels of other nodes as last heard, for placement.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicBool},
+};
+
+use arc_swap::ArcSwap;
+use millet_core::{SessionId, labels::Labels};
+
+#[derive(Default)]
+pub(crate) struct Census {
+    pub(crate) loads: ArcSwap<BTreeMap<SessionId, u64>>,
+    /// Has every session that was asked; `None` if it has not answered.
+    pub(crate) labels: ArcSwap<BTreeMap<SessionId, Option<Arc<Labels>>>>,
+    pub(crate) is_wanted: AtomicBool,
+}

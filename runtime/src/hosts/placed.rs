@@ -1,0 +1,73 @@
+//! What placement and migration ask of a host, without knowing the Rust type.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use millet_core::{GrainType, Key};
+
+use crate::{
+    Grain, GrainOptions,
+    activation::{Activation, catalog::PARTS, cold::System, host::Host},
+};
+
+pub(crate) trait Placed {
+    fn ty(&self) -> &GrainType;
+    fn options(&self) -> &GrainOptions;
+    /// Whether its grains take their memory along.
+    fn migrates(&self) -> bool;
+    /// Whether its activations count towards the node's bounds.
+    fn is_bounded(&self) -> bool;
+    /// The keys of up to `most` grains that hold a lease, the first from the catalog's part `from`.
+    fn keys(&self, most: usize, from: usize) -> Vec<Key>;
+    /// Activates a grain without a message, unless it is in quarantine or backoff.
+    fn wake_unless_failing(&self, key: &Key);
+    /// For how many milliseconds each activation that may be ended early has been idle, if that is `least_ms` or more.
+    fn idle_ages(&self, least_ms: u32) -> Vec<u32>;
+    /// Asks up to `most` of those activations to end whose age is in the range. Returns how many.
+    fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize;
+}
+
+impl<G: Grain> Host<G> {
+    fn sheddable(&self, ages_ms: &RangeInclusive<u32>) -> impl Iterator<Item = (u32, Arc<Activation<G>>)> {
+        let now = self.deps.ms(self.deps.clock.boottime());
+        let parts = if self.is_bounded && self.idle_ms.is_some() { PARTS } else { 0 };
+        let age = move |act: &Activation<G>| act.idle_for(now).filter(|age| ages_ms.contains(age));
+        let found =
+            (0..parts).flat_map(move |part| self.catalog.pick(part, usize::MAX, |act| age(act).is_some()));
+        found.filter_map(move |act| Some((age(&act)?, act)))
+    }
+}
+
+impl<G: Grain> Placed for Host<G> {
+    fn ty(&self) -> &GrainType {
+        &self.ty
+    }
+    fn options(&self) -> &GrainOptions {
+        &self.options
+    }
+    fn migrates(&self) -> bool {
+        G::MIGRATES
+    }
+    fn is_bounded(&self) -> bool {
+        self.is_bounded
+    }
+
+    fn keys(&self, most: usize, from: usize) -> Vec<Key> {
+        let of_part = |part| self.catalog.pick(from % PARTS + part, most, |act| act.lease.get().is_some());
+        (0..PARTS).flat_map(of_part).take(most).map(|act| act.key.clone()).collect()
+    }
+
+    fn wake_unless_failing(&self, key: &Key) {
+        if self.may_activate(key).is_ok() {
+            self.begin(key);
+        }
+    }
+
+    fn idle_ages(&self, least_ms: u32) -> Vec<u32> {
+        self.sheddable(&(least_ms..=u32::MAX)).map(|(age, _)| age).collect()
+    }
+
+    fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize {
+        let asked = |(idle_ms, act): &(u32, Arc<Activation<G>>)| act.push_system(System::Collect(*idle_ms));
+        self.sheddable(ages_ms).filter(asked).take(most).count()
+    }
+}

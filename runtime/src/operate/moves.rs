@@ -1,0 +1,131 @@
+//! Moves many grains at a time: away from a node that leaves, and away from one that has more than its share.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, future::join_all, stream};
+use millet_core::{BootTime, GrainId, GrainType, NodeId, SessionId, limits};
+use millet_directory::{Host, NodeCall, Placement, placement::even_out};
+
+use super::steer::hand_over;
+use crate::{Runtime, hosts::AnyHost};
+
+/// How long a round of evening out waits for a node's answer, and for its moves. Those that take longer still happen.
+const ROUND: Duration = Duration::from_secs(1);
+
+/// Grains of one type that a round of [`Runtime::rebalance`] moves to one node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Rebalanced {
+    /// The grains' type.
+    pub ty: GrainType,
+    /// The node that gets them.
+    pub to: NodeId,
+    /// How many they are.
+    pub grains: u64,
+}
+
+impl Runtime {
+    /// The part of a drain for grains that take their memory along. Returns how many are left at `until`.
+    pub(crate) async fn drain_migrating(&self, until: BootTime) -> usize {
+        let (deps, now) = (&self.deps, self.deps.clock.boottime());
+        // A node that stops keeps half of its time for saving those that have not moved.
+        let migrate_until = if deps.owners.departs() { now.after(until.since(now) / 2) } else { until };
+        self.migrate_away(migrate_until).await;
+        let left = self.migrating().len();
+        if !deps.owners.departs() && (deps.owners.takes_grains() || deps.clock.boottime() >= until) {
+            return left;
+        }
+        let lost = left + deps.arrivals.lock().clear();
+        if lost > 0 {
+            deps.counters.images_lost.add(lost as u64);
+            tracing::warn!(
+                grains = lost,
+                "grains that could not migrate in time, or have nowhere to go, lose their memory"
+            );
+        }
+        self.drain_types(true, until).await
+    }
+
+    fn migrating(&self) -> Vec<GrainId> {
+        let mut grains = Vec::new();
+        for host in self.hosts.all().filter(|host| host.migrates()) {
+            grains
+                .extend(host.keys(usize::MAX, 0).into_iter().map(|key| GrainId::new(host.ty().clone(), key)));
+        }
+        grains
+    }
+
+    /// Migrates them until none is left, `until` has come, or the drain is taken back.
+    async fn migrate_away(&self, until: BootTime) {
+        let deps = &self.deps;
+        let migrate = |grain: GrainId| async move {
+            let left = until.since(deps.clock.boottime());
+            if let Some(to) =
+                deps.owners.elsewhere(&grain, &[]).filter(|_| !left.is_zero() && !deps.owners.takes_grains())
+            {
+                self.migrate(&grain, to, left).await;
+            }
+        };
+        stream::iter(self.migrating()).for_each_concurrent(limits::MIGRATIONS, migrate).await;
+    }
+
+    /// One round of evening out: if this node has more activations than others, it moves up to `most` leased grains to
+    /// them. Returns the moves; a dry run only returns them. Loads must be
+    /// [watched](millet_directory::Directory::watch_loads), and take about a second to show a round's effect.
+    ///
+    /// Cancel safety: moves that have begun go on.
+    pub async fn rebalance(&self, most: u64, is_dry_run: bool) -> Vec<Rebalanced> {
+        let movable: Vec<_> = self.hosts.all().filter(|host| is_movable(&***host)).collect();
+        let total: u64 = movable.iter().map(|host| host.len() as u64).sum();
+        let (mut planned, mut moves) = (Vec::<Rebalanced>::new(), Vec::new());
+        for host in movable {
+            let done: u64 = planned.iter().map(|plan| plan.grains).sum();
+            let share = most.saturating_mul(host.len() as u64).div_ceil(total.max(1)).min(most - done);
+            let mut keys = host
+                .keys(usize::try_from(share).unwrap_or(usize::MAX), self.deps.entropy.next_u64() as usize);
+            for (to, count) in even_out(&self.hosts_after(host.ty(), &planned), keys.len() as u64) {
+                let taken: u64 =
+                    planned.iter().filter(|plan| plan.to == to.node).map(|plan| plan.grains).sum();
+                let grains = count.min(self.room_of(to.session).await.saturating_sub(taken));
+                planned.extend((grains > 0).then(|| Rebalanced {
+                    ty: host.ty().clone(),
+                    to: to.node,
+                    grains,
+                }));
+                moves.extend((0..grains).filter_map(|_| Some((host, keys.pop()?, to.session))));
+            }
+        }
+        self.deps.counters.rebalance_planned.add(moves.len() as u64);
+        if !is_dry_run {
+            join_all(moves.into_iter().map(|(host, key, to)| hand_over(&**host, &key, to, ROUND))).await;
+        }
+        planned
+    }
+
+    /// The hosts of a type, with the loads that they have after the `planned` moves.
+    fn hosts_after(&self, ty: &GrainType, planned: &[Rebalanced]) -> Vec<Host> {
+        let mut hosts = self.deps.owners.hosts(ty);
+        for (host, plan) in (0..hosts.len()).flat_map(|host| planned.iter().map(move |plan| (host, plan))) {
+            let host = &mut hosts[host];
+            if host.is_local {
+                host.load = host.load.saturating_sub(plan.grains);
+            } else if host.node == plan.to {
+                host.load += plan.grains;
+            }
+        }
+        hosts
+    }
+
+    /// None for a node that does not answer.
+    async fn room_of(&self, node: SessionId) -> u64 {
+        let answer = self.deps.owners.ask_node(node, NodeCall::Room, ROUND).await;
+        answer.ok().and_then(|room| NodeCall::decode(&room).ok()).unwrap_or(0)
+    }
+}
+
+/// A rule of the program's own has put its grains where they are.
+fn is_movable(host: &dyn AnyHost) -> bool {
+    host.is_bounded()
+        && host.options().has_leases()
+        && !matches!(host.options().placement, Placement::Rule(_))
+}
