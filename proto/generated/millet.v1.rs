@@ -1150,9 +1150,15 @@ impl SessionState {
 }
 /// Generated client implementations.
 pub mod meta_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// The metadata store as nodes use it. Any member may be asked; what only the leader can do is passed
     /// on to it by the member, once. Every request names the cluster; a member of another one refuses.
     #[derive(Debug, Clone)]
@@ -1185,18 +1191,22 @@ pub mod meta_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> MetaClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MetaClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MetaClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -1234,11 +1244,18 @@ pub mod meta_client {
         pub async fn open(
             &mut self,
             request: impl tonic::IntoRequest<super::OpenSessionRequest>,
-        ) -> std::result::Result<tonic::Response<super::OpenSessionResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::OpenSessionResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Open");
             let mut req = request.into_request();
@@ -1248,11 +1265,18 @@ pub mod meta_client {
         pub async fn keepalive(
             &mut self,
             request: impl tonic::IntoRequest<super::KeepaliveRequest>,
-        ) -> std::result::Result<tonic::Response<super::KeepaliveResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::KeepaliveResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Keepalive");
             let mut req = request.into_request();
@@ -1263,11 +1287,18 @@ pub mod meta_client {
         pub async fn batch(
             &mut self,
             request: impl tonic::IntoRequest<super::MetaBatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::MetaBatchResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MetaBatchResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Batch");
             let mut req = request.into_request();
@@ -1282,7 +1313,11 @@ pub mod meta_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Lookup");
             let mut req = request.into_request();
@@ -1292,12 +1327,18 @@ pub mod meta_client {
         pub async fn watch(
             &mut self,
             request: impl tonic::IntoRequest<super::WatchRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::WatchResponse>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::WatchResponse>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Watch");
             let mut req = request.into_request();
@@ -1308,11 +1349,18 @@ pub mod meta_client {
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::MetaStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::MetaStatusResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MetaStatusResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Status");
             let mut req = request.into_request();
@@ -1327,7 +1375,11 @@ pub mod meta_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Meta/Loads");
             let mut req = request.into_request();
@@ -1338,7 +1390,13 @@ pub mod meta_client {
 }
 /// Generated server implementations.
 pub mod meta_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MetaServer.
     #[async_trait]
@@ -1346,16 +1404,25 @@ pub mod meta_server {
         async fn open(
             &self,
             request: tonic::Request<super::OpenSessionRequest>,
-        ) -> std::result::Result<tonic::Response<super::OpenSessionResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::OpenSessionResponse>,
+            tonic::Status,
+        >;
         async fn keepalive(
             &self,
             request: tonic::Request<super::KeepaliveRequest>,
-        ) -> std::result::Result<tonic::Response<super::KeepaliveResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::KeepaliveResponse>,
+            tonic::Status,
+        >;
         /// Acquires, releases, moves, acks, drain and close, batched by the node.
         async fn batch(
             &self,
             request: tonic::Request<super::MetaBatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::MetaBatchResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::MetaBatchResponse>,
+            tonic::Status,
+        >;
         /// Linearizable reads (read index), batched by the node.
         async fn lookup(
             &self,
@@ -1364,7 +1431,8 @@ pub mod meta_server {
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::WatchResponse, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         async fn watch(
             &self,
@@ -1374,7 +1442,10 @@ pub mod meta_server {
         async fn status(
             &self,
             request: tonic::Request<super::MetaStatusRequest>,
-        ) -> std::result::Result<tonic::Response<super::MetaStatusResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::MetaStatusResponse>,
+            tonic::Status,
+        >;
         /// The activations that each session has reported with its last renewal, as the asked member has applied them.
         async fn loads(
             &self,
@@ -1404,7 +1475,10 @@ pub mod meta_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -1448,7 +1522,10 @@ pub mod meta_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -1456,15 +1533,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Open" => {
                     #[allow(non_camel_case_types)]
                     struct OpenSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::OpenSessionRequest> for OpenSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::OpenSessionRequest>
+                    for OpenSvc<T> {
                         type Response = super::OpenSessionResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::OpenSessionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::open(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::open(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1493,12 +1576,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Keepalive" => {
                     #[allow(non_camel_case_types)]
                     struct KeepaliveSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::KeepaliveRequest> for KeepaliveSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::KeepaliveRequest>
+                    for KeepaliveSvc<T> {
                         type Response = super::KeepaliveResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::KeepaliveRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::KeepaliveRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::keepalive(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::keepalive(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1527,12 +1619,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Batch" => {
                     #[allow(non_camel_case_types)]
                     struct BatchSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::MetaBatchRequest> for BatchSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::MetaBatchRequest>
+                    for BatchSvc<T> {
                         type Response = super::MetaBatchResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::MetaBatchRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MetaBatchRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::batch(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::batch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1561,12 +1662,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Lookup" => {
                     #[allow(non_camel_case_types)]
                     struct LookupSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::LookupRequest> for LookupSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::LookupRequest>
+                    for LookupSvc<T> {
                         type Response = super::LookupResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::LookupRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LookupRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::lookup(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::lookup(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1595,13 +1705,24 @@ pub mod meta_server {
                 "/millet.v1.Meta/Watch" => {
                     #[allow(non_camel_case_types)]
                     struct WatchSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::ServerStreamingService<super::WatchRequest> for WatchSvc<T> {
+                    impl<
+                        T: Meta,
+                    > tonic::server::ServerStreamingService<super::WatchRequest>
+                    for WatchSvc<T> {
                         type Response = super::WatchResponse;
                         type ResponseStream = T::WatchStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::WatchRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::watch(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::watch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1630,15 +1751,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::MetaStatusRequest> for StatusSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::MetaStatusRequest>
+                    for StatusSvc<T> {
                         type Response = super::MetaStatusResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::MetaStatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1667,12 +1794,21 @@ pub mod meta_server {
                 "/millet.v1.Meta/Loads" => {
                     #[allow(non_camel_case_types)]
                     struct LoadsSvc<T: Meta>(pub Arc<T>);
-                    impl<T: Meta> tonic::server::UnaryService<super::LoadsRequest> for LoadsSvc<T> {
+                    impl<T: Meta> tonic::server::UnaryService<super::LoadsRequest>
+                    for LoadsSvc<T> {
                         type Response = super::LoadsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::LoadsRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LoadsRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Meta>::loads(&inner, request).await };
+                            let fut = async move {
+                                <T as Meta>::loads(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -1698,13 +1834,25 @@ pub mod meta_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -2034,9 +2182,15 @@ impl ::prost::Name for InitResponse {
 }
 /// Generated client implementations.
 pub mod raft_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Raft between metadata members. Payloads are postcard with a version byte (raft-meta's own encoding);
     /// the envelope carries who is meant, so that a message never reaches another member, group or cluster.
     #[derive(Debug, Clone)]
@@ -2069,18 +2223,22 @@ pub mod raft_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> RaftClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RaftClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             RaftClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2119,12 +2277,18 @@ pub mod raft_client {
         pub async fn append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::RaftMessage>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::RaftMessage>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RaftMessage>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/Append");
             let mut req = request.into_streaming_request();
@@ -2138,7 +2302,11 @@ pub mod raft_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/Vote");
             let mut req = request.into_request();
@@ -2152,11 +2320,18 @@ pub mod raft_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/TransferLeader");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Raft/TransferLeader",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Raft", "TransferLeader"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.Raft", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
         /// A snapshot in chunks; the first message carries its header.
@@ -2167,7 +2342,11 @@ pub mod raft_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Raft/Snapshot");
             let mut req = request.into_streaming_request();
@@ -2178,7 +2357,13 @@ pub mod raft_client {
 }
 /// Generated server implementations.
 pub mod raft_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RaftServer.
     #[async_trait]
@@ -2186,7 +2371,8 @@ pub mod raft_server {
         /// Server streaming response type for the Append method.
         type AppendStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::RaftMessage, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// One append stream per (peer, group): requests in order, answers in order.
         async fn append(
@@ -2230,7 +2416,10 @@ pub mod raft_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -2274,7 +2463,10 @@ pub mod raft_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -2282,16 +2474,22 @@ pub mod raft_server {
                 "/millet.v1.Raft/Append" => {
                     #[allow(non_camel_case_types)]
                     struct AppendSvc<T: Raft>(pub Arc<T>);
-                    impl<T: Raft> tonic::server::StreamingService<super::RaftMessage> for AppendSvc<T> {
+                    impl<T: Raft> tonic::server::StreamingService<super::RaftMessage>
+                    for AppendSvc<T> {
                         type Response = super::RaftMessage;
                         type ResponseStream = T::AppendStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::RaftMessage>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Raft>::append(&inner, request).await };
+                            let fut = async move {
+                                <T as Raft>::append(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2320,12 +2518,21 @@ pub mod raft_server {
                 "/millet.v1.Raft/Vote" => {
                     #[allow(non_camel_case_types)]
                     struct VoteSvc<T: Raft>(pub Arc<T>);
-                    impl<T: Raft> tonic::server::UnaryService<super::RaftMessage> for VoteSvc<T> {
+                    impl<T: Raft> tonic::server::UnaryService<super::RaftMessage>
+                    for VoteSvc<T> {
                         type Response = super::RaftMessage;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RaftMessage>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftMessage>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Raft>::vote(&inner, request).await };
+                            let fut = async move {
+                                <T as Raft>::vote(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2354,12 +2561,21 @@ pub mod raft_server {
                 "/millet.v1.Raft/TransferLeader" => {
                     #[allow(non_camel_case_types)]
                     struct TransferLeaderSvc<T: Raft>(pub Arc<T>);
-                    impl<T: Raft> tonic::server::UnaryService<super::RaftMessage> for TransferLeaderSvc<T> {
+                    impl<T: Raft> tonic::server::UnaryService<super::RaftMessage>
+                    for TransferLeaderSvc<T> {
                         type Response = super::RaftMessage;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::RaftMessage>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RaftMessage>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Raft>::transfer_leader(&inner, request).await };
+                            let fut = async move {
+                                <T as Raft>::transfer_leader(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2388,15 +2604,25 @@ pub mod raft_server {
                 "/millet.v1.Raft/Snapshot" => {
                     #[allow(non_camel_case_types)]
                     struct SnapshotSvc<T: Raft>(pub Arc<T>);
-                    impl<T: Raft> tonic::server::ClientStreamingService<super::SnapshotChunk> for SnapshotSvc<T> {
+                    impl<
+                        T: Raft,
+                    > tonic::server::ClientStreamingService<super::SnapshotChunk>
+                    for SnapshotSvc<T> {
                         type Response = super::RaftMessage;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<tonic::Streaming<super::SnapshotChunk>>,
+                            request: tonic::Request<
+                                tonic::Streaming<super::SnapshotChunk>,
+                            >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Raft>::snapshot(&inner, request).await };
+                            let fut = async move {
+                                <T as Raft>::snapshot(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2422,13 +2648,25 @@ pub mod raft_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -2452,9 +2690,15 @@ pub mod raft_server {
 }
 /// Generated client implementations.
 pub mod bootstrap_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// How members find together, once. A member without an identity serves only this.
     #[derive(Debug, Clone)]
     pub struct BootstrapClient<T> {
@@ -2486,18 +2730,22 @@ pub mod bootstrap_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> BootstrapClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> BootstrapClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             BootstrapClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -2536,15 +2784,25 @@ pub mod bootstrap_client {
         pub async fn inspect(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Bootstrap/Inspect");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Bootstrap/Inspect",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Inspect"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.Bootstrap", "Inspect"));
             self.inner.unary(req, path, codec).await
         }
         /// A member that has started, and every member now and then, says who and where it is, and hears the same of the other.
@@ -2556,9 +2814,15 @@ pub mod bootstrap_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Bootstrap/Greet");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Bootstrap/Greet",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Greet"));
             self.inner.unary(req, path, codec).await
@@ -2571,9 +2835,15 @@ pub mod bootstrap_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Bootstrap/Adopt");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Bootstrap/Adopt",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Bootstrap", "Adopt"));
             self.inner.unary(req, path, codec).await
@@ -2586,7 +2856,11 @@ pub mod bootstrap_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Bootstrap/Init");
             let mut req = request.into_request();
@@ -2597,7 +2871,13 @@ pub mod bootstrap_client {
 }
 /// Generated server implementations.
 pub mod bootstrap_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BootstrapServer.
     #[async_trait]
@@ -2646,7 +2926,10 @@ pub mod bootstrap_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -2690,7 +2973,10 @@ pub mod bootstrap_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -2698,12 +2984,21 @@ pub mod bootstrap_server {
                 "/millet.v1.Bootstrap/Inspect" => {
                     #[allow(non_camel_case_types)]
                     struct InspectSvc<T: Bootstrap>(pub Arc<T>);
-                    impl<T: Bootstrap> tonic::server::UnaryService<super::InspectRequest> for InspectSvc<T> {
+                    impl<T: Bootstrap> tonic::server::UnaryService<super::InspectRequest>
+                    for InspectSvc<T> {
                         type Response = super::InspectResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::InspectRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Bootstrap>::inspect(&inner, request).await };
+                            let fut = async move {
+                                <T as Bootstrap>::inspect(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2732,12 +3027,21 @@ pub mod bootstrap_server {
                 "/millet.v1.Bootstrap/Greet" => {
                     #[allow(non_camel_case_types)]
                     struct GreetSvc<T: Bootstrap>(pub Arc<T>);
-                    impl<T: Bootstrap> tonic::server::UnaryService<super::Presence> for GreetSvc<T> {
+                    impl<T: Bootstrap> tonic::server::UnaryService<super::Presence>
+                    for GreetSvc<T> {
                         type Response = super::Greeting;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::Presence>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Presence>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Bootstrap>::greet(&inner, request).await };
+                            let fut = async move {
+                                <T as Bootstrap>::greet(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2766,12 +3070,21 @@ pub mod bootstrap_server {
                 "/millet.v1.Bootstrap/Adopt" => {
                     #[allow(non_camel_case_types)]
                     struct AdoptSvc<T: Bootstrap>(pub Arc<T>);
-                    impl<T: Bootstrap> tonic::server::UnaryService<super::AdoptRequest> for AdoptSvc<T> {
+                    impl<T: Bootstrap> tonic::server::UnaryService<super::AdoptRequest>
+                    for AdoptSvc<T> {
                         type Response = super::AdoptResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::AdoptRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AdoptRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Bootstrap>::adopt(&inner, request).await };
+                            let fut = async move {
+                                <T as Bootstrap>::adopt(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2800,12 +3113,21 @@ pub mod bootstrap_server {
                 "/millet.v1.Bootstrap/Init" => {
                     #[allow(non_camel_case_types)]
                     struct InitSvc<T: Bootstrap>(pub Arc<T>);
-                    impl<T: Bootstrap> tonic::server::UnaryService<super::InitRequest> for InitSvc<T> {
+                    impl<T: Bootstrap> tonic::server::UnaryService<super::InitRequest>
+                    for InitSvc<T> {
                         type Response = super::InitResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::InitRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InitRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Bootstrap>::init(&inner, request).await };
+                            let fut = async move {
+                                <T as Bootstrap>::init(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -2831,13 +3153,25 @@ pub mod bootstrap_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -3162,9 +3496,15 @@ impl ::prost::Name for StateBatchResponse {
 }
 /// Generated client implementations.
 pub mod state_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// The built-in state store as nodes use it: StateStore's operations, batched by the node.
     #[derive(Debug, Clone)]
     pub struct StateClient<T> {
@@ -3196,18 +3536,22 @@ pub mod state_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> StateClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> StateClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             StateClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -3245,11 +3589,18 @@ pub mod state_client {
         pub async fn batch(
             &mut self,
             request: impl tonic::IntoRequest<super::StateBatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::StateBatchResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::StateBatchResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Batch");
             let mut req = request.into_request();
@@ -3260,7 +3611,13 @@ pub mod state_client {
 }
 /// Generated server implementations.
 pub mod state_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with StateServer.
     #[async_trait]
@@ -3268,7 +3625,10 @@ pub mod state_server {
         async fn batch(
             &self,
             request: tonic::Request<super::StateBatchRequest>,
-        ) -> std::result::Result<tonic::Response<super::StateBatchResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::StateBatchResponse>,
+            tonic::Status,
+        >;
     }
     /// The built-in state store as nodes use it: StateStore's operations, batched by the node.
     #[derive(Debug)]
@@ -3292,7 +3652,10 @@ pub mod state_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3336,7 +3699,10 @@ pub mod state_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -3344,15 +3710,21 @@ pub mod state_server {
                 "/millet.v1.State/Batch" => {
                     #[allow(non_camel_case_types)]
                     struct BatchSvc<T: State>(pub Arc<T>);
-                    impl<T: State> tonic::server::UnaryService<super::StateBatchRequest> for BatchSvc<T> {
+                    impl<T: State> tonic::server::UnaryService<super::StateBatchRequest>
+                    for BatchSvc<T> {
                         type Response = super::StateBatchResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::StateBatchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as State>::batch(&inner, request).await };
+                            let fut = async move {
+                                <T as State>::batch(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3378,13 +3750,25 @@ pub mod state_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -3620,9 +4004,15 @@ impl Farewell {
 }
 /// Generated client implementations.
 pub mod peer_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// Between nodes: one bidirectional stream per lane per peer, each frame carrying many messages
     /// (docs/architecture.md, listeners). The first frame each way is a hello.
     #[derive(Debug, Clone)]
@@ -3655,18 +4045,22 @@ pub mod peer_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> PeerClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> PeerClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             PeerClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -3704,12 +4098,18 @@ pub mod peer_client {
         pub async fn lane(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::PeerFrame>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::PeerFrame>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PeerFrame>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Peer/Lane");
             let mut req = request.into_streaming_request();
@@ -3720,13 +4120,21 @@ pub mod peer_client {
 }
 /// Generated server implementations.
 pub mod peer_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PeerServer.
     #[async_trait]
     pub trait Peer: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Lane method.
-        type LaneStream: tonic::codegen::tokio_stream::Stream<Item = std::result::Result<super::PeerFrame, tonic::Status>>
+        type LaneStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PeerFrame, tonic::Status>,
+            >
             + std::marker::Send
             + 'static;
         async fn lane(
@@ -3757,7 +4165,10 @@ pub mod peer_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -3801,7 +4212,10 @@ pub mod peer_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -3809,16 +4223,22 @@ pub mod peer_server {
                 "/millet.v1.Peer/Lane" => {
                     #[allow(non_camel_case_types)]
                     struct LaneSvc<T: Peer>(pub Arc<T>);
-                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame> for LaneSvc<T> {
+                    impl<T: Peer> tonic::server::StreamingService<super::PeerFrame>
+                    for LaneSvc<T> {
                         type Response = super::PeerFrame;
                         type ResponseStream = T::LaneStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<tonic::Streaming<super::PeerFrame>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Peer>::lane(&inner, request).await };
+                            let fut = async move {
+                                <T as Peer>::lane(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -3844,13 +4264,25 @@ pub mod peer_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -4535,9 +4967,15 @@ impl ::prost::Name for BackupSection {
 }
 /// Generated client implementations.
 pub mod members_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// The members of the metadata store: who they are, and how they change. Any member may be asked. Every
     /// request names the cluster; an empty name means "whichever this is" where that harms nobody.
     #[derive(Debug, Clone)]
@@ -4570,18 +5008,22 @@ pub mod members_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> MembersClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MembersClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MembersClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -4624,7 +5066,11 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Status");
             let mut req = request.into_request();
@@ -4639,7 +5085,11 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Add");
             let mut req = request.into_request();
@@ -4655,9 +5105,15 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Replace");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Members/Replace",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Replace"));
             self.inner.unary(req, path, codec).await
@@ -4670,7 +5126,11 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Remove");
             let mut req = request.into_request();
@@ -4685,7 +5145,11 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Cancel");
             let mut req = request.into_request();
@@ -4696,15 +5160,25 @@ pub mod members_client {
         pub async fn transfer(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeadershipRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferredLeadership>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::TransferredLeadership>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Transfer");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Members/Transfer",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Members", "Transfer"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.Members", "Transfer"));
             self.inner.unary(req, path, codec).await
         }
         /// What one of these writes would do, as the leader reckons it, or why it would refuse it. A method of its own:
@@ -4716,7 +5190,11 @@ pub mod members_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Plan");
             let mut req = request.into_request();
@@ -4727,12 +5205,18 @@ pub mod members_client {
         pub async fn backup(
             &mut self,
             request: impl tonic::IntoRequest<super::BackupRequest>,
-        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::BackupPiece>>, tonic::Status>
-        {
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::BackupPiece>>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Members/Backup");
             let mut req = request.into_request();
@@ -4743,7 +5227,13 @@ pub mod members_client {
 }
 /// Generated server implementations.
 pub mod members_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MembersServer.
     #[async_trait]
@@ -4778,7 +5268,10 @@ pub mod members_server {
         async fn transfer(
             &self,
             request: tonic::Request<super::TransferLeadershipRequest>,
-        ) -> std::result::Result<tonic::Response<super::TransferredLeadership>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::TransferredLeadership>,
+            tonic::Status,
+        >;
         /// What one of these writes would do, as the leader reckons it, or why it would refuse it. A method of its own:
         /// a member that does not know it refuses, where it would pass over a flag and do the write.
         async fn plan(
@@ -4788,7 +5281,8 @@ pub mod members_server {
         /// Server streaming response type for the Backup method.
         type BackupStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::BackupPiece, tonic::Status>,
-            > + std::marker::Send
+            >
+            + std::marker::Send
             + 'static;
         /// Everything the cluster holds, as a file in the form of `proto/src/backup.rs`, in pieces.
         async fn backup(
@@ -4819,7 +5313,10 @@ pub mod members_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -4863,7 +5360,10 @@ pub mod members_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -4871,12 +5371,21 @@ pub mod members_server {
                 "/millet.v1.Members/Status" => {
                     #[allow(non_camel_case_types)]
                     struct StatusSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::MembersRequest> for StatusSvc<T> {
+                    impl<T: Members> tonic::server::UnaryService<super::MembersRequest>
+                    for StatusSvc<T> {
                         type Response = super::MembersStatus;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::MembersRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MembersRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::status(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::status(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4905,12 +5414,21 @@ pub mod members_server {
                 "/millet.v1.Members/Add" => {
                     #[allow(non_camel_case_types)]
                     struct AddSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::AddMemberRequest> for AddSvc<T> {
+                    impl<T: Members> tonic::server::UnaryService<super::AddMemberRequest>
+                    for AddSvc<T> {
                         type Response = super::MemberChanged;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::AddMemberRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddMemberRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::add(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::add(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4939,15 +5457,23 @@ pub mod members_server {
                 "/millet.v1.Members/Replace" => {
                     #[allow(non_camel_case_types)]
                     struct ReplaceSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::ReplaceMemberRequest> for ReplaceSvc<T> {
+                    impl<
+                        T: Members,
+                    > tonic::server::UnaryService<super::ReplaceMemberRequest>
+                    for ReplaceSvc<T> {
                         type Response = super::MemberChanged;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ReplaceMemberRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::replace(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::replace(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -4976,15 +5502,23 @@ pub mod members_server {
                 "/millet.v1.Members/Remove" => {
                     #[allow(non_camel_case_types)]
                     struct RemoveSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::RemoveMemberRequest> for RemoveSvc<T> {
+                    impl<
+                        T: Members,
+                    > tonic::server::UnaryService<super::RemoveMemberRequest>
+                    for RemoveSvc<T> {
                         type Response = super::MemberChanged;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RemoveMemberRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::remove(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::remove(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5013,15 +5547,23 @@ pub mod members_server {
                 "/millet.v1.Members/Cancel" => {
                     #[allow(non_camel_case_types)]
                     struct CancelSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::CancelChangeRequest> for CancelSvc<T> {
+                    impl<
+                        T: Members,
+                    > tonic::server::UnaryService<super::CancelChangeRequest>
+                    for CancelSvc<T> {
                         type Response = super::MemberChanged;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::CancelChangeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::cancel(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::cancel(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5050,15 +5592,23 @@ pub mod members_server {
                 "/millet.v1.Members/Transfer" => {
                     #[allow(non_camel_case_types)]
                     struct TransferSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::TransferLeadershipRequest> for TransferSvc<T> {
+                    impl<
+                        T: Members,
+                    > tonic::server::UnaryService<super::TransferLeadershipRequest>
+                    for TransferSvc<T> {
                         type Response = super::TransferredLeadership;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TransferLeadershipRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::transfer(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::transfer(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5087,12 +5637,21 @@ pub mod members_server {
                 "/millet.v1.Members/Plan" => {
                     #[allow(non_camel_case_types)]
                     struct PlanSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::UnaryService<super::PlanRequest> for PlanSvc<T> {
+                    impl<T: Members> tonic::server::UnaryService<super::PlanRequest>
+                    for PlanSvc<T> {
                         type Response = super::MembersPlan;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::PlanRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PlanRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::plan(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::plan(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5121,13 +5680,24 @@ pub mod members_server {
                 "/millet.v1.Members/Backup" => {
                     #[allow(non_camel_case_types)]
                     struct BackupSvc<T: Members>(pub Arc<T>);
-                    impl<T: Members> tonic::server::ServerStreamingService<super::BackupRequest> for BackupSvc<T> {
+                    impl<
+                        T: Members,
+                    > tonic::server::ServerStreamingService<super::BackupRequest>
+                    for BackupSvc<T> {
                         type Response = super::BackupPiece;
                         type ResponseStream = T::BackupStream;
-                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::BackupRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackupRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Members>::backup(&inner, request).await };
+                            let fut = async move {
+                                <T as Members>::backup(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5153,13 +5723,25 @@ pub mod members_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -5183,9 +5765,15 @@ pub mod members_server {
 }
 /// Generated client implementations.
 pub mod member_steps_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What members ask of one another while they change; each request names cluster and member.
     #[derive(Debug, Clone)]
     pub struct MemberStepsClient<T> {
@@ -5217,18 +5805,22 @@ pub mod member_steps_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> MemberStepsClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MemberStepsClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MemberStepsClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -5271,11 +5863,18 @@ pub mod member_steps_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.MemberSteps/Begin");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.MemberSteps/Begin",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.MemberSteps", "Begin"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.MemberSteps", "Begin"));
             self.inner.unary(req, path, codec).await
         }
         /// At the leader of `meta`: what `Begin` would do. Notes nothing.
@@ -5286,11 +5885,18 @@ pub mod member_steps_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.MemberSteps/Weigh");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.MemberSteps/Weigh",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.MemberSteps", "Weigh"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.MemberSteps", "Weigh"));
             self.inner.unary(req, path, codec).await
         }
         /// At the leader of a group: one step of a change.
@@ -5301,11 +5907,18 @@ pub mod member_steps_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.MemberSteps/Step");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.MemberSteps/Step",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.MemberSteps", "Step"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.MemberSteps", "Step"));
             self.inner.unary(req, path, codec).await
         }
         /// Tells a member that it has left: its directory never takes part again.
@@ -5316,18 +5929,31 @@ pub mod member_steps_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.MemberSteps/Retire");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.MemberSteps/Retire",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("millet.v1.MemberSteps", "Retire"));
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.MemberSteps", "Retire"));
             self.inner.unary(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
 pub mod member_steps_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MemberStepsServer.
     #[async_trait]
@@ -5375,7 +6001,10 @@ pub mod member_steps_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -5419,7 +6048,10 @@ pub mod member_steps_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -5427,15 +6059,23 @@ pub mod member_steps_server {
                 "/millet.v1.MemberSteps/Begin" => {
                     #[allow(non_camel_case_types)]
                     struct BeginSvc<T: MemberSteps>(pub Arc<T>);
-                    impl<T: MemberSteps> tonic::server::UnaryService<super::BeginChangeRequest> for BeginSvc<T> {
+                    impl<
+                        T: MemberSteps,
+                    > tonic::server::UnaryService<super::BeginChangeRequest>
+                    for BeginSvc<T> {
                         type Response = super::BegunChange;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BeginChangeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as MemberSteps>::begin(&inner, request).await };
+                            let fut = async move {
+                                <T as MemberSteps>::begin(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5464,15 +6104,23 @@ pub mod member_steps_server {
                 "/millet.v1.MemberSteps/Weigh" => {
                     #[allow(non_camel_case_types)]
                     struct WeighSvc<T: MemberSteps>(pub Arc<T>);
-                    impl<T: MemberSteps> tonic::server::UnaryService<super::BeginChangeRequest> for WeighSvc<T> {
+                    impl<
+                        T: MemberSteps,
+                    > tonic::server::UnaryService<super::BeginChangeRequest>
+                    for WeighSvc<T> {
                         type Response = super::MembersPlan;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::BeginChangeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as MemberSteps>::weigh(&inner, request).await };
+                            let fut = async move {
+                                <T as MemberSteps>::weigh(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5501,12 +6149,23 @@ pub mod member_steps_server {
                 "/millet.v1.MemberSteps/Step" => {
                     #[allow(non_camel_case_types)]
                     struct StepSvc<T: MemberSteps>(pub Arc<T>);
-                    impl<T: MemberSteps> tonic::server::UnaryService<super::GroupStepRequest> for StepSvc<T> {
+                    impl<
+                        T: MemberSteps,
+                    > tonic::server::UnaryService<super::GroupStepRequest>
+                    for StepSvc<T> {
                         type Response = super::GroupLook;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::GroupStepRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GroupStepRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as MemberSteps>::step(&inner, request).await };
+                            let fut = async move {
+                                <T as MemberSteps>::step(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5535,15 +6194,23 @@ pub mod member_steps_server {
                 "/millet.v1.MemberSteps/Retire" => {
                     #[allow(non_camel_case_types)]
                     struct RetireSvc<T: MemberSteps>(pub Arc<T>);
-                    impl<T: MemberSteps> tonic::server::UnaryService<super::RetireMemberRequest> for RetireSvc<T> {
+                    impl<
+                        T: MemberSteps,
+                    > tonic::server::UnaryService<super::RetireMemberRequest>
+                    for RetireSvc<T> {
                         type Response = super::RetiredMember;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RetireMemberRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as MemberSteps>::retire(&inner, request).await };
+                            let fut = async move {
+                                <T as MemberSteps>::retire(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -5569,13 +6236,25 @@ pub mod member_steps_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -5811,9 +6490,15 @@ impl ::prost::Name for SteeredRebalance {
 }
 /// Generated client implementations.
 pub mod steer_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What nodes ask of the leader of the metadata store on behalf of an administrator. Any member may be asked;
     /// it passes on to the leader. Refusals are FAILED_PRECONDITION with the reason.
     #[derive(Debug, Clone)]
@@ -5846,18 +6531,22 @@ pub mod steer_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> SteerClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> SteerClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             SteerClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -5901,7 +6590,11 @@ pub mod steer_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Evict");
             let mut req = request.into_request();
@@ -5916,7 +6609,11 @@ pub mod steer_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Shard");
             let mut req = request.into_request();
@@ -5932,7 +6629,11 @@ pub mod steer_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Pin");
             let mut req = request.into_request();
@@ -5947,7 +6648,11 @@ pub mod steer_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Label");
             let mut req = request.into_request();
@@ -5958,13 +6663,22 @@ pub mod steer_client {
         pub async fn rebalance(
             &mut self,
             request: impl tonic::IntoRequest<super::SteerRebalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::SteeredRebalance>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::SteeredRebalance>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Rebalance");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Steer/Rebalance",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Rebalance"));
             self.inner.unary(req, path, codec).await
@@ -5973,7 +6687,13 @@ pub mod steer_client {
 }
 /// Generated server implementations.
 pub mod steer_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SteerServer.
     #[async_trait]
@@ -6004,7 +6724,10 @@ pub mod steer_server {
         async fn rebalance(
             &self,
             request: tonic::Request<super::SteerRebalanceRequest>,
-        ) -> std::result::Result<tonic::Response<super::SteeredRebalance>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::SteeredRebalance>,
+            tonic::Status,
+        >;
     }
     /// What nodes ask of the leader of the metadata store on behalf of an administrator. Any member may be asked;
     /// it passes on to the leader. Refusals are FAILED_PRECONDITION with the reason.
@@ -6029,7 +6752,10 @@ pub mod steer_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -6073,7 +6799,10 @@ pub mod steer_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -6081,15 +6810,23 @@ pub mod steer_server {
                 "/millet.v1.Steer/Evict" => {
                     #[allow(non_camel_case_types)]
                     struct EvictSvc<T: Steer>(pub Arc<T>);
-                    impl<T: Steer> tonic::server::UnaryService<super::EvictSessionRequest> for EvictSvc<T> {
+                    impl<
+                        T: Steer,
+                    > tonic::server::UnaryService<super::EvictSessionRequest>
+                    for EvictSvc<T> {
                         type Response = super::EvictedSession;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::EvictSessionRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Steer>::evict(&inner, request).await };
+                            let fut = async move {
+                                <T as Steer>::evict(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6118,15 +6855,21 @@ pub mod steer_server {
                 "/millet.v1.Steer/Shard" => {
                     #[allow(non_camel_case_types)]
                     struct ShardSvc<T: Steer>(pub Arc<T>);
-                    impl<T: Steer> tonic::server::UnaryService<super::SteerShardRequest> for ShardSvc<T> {
+                    impl<T: Steer> tonic::server::UnaryService<super::SteerShardRequest>
+                    for ShardSvc<T> {
                         type Response = super::SteeredShard;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SteerShardRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Steer>::shard(&inner, request).await };
+                            let fut = async move {
+                                <T as Steer>::shard(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6155,12 +6898,21 @@ pub mod steer_server {
                 "/millet.v1.Steer/Pin" => {
                     #[allow(non_camel_case_types)]
                     struct PinSvc<T: Steer>(pub Arc<T>);
-                    impl<T: Steer> tonic::server::UnaryService<super::SteerPinRequest> for PinSvc<T> {
+                    impl<T: Steer> tonic::server::UnaryService<super::SteerPinRequest>
+                    for PinSvc<T> {
                         type Response = super::SteeredPin;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
-                        fn call(&mut self, request: tonic::Request<super::SteerPinRequest>) -> Self::Future {
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SteerPinRequest>,
+                        ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Steer>::pin(&inner, request).await };
+                            let fut = async move {
+                                <T as Steer>::pin(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6189,15 +6941,21 @@ pub mod steer_server {
                 "/millet.v1.Steer/Label" => {
                     #[allow(non_camel_case_types)]
                     struct LabelSvc<T: Steer>(pub Arc<T>);
-                    impl<T: Steer> tonic::server::UnaryService<super::SteerLabelRequest> for LabelSvc<T> {
+                    impl<T: Steer> tonic::server::UnaryService<super::SteerLabelRequest>
+                    for LabelSvc<T> {
                         type Response = super::SteeredLabel;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SteerLabelRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Steer>::label(&inner, request).await };
+                            let fut = async move {
+                                <T as Steer>::label(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6226,15 +6984,23 @@ pub mod steer_server {
                 "/millet.v1.Steer/Rebalance" => {
                     #[allow(non_camel_case_types)]
                     struct RebalanceSvc<T: Steer>(pub Arc<T>);
-                    impl<T: Steer> tonic::server::UnaryService<super::SteerRebalanceRequest> for RebalanceSvc<T> {
+                    impl<
+                        T: Steer,
+                    > tonic::server::UnaryService<super::SteerRebalanceRequest>
+                    for RebalanceSvc<T> {
                         type Response = super::SteeredRebalance;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SteerRebalanceRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Steer>::rebalance(&inner, request).await };
+                            let fut = async move {
+                                <T as Steer>::rebalance(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -6260,13 +7026,25 @@ pub mod steer_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
@@ -6400,7 +7178,10 @@ pub struct InspectGrainResponse {
     #[prost(message, optional, tag = "1")]
     pub grain: ::core::option::Option<super::admin::v1::GrainState>,
     #[prost(map = "string, string", tag = "2")]
-    pub states: ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+    pub states: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(message, repeated, tag = "3")]
     pub failures: ::prost::alloc::vec::Vec<super::admin::v1::GrainFailure>,
     #[prost(string, repeated, tag = "4")]
@@ -6671,8 +7452,10 @@ pub mod inspect_pins_response {
         #[prost(string, tag = "1")]
         pub node: ::prost::alloc::string::String,
         #[prost(map = "string, string", tag = "2")]
-        pub values:
-            ::std::collections::HashMap<::prost::alloc::string::String, ::prost::alloc::string::String>,
+        pub values: ::std::collections::HashMap<
+            ::prost::alloc::string::String,
+            ::prost::alloc::string::String,
+        >,
         /// revision
         #[prost(uint64, tag = "3")]
         pub since: u64,
@@ -6773,9 +7556,15 @@ impl ::prost::Name for InspectStateResponse {
 }
 /// Generated client implementations.
 pub mod inspect_client {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
-    use tonic::codegen::http::Uri;
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
     /// What a node says of itself, and does to itself, when another node's admin service asks. On the peer
     /// listener; every request names the cluster.
     #[derive(Debug, Clone)]
@@ -6808,18 +7597,22 @@ pub mod inspect_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InspectClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InspectClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                    http::Request<tonic::body::Body>,
-                    Response = http::Response<
-                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                    >,
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
                 >,
-            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
-                Into<StdError> + std::marker::Send + std::marker::Sync,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             InspectClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -6857,11 +7650,18 @@ pub mod inspect_client {
         pub async fn node(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectNodeResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectNodeResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Node");
             let mut req = request.into_request();
@@ -6871,11 +7671,18 @@ pub mod inspect_client {
         pub async fn grains(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectGrainsRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectGrainsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Grains");
             let mut req = request.into_request();
@@ -6885,11 +7692,18 @@ pub mod inspect_client {
         pub async fn grain(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectGrainRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectGrainResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Grain");
             let mut req = request.into_request();
@@ -6899,11 +7713,18 @@ pub mod inspect_client {
         pub async fn act(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectActRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectActResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectActResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Act");
             let mut req = request.into_request();
@@ -6914,11 +7735,18 @@ pub mod inspect_client {
         pub async fn leases(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectLeasesRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectLeasesResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectLeasesResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Leases");
             let mut req = request.into_request();
@@ -6935,9 +7763,15 @@ pub mod inspect_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/History");
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.Inspect/History",
+            );
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Inspect", "History"));
             self.inner.unary(req, path, codec).await
@@ -6946,11 +7780,18 @@ pub mod inspect_client {
         pub async fn pins(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectPinsRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectPinsResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectPinsResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/Pins");
             let mut req = request.into_request();
@@ -6961,11 +7802,18 @@ pub mod inspect_client {
         pub async fn state(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectStateRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectStateResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::InspectStateResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
             let codec = crate::codec::Bounded::default();
             let path = http::uri::PathAndQuery::from_static("/millet.v1.Inspect/State");
             let mut req = request.into_request();
@@ -6976,7 +7824,13 @@ pub mod inspect_client {
 }
 /// Generated server implementations.
 pub mod inspect_server {
-    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with InspectServer.
     #[async_trait]
@@ -6984,24 +7838,39 @@ pub mod inspect_server {
         async fn node(
             &self,
             request: tonic::Request<super::InspectNodeRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectNodeResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectNodeResponse>,
+            tonic::Status,
+        >;
         async fn grains(
             &self,
             request: tonic::Request<super::InspectGrainsRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectGrainsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainsResponse>,
+            tonic::Status,
+        >;
         async fn grain(
             &self,
             request: tonic::Request<super::InspectGrainRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectGrainResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainResponse>,
+            tonic::Status,
+        >;
         async fn act(
             &self,
             request: tonic::Request<super::InspectActRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectActResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectActResponse>,
+            tonic::Status,
+        >;
         /// Of its metadata member; UNIMPLEMENTED where it has none.
         async fn leases(
             &self,
             request: tonic::Request<super::InspectLeasesRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectLeasesResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectLeasesResponse>,
+            tonic::Status,
+        >;
         async fn history(
             &self,
             request: tonic::Request<super::InspectHistoryRequest>,
@@ -7013,12 +7882,18 @@ pub mod inspect_server {
         async fn pins(
             &self,
             request: tonic::Request<super::InspectPinsRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectPinsResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectPinsResponse>,
+            tonic::Status,
+        >;
         /// Stored states of a grain, seen or written by this node.
         async fn state(
             &self,
             request: tonic::Request<super::InspectStateRequest>,
-        ) -> std::result::Result<tonic::Response<super::InspectStateResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::InspectStateResponse>,
+            tonic::Status,
+        >;
     }
     /// What a node says of itself, and does to itself, when another node's admin service asks. On the peer
     /// listener; every request names the cluster.
@@ -7043,7 +7918,10 @@ pub mod inspect_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -7087,7 +7965,10 @@ pub mod inspect_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -7095,15 +7976,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Node" => {
                     #[allow(non_camel_case_types)]
                     struct NodeSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectNodeRequest> for NodeSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectNodeRequest>
+                    for NodeSvc<T> {
                         type Response = super::InspectNodeResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectNodeRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::node(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::node(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7132,15 +8021,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Grains" => {
                     #[allow(non_camel_case_types)]
                     struct GrainsSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectGrainsRequest> for GrainsSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectGrainsRequest>
+                    for GrainsSvc<T> {
                         type Response = super::InspectGrainsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectGrainsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::grains(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::grains(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7169,15 +8066,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Grain" => {
                     #[allow(non_camel_case_types)]
                     struct GrainSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectGrainRequest> for GrainSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectGrainRequest>
+                    for GrainSvc<T> {
                         type Response = super::InspectGrainResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectGrainRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::grain(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::grain(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7206,15 +8111,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Act" => {
                     #[allow(non_camel_case_types)]
                     struct ActSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectActRequest> for ActSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectActRequest>
+                    for ActSvc<T> {
                         type Response = super::InspectActResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectActRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::act(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::act(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7243,15 +8156,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Leases" => {
                     #[allow(non_camel_case_types)]
                     struct LeasesSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectLeasesRequest> for LeasesSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectLeasesRequest>
+                    for LeasesSvc<T> {
                         type Response = super::InspectLeasesResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectLeasesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::leases(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::leases(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7280,15 +8201,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/History" => {
                     #[allow(non_camel_case_types)]
                     struct HistorySvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectHistoryRequest> for HistorySvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectHistoryRequest>
+                    for HistorySvc<T> {
                         type Response = super::super::admin::v1::GetLeaseHistoryResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectHistoryRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::history(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::history(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7317,15 +8246,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/Pins" => {
                     #[allow(non_camel_case_types)]
                     struct PinsSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectPinsRequest> for PinsSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectPinsRequest>
+                    for PinsSvc<T> {
                         type Response = super::InspectPinsResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectPinsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::pins(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::pins(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7354,15 +8291,23 @@ pub mod inspect_server {
                 "/millet.v1.Inspect/State" => {
                     #[allow(non_camel_case_types)]
                     struct StateSvc<T: Inspect>(pub Arc<T>);
-                    impl<T: Inspect> tonic::server::UnaryService<super::InspectStateRequest> for StateSvc<T> {
+                    impl<
+                        T: Inspect,
+                    > tonic::server::UnaryService<super::InspectStateRequest>
+                    for StateSvc<T> {
                         type Response = super::InspectStateResponse;
-                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::InspectStateRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move { <T as Inspect>::state(&inner, request).await };
+                            let fut = async move {
+                                <T as Inspect>::state(&inner, request).await
+                            };
                             Box::pin(fut)
                         }
                     }
@@ -7388,13 +8333,25 @@ pub mod inspect_server {
                     };
                     Box::pin(fut)
                 }
-                _ => Box::pin(async move {
-                    let mut response = http::Response::new(tonic::body::Body::default());
-                    let headers = response.headers_mut();
-                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
-                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
-                    Ok(response)
-                }),
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
             }
         }
     }
