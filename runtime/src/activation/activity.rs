@@ -92,7 +92,7 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn row(&self, filter: &GrainFilter, now: BootTime) -> Option<GrainRow> {
         let (phase, waiting) = {
             let inner = self.inner.lock();
-            (inner.phase, inner.queue.len())
+            (inner.phase, inner.queued())
         };
         let phase_shown = match phase {
             Phase::New | Phase::Gone => return None,
@@ -129,7 +129,7 @@ impl<G: Runnable> Activation<G> {
             running,
             idle,
             session: lease.map(|lease| lease.session.id()),
-            grant: lease.map(|lease| lease.grant),
+            grant: lease.map(|lease| lease.grant()),
             activation: lease.map(|lease| lease.number),
             shard: lease.and_then(|lease| lease.shard),
             quarantined: None,
@@ -156,6 +156,11 @@ impl<G: Runnable> Activation<G> {
     /// Whether the current turn serves a message, not a timer or continuation.
     pub(super) fn is_called(&self) -> bool {
         self.turn.load(Ordering::Acquire) >> 32 != 0
+    }
+
+    /// Whether its run seems to have nothing in hand, as before its first poll.
+    pub(super) fn is_waiting_for_a_thread(&self) -> bool {
+        self.turn.load(Ordering::Relaxed) == BETWEEN && self.taken.load(Ordering::Relaxed) == 0
     }
 
     /// Notes the start of a timer's or continuation's turn.
@@ -191,7 +196,7 @@ impl<G: Runnable> Activation<G> {
         match inner.phase {
             Phase::Idle | Phase::Gone => 0,
             Phase::New | Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                1 + inner.queue.len() + usize::from(self.taken.load(Ordering::Relaxed))
+                1 + inner.queued() + usize::from(self.taken.load(Ordering::Relaxed))
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The parts of an activation that most idle ones do not need: the system lane, timers, spawned work and end guards.
+//! The parts of an activation that most idle ones do not need: both lanes, timers, spawned work and end guards.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,9 +13,10 @@ use millet_core::{BootTime, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use super::{Activation, Batch, Runnable, panics::drop_caught};
+use super::{Activation, Batch, Runnable, mailbox::Mailbox, panics::drop_caught};
 use crate::{
     EndReason,
+    calling::message::Message,
     time::slab::{Slab, SlabKey},
     unwind::Panic,
 };
@@ -69,6 +70,7 @@ pub(crate) enum System<G: Runnable> {
 
 /// Allocated on first use, so that idle activations stay small.
 pub(crate) struct Cold<G: Runnable> {
+    pub(crate) queue: Mailbox<Message<G::Service>>,
     pub(crate) system: VecDeque<System<G>>,
     /// Messages that the run had taken and gave back when its turn began to wait. They go ahead of the mailbox.
     pub(crate) returned: Batch<G>,
@@ -99,6 +101,7 @@ pub(crate) struct Timer<G: Runnable> {
 impl<G: Runnable> Cold<G> {
     pub(crate) fn after(timers_set: u32) -> Self {
         Self {
+            queue: Mailbox::default(),
             system: VecDeque::new(),
             returned: Batch::<G>::new(),
             reader_wake: None,
@@ -120,9 +123,12 @@ impl<G: Runnable> Cold<G> {
         self.system.retain(|item| !matches!(item, System::Look(look) if look.is_closed()));
         self.system.iter().filter(|item| matches!(item, System::Look(_))).count() < LOOKERS
     }
+    pub(crate) fn has_messages(&self) -> bool {
+        !self.queue.is_empty() || !self.returned.is_empty()
+    }
     pub(crate) fn is_empty(&self) -> bool {
         self.system.is_empty()
-            && self.returned.is_empty()
+            && !self.has_messages()
             && self.work.is_empty()
             && self.timers.is_empty()
             && self.guards.is_empty()

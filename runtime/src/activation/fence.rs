@@ -102,6 +102,7 @@ impl<G: Runnable> Activation<G> {
     /// Revokes the lease of a live activation. False if it was lost already.
     pub(crate) fn lose(&self) -> bool {
         let is_first = self.flags.set(Flag::Lost);
+        self.inner.lock().is_lost = true;
         self.revoke();
         is_first
     }

@@ -75,6 +75,11 @@ impl<G: Runnable> Host<G> {
         <G::Service as Service>::METHODS.iter().find(|m| m.id == id)
     }
 
+    /// The room in which each of its activations takes a place, from its claim to its end.
+    pub(crate) fn room(&self) -> Option<&Arc<Room>> {
+        self.deps.room.as_ref().filter(|_| self.is_bounded)
+    }
+
     /// Activation numbers never repeat within a process (R3); `None` when they are used up.
     pub(crate) fn next_number(&self) -> Option<u32> {
         let n = self.numbers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_add(1)).ok()?;

@@ -5,15 +5,23 @@
 use std::{collections::VecDeque, sync::Arc, task::Waker};
 
 use millet_core::ErrorKind;
+use parking_lot::MutexGuard;
 
 use super::{
     Activation, Batch, Inner, Runnable,
-    cold::{Cold, System},
+    cold::System,
     flags::Flag,
     host::Host,
     phase::{Event, Phase},
 };
 use crate::calling::message::{FirstPoll, Message, calls_of};
+
+/// A run that a tell has started waits for the sender's thread, which is fastest for a few messages. When so many wait,
+/// another thread may take the run, and works them off while the sender goes on.
+const BURST: usize = 32;
+/// How long a tell spins that finds the lock taken: some microseconds. Meanwhile the other sender pushes many messages
+/// with the cache lines on its own core. Senders that take turns pass the lines to and fro, and are a fifth slower.
+const BACK_OFF: usize = 256;
 
 /// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken<G: Runnable> {
@@ -47,7 +55,7 @@ impl<G: Runnable> Activation<G> {
         poll: FirstPoll<'_>,
     ) -> Result<(), NotTaken<G>> {
         let grain = {
-            let mut inner = self.inner.lock();
+            let mut inner = self.inner.try_lock().unwrap_or_else(|| self.lock_later(message.header.one_way));
             match inner.phase {
                 Phase::Gone => {
                     drop(inner);
@@ -63,21 +71,24 @@ impl<G: Runnable> Activation<G> {
                     inner.grain.take()
                 }
                 // Do not queue it behind a turn that may be long, only to send it elsewhere afterwards.
-                Phase::Loading | Phase::Running | Phase::Draining if self.flags.has(Flag::Lost) => {
+                Phase::Loading | Phase::Running | Phase::Draining if inner.is_lost => {
                     return Err(NotTaken::Lost(message));
                 }
                 Phase::Loading | Phase::Running | Phase::Draining if self.is_frozen_for(poll) => {
                     return Err(NotTaken::Frozen(message));
                 }
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                    if let Err(message) = inner.queue.push(message, host.options.mailbox) {
+                    if let Err(message) = inner.cold().queue.push(message, host.options.mailbox) {
                         drop(inner);
                         return Err(NotTaken::Full(self, message));
                     }
-                    let wake = inner.reader_wake();
+                    let (wake, queued) = (inner.reader_wake(), inner.queued());
                     drop(inner);
                     if let Some(w) = wake {
                         w.wake();
+                    }
+                    if queued == BURST && self.is_waiting_for_a_thread() {
+                        host.deps.spawner.share_woken();
                     }
                     return Ok(());
                 }
@@ -85,6 +96,25 @@ impl<G: Runnable> Activation<G> {
         };
         G::start_run(self, &*host.deps.spawner, grain, Some(message), poll);
         Ok(())
+    }
+
+    /// Waits for the lock, which another thread has.
+    #[cold]
+    fn lock_later(&self, is_tell: bool) -> MutexGuard<'_, Inner<G>> {
+        if is_tell {
+            (0..BACK_OFF).for_each(|_| std::hint::spin_loop());
+        }
+        self.inner.lock()
+    }
+
+    /// Takes the grain for a new run, if the activation is idle.
+    pub(super) fn wake_idle(&self) -> Option<Box<G>> {
+        let mut inner = self.inner.lock();
+        if inner.phase != Phase::Idle {
+            return None;
+        }
+        inner.go(Event::Woken);
+        inner.grain.take()
     }
 
     /// Puts an item into the system lane. False if the activation takes none: not begun, or ending.
@@ -144,50 +174,43 @@ impl<G: Runnable> Activation<G> {
     /// After a run's first turn: puts the grain back, or returns it if there is more to do.
     #[inline]
     pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {
-        let mut inner = self.inner.lock();
-        if !inner.queue.is_empty() || !self.flags.is_empty() || inner.cold.is_some() {
+        let inner = self.inner.lock();
+        if !self.flags.is_empty() || inner.cold.as_ref().is_some_and(|cold| cold.has_messages()) {
             return Some(grain);
         }
-        drop(inner.queue.take());
+        Self::put_back(inner, grain);
+        None
+    }
+
+    /// Ends a run that has emptied both lanes.
+    #[inline]
+    fn put_back(mut inner: MutexGuard<'_, Inner<G>>, grain: Box<G>) {
+        let old_waker = if inner.cold.is_some() { inner.shrink() } else { None };
         inner.grain = Some(grain);
         inner.go(Event::Emptied);
-        None
+        drop(inner);
+        drop(old_waker);
     }
 
     /// Fills the empty `batch` with waiting messages. If there are none, puts the grain back, unless `linger` is set.
     pub(crate) fn refill(&self, grain: Box<G>, batch: &mut Batch<G>, linger: bool) -> Next<G> {
-        let mut old_waker = None;
         let mut inner = self.inner.lock();
-        if let Some(cold) = inner.cold.as_mut()
-            && !cold.returned.is_empty()
-        {
-            std::mem::swap(&mut cold.returned, batch);
+        if let Some(cold) = inner.cold.as_mut().filter(|cold| cold.has_messages()) {
+            if cold.returned.is_empty() {
+                cold.queue.swap(batch, self.host.options.mailbox);
+            } else {
+                std::mem::swap(&mut cold.returned, batch);
+            }
             return Next::More(grain);
         }
-        if inner.queue.is_empty() {
-            if self.flags.has_system_work() {
-                return Next::More(grain);
-            }
-            if linger {
-                return Next::Nothing(grain);
-            }
-            drop(inner.queue.take());
-            if let Some(cold) = inner.cold.take_if(|c| c.is_empty()) {
-                inner.timers_set = cold.timers.inserted();
-            }
-            if let Some(cold) = inner.cold.as_mut() {
-                // Timers may keep `cold` alive for long, so free what only a run needs.
-                cold.returned = Batch::<G>::new();
-                old_waker = cold.reader_wake.take();
-            }
-            inner.grain = Some(grain);
-            inner.go(Event::Emptied);
-            drop(inner);
-            drop(old_waker);
-            return Next::Idle;
+        if self.flags.has_system_work() {
+            return Next::More(grain);
         }
-        inner.queue.swap(batch, self.host.options.mailbox);
-        Next::More(grain)
+        if linger {
+            return Next::Nothing(grain);
+        }
+        Self::put_back(inner, grain);
+        Next::Idle
     }
 
     /// Gives the run's batch back while a turn waits, so that the messages can be sent elsewhere at once if the lease
@@ -228,9 +251,8 @@ impl<G: Runnable> Activation<G> {
         take: impl FnOnce(&mut Batch<G>, &mut Vec<Message<G::Service>>) -> Vec<Message<G::Service>>,
     ) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
-        let Inner { queue, cold, timers_set, .. } = &mut *inner;
-        let cold = cold.get_or_insert_with(|| Box::new(Cold::after(*timers_set)));
-        let taken = take(&mut cold.returned, queue.waiting());
+        let cold = inner.cold();
+        let taken = take(&mut cold.returned, cold.queue.waiting());
         self.note_taken(cold.returned.len());
         if taken.is_empty() {
             cold.reader_wake = Some(waker.clone());
@@ -246,14 +268,12 @@ impl<G: Runnable> Activation<G> {
     /// Takes the calls that are queued or were returned. Tells stay.
     pub(crate) fn take_calls(&self) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
-        let Inner { queue, cold, .. } = &mut *inner;
-        match cold.as_mut().filter(|cold| !cold.returned.is_empty()) {
-            None => calls_of(&mut VecDeque::new(), queue.waiting()),
-            Some(cold) => {
-                let calls = calls_of(&mut cold.returned, queue.waiting());
-                self.note_taken(cold.returned.len());
-                calls
-            }
+        let Some(cold) = inner.cold.as_mut() else { return Vec::new() };
+        let has_returned = !cold.returned.is_empty();
+        let calls = calls_of(&mut cold.returned, cold.queue.waiting());
+        if has_returned {
+            self.note_taken(cold.returned.len());
         }
+        calls
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-/// Messages in the order of their arrival. A new or taken mailbox holds no memory, because every idle grain has one.
+/// Messages in the order of their arrival. A new or taken mailbox holds no memory.
 #[derive(Debug)]
 pub struct Mailbox<T>(Vec<T>);
 

@@ -5,7 +5,7 @@
 //!
 //! - Messages: `lanes` queues them in a `mailbox`, `refuse` answers those that will not run.
 //! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
-//! - Rarely used parts: `cold` holds them, `off_turn` runs timers and spawned work, `panics` answers panics.
+//! - What an idle one lacks: `cold` holds it, `off_turn` runs timers and spawned work, `panics` answers panics.
 //! - Per grain type: `host`, with its `options`, `catalog`, state `slots`, `orders`, `trouble` and `failures`.
 
 pub(crate) mod activity;
@@ -37,18 +37,22 @@ use std::{
     task::Waker,
 };
 
-use millet_core::{Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner};
+use millet_core::{
+    BoxFuture, Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner,
+};
 use millet_directory::Claim;
 use parking_lot::Mutex;
 
-use crate::calling::{
-    Hosted,
-    message::{FirstPoll, Message},
+use crate::{
+    calling::{
+        Hosted,
+        message::{FirstPoll, Message},
+    },
+    time::slab::SlabKey,
 };
 use cold::{Cold, EndGuard, Leftovers};
 use flags::Flags;
 use host::Host;
-use mailbox::Mailbox;
 use phase::{Event, Illegal, Phase};
 
 /// What an activation needs to know of a grain type. `turns` implements it for every [`crate::Grain`].
@@ -67,6 +71,9 @@ pub(crate) trait Runnable: Sized + Send + Sync + 'static {
         first: Option<Message<Self::Service>>,
         poll: FirstPoll<'_>,
     );
+
+    /// The run of a timer that has found its grain idle.
+    fn timer_run(act: Arc<Activation<Self>>, grain: Box<Self>, timer: SlabKey) -> BoxFuture<'static, ()>;
 }
 
 pub(crate) type Batch<G> = VecDeque<Message<<G as Runnable>::Service>>;
@@ -74,27 +81,33 @@ pub(crate) type Batch<G> = VecDeque<Message<<G as Runnable>::Service>>;
 /// The lease of an activation. It never changes (R12).
 pub(crate) struct Lease {
     pub(crate) session: Arc<SessionLease>,
-    pub(crate) grant: Grant,
     pub(crate) shard: Option<ShardId>,
+    // The parts of an `Epoch`, which would take eight bytes more with its padding.
+    index: u64,
+    generation: u32,
     pub(crate) number: u32,
-    /// The activation takes a place in the node's room.
-    pub(crate) has_place: bool,
 }
 
 impl Lease {
+    pub(crate) fn new(session: Arc<SessionLease>, grant: Grant, shard: Option<ShardId>, number: u32) -> Self {
+        Self { session, shard, index: grant.index, generation: grant.generation, number }
+    }
+    pub(crate) fn grant(&self) -> Grant {
+        Grant { generation: self.generation, index: self.index }
+    }
     pub(crate) fn epoch(&self) -> Epoch {
-        Epoch::of(self.grant, self.number)
+        Epoch::of(self.grant(), self.number)
     }
     pub(crate) fn token(&self) -> Token {
         Token { epoch: self.epoch(), session: self.session.id() }
     }
     pub(crate) fn claim(&self) -> Claim {
-        Claim { session: self.session.clone(), grant: self.grant, shard: self.shard, previous: None }
+        Claim { session: self.session.clone(), grant: self.grant(), shard: self.shard, previous: None }
     }
 }
 
-/// The field order keeps what senders write more than a cache line before what a run writes. Otherwise a sender and a run
-/// on two cores would contend for the line with every message.
+/// With the counts of its `Arc` it takes two cache lines. A tell touches only the first, which ends behind `key`, and a
+/// turn only the second. Otherwise a sender and a run on two cores would contend for a line with every message.
 #[repr(C)]
 pub(crate) struct Activation<G: Runnable> {
     pub(crate) inner: Mutex<Inner<G>>,
@@ -113,8 +126,9 @@ pub(crate) struct Activation<G: Runnable> {
 
 pub(crate) struct Inner<G: Runnable> {
     grain: Option<Box<G>>,
-    pub(crate) queue: Mailbox<Message<G::Service>>,
     pub(crate) phase: Phase,
+    /// A copy of [`flags::Flag::Lost`], in the senders' cache line.
+    is_lost: bool,
     /// How many timers had been set when `cold` was last dropped. Keeps an old handle from matching a new timer.
     timers_set: u32,
     pub(crate) cold: Option<Box<Cold<G>>>,
@@ -132,8 +146,8 @@ impl<G: Runnable> Activation<G> {
             taken: AtomicU16::new(0),
             inner: Mutex::new(Inner {
                 grain: None,
-                queue: Mailbox::default(),
                 phase: Phase::New,
+                is_lost: false,
                 timers_set: 0,
                 cold: None,
             }),
@@ -150,7 +164,7 @@ impl<G: Runnable> Activation<G> {
     /// The next activation of the same grain, with what waited for the last one.
     pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
         let next = Self::called(of.key.clone(), of.host.clone());
-        next.inner.lock().queue = Vec::from(waiting).into();
+        next.inner.lock().cold().queue = Vec::from(waiting).into();
         next
     }
 
@@ -161,9 +175,7 @@ impl<G: Runnable> Activation<G> {
     /// Whether it has been unused for `idle_ms`, with nothing queued or spawned. Called by the run that holds the grain.
     pub(crate) fn may_be_collected(&self, now_ms: u32, idle_ms: u32) -> bool {
         let inner = self.inner.lock();
-        inner.queue.is_empty()
-            && !inner.has_returned()
-            && inner.cold.as_ref().is_none_or(|c| c.work.is_empty() && c.system.is_empty())
+        inner.cold.as_ref().is_none_or(|c| !c.has_messages() && c.work.is_empty() && c.system.is_empty())
             && now_ms.wrapping_sub(self.last_used.load(Ordering::Relaxed)) >= idle_ms
     }
 
@@ -213,18 +225,29 @@ impl<G: Runnable> Inner<G> {
     }
     /// Everything that waits, in its order.
     fn take_waiting(&mut self) -> Batch<G> {
-        let queue = self.queue.take();
-        match self.cold.as_mut() {
-            Some(cold) if !cold.returned.is_empty() => {
-                let mut waiting = std::mem::take(&mut cold.returned);
-                waiting.extend(queue);
-                waiting
-            }
-            _ => queue.into(),
+        let Some(cold) = self.cold.as_mut() else { return Batch::<G>::new() };
+        let queue = cold.queue.take();
+        if cold.returned.is_empty() {
+            return queue.into();
         }
+        let mut waiting = std::mem::take(&mut cold.returned);
+        waiting.extend(queue);
+        waiting
     }
-    fn has_returned(&self) -> bool {
-        self.cold.as_ref().is_some_and(|c| !c.returned.is_empty())
+    /// Frees what only a run needs: timers may keep `cold` alive for long. Returns a waker to drop without the lock.
+    fn shrink(&mut self) -> Option<Waker> {
+        let waker = self.reader_wake();
+        if let Some(cold) = self.cold.take_if(|cold| cold.is_empty()) {
+            self.timers_set = cold.timers.inserted();
+        }
+        if let Some(cold) = self.cold.as_mut() {
+            (cold.queue, cold.returned) = Default::default();
+        }
+        waker
+    }
+    /// How many messages are in the mailbox.
+    fn queued(&self) -> usize {
+        self.cold.as_ref().map_or(0, |cold| cold.queue.len())
     }
 }
 

@@ -212,7 +212,10 @@ pub(crate) struct DueTimer<G: Runnable> {
 impl<G: Runnable> Timed for Activation<G> {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
-            What::Tick(id) => System::Tick(id),
+            What::Tick(id) => match self.wake_idle() {
+                Some(grain) => return others.add(G::timer_run(self, grain, id)),
+                None => System::Tick(id),
+            },
             What::Flush => System::Flush,
             What::Sweep => return,
         };

@@ -56,8 +56,7 @@ impl<G: Grain> Host<G> {
             return Err(NotDelivered::Elsewhere);
         }
         // Before the mailbox: a tell that was accepted here could not be sent past this node any more.
-        if let Some(room) =
-            self.deps.room.as_ref().filter(|room| self.is_bounded && room.used() >= room.limit())
+        if let Some(room) = self.room().filter(|room| room.used() >= room.limit())
             && !self.deps.arrivals.lock().has(&GrainId::new(self.ty.clone(), key.clone()))
         {
             return Err(match activate {

@@ -133,7 +133,7 @@ fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static 
         .ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", host.ty, method.0) })?;
     check_chain(chain, (&target.ty, &target.key), info.shared)?;
     let held =
-        |act: &Activation<G>| act.lease.get().map(|lease| (lease.grant, lease.shard, lease.session.id()));
+        |act: &Activation<G>| act.lease.get().map(|lease| (lease.grant(), lease.shard, lease.session.id()));
     if let Some(shown) = *grant
         && let Some((grant, shard, session)) = host.catalog.look(&target.key, held)
     {

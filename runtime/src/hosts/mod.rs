@@ -109,7 +109,7 @@ impl<G: Grain> AnyHost for Host<G> {
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
         let Ownership::Sharded { shards } = self.options.ownership else { return };
         let of_shard = |a: &Activation<G>| match a.lease.get() {
-            Some(lease) => lease.shard == Some(shard) && lease.grant <= grant,
+            Some(lease) => lease.shard == Some(shard) && lease.grant() <= grant,
             // Its claim may just have been granted: it ends before its first turn.
             None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
         };
@@ -124,7 +124,7 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn outranked(&self, key: &Key, grant: Grant) {
         if let Some(act) = self.catalog.find(key)
-            && act.lease.get().is_some_and(|lease| lease.grant < grant)
+            && act.lease.get().is_some_and(|lease| lease.grant() < grant)
         {
             tracing::warn!(grain = %act.id(), %grant, "outranked: another activation holds a higher grant");
             self.drop_revoked(&act, EndReason::Outranked);

@@ -199,7 +199,7 @@ pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndR
 fn give_up<G: Grain>(act: &Activation<G>, moves: bool) -> Option<Moving> {
     let (lease, deps) = (act.lease.get()?, &act.host.deps);
     act.revoke();
-    if let Some(room) = deps.room.as_ref().filter(|_| lease.has_place) {
+    if let Some(room) = act.host.room() {
         room.give_back();
     }
     if act.host.options.ownership != Ownership::Leased || lease.session.is_dead() {

@@ -71,7 +71,7 @@ fn pack<G: Grain>(act: &Activation<G>, g: &mut G, timers: Vec<PackedTimer>) -> R
         let unsaved = state.dirty().then(|| state.encode()).transpose();
         states.push(unsaved.map(|unsaved| PackedState { name, version, unsaved }));
     });
-    let grant = act.lease.get().expect("it has run").grant;
+    let grant = act.lease.get().expect("it has run").grant();
     let image = NodeCall::encode(&Image {
         grant,
         states: states.into_iter().collect::<Result<_, _>>()?,

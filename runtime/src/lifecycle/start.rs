@@ -30,20 +30,21 @@ pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<
         Box::pin(loading::load(act, &mut *g, &visited)).await?;
     }
     let timers = if G::MIGRATES { Box::pin(arrive(act, &mut g, previous)).await? } else { None };
-    run_activate(act, &mut g).await?;
+    let began = run_activate(act, &mut g).await?;
     if let Some(timers) = timers.filter(|_| G::MIGRATES) {
         image::restore_timers(act, timers);
     }
-    let now = host.deps.clock.boottime();
-    if act.lease_status_at(now) == LeaseStatus::Ended {
+    // Whether a lease has ended does not depend on the time.
+    if act.lease_status_at(began) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
     }
-    act.touch(now);
     act.note_done();
     act.go(Event::Activated);
     host.activated(&act.key);
-    // Read the clock again: a caller that timed out during activation was told that nothing ran.
-    Ok((g, host.deps.clock.boottime()))
+    // Not earlier: a caller that timed out during activation was told that nothing ran.
+    let now = host.deps.clock.boottime();
+    act.touch(now);
+    Ok((g, now))
 }
 
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
@@ -81,9 +82,9 @@ async fn claim_and_create<G: Grain>(
 ) -> Result<(Box<G>, Vec<Arc<Slot>>, Option<Grant>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
-    let place = match &host.deps.room {
-        Some(room) if host.is_bounded => Some(Box::pin(find_place(host, room, &id)).await?),
-        Some(_) | None => None,
+    let place = match host.room() {
+        Some(room) => Some(Box::pin(find_place(host, room, &id)).await?),
+        None => None,
     };
     let claim = match host.deps.owners.claim_now(&id) {
         Some(claim) => claim,
@@ -102,8 +103,8 @@ async fn claim_and_create<G: Grain>(
         what: "activation numbers are used up; restart this node".into(),
     })?;
     let Claim { session, grant, shard, previous } = claim;
-    let has_place = place.map(Place::keep).is_some();
-    act.lease.get_or_init(|| Lease { session, grant, shard, number, has_place });
+    place.into_iter().for_each(Place::keep);
+    act.lease.get_or_init(|| Lease::new(session, grant, shard, number));
     act.go(Event::Claimed);
 
     let (mut g, declared) = create(&act.key, &**host).map_err(failed)?;
@@ -136,7 +137,8 @@ fn check_slots(declared: &[Arc<Slot>], visited: &[Arc<Slot>]) -> Result<(), Stri
     }
 }
 
-async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<(), ErrorKind> {
+/// Runs the grain's `activate` and saves what it changed. Returns when it began.
+async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Result<BootTime, ErrorKind> {
     let deps = &act.host.deps;
     let mut now = deps.clock.boottime();
     if act.lease_status_at(now) != LeaseStatus::Valid {
@@ -157,10 +159,10 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
-    if !saving::is_dirty(&mut **g) {
-        return Ok(());
+    if saving::is_dirty(&mut **g) {
+        Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
     }
-    Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))
+    Ok(now)
 }
 
 fn failed(why: String) -> ErrorKind {

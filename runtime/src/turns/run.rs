@@ -15,7 +15,7 @@ use millet_core::{BootTime, BoxFuture, RequestId, limits, world::Spawner};
 use super::{
     readers::readers,
     schedule::{LastTurn, Schedule, Step},
-    system_lane::system_lane,
+    system_lane::{system_lane, timer_turn},
     traced,
     turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
 };
@@ -31,6 +31,7 @@ use crate::{
     grain::ctx::{Fire, Work},
     lifecycle::{end, start},
     tasks::{note_woken_task, yield_once},
+    time::slab::SlabKey,
 };
 
 thread_local! {
@@ -57,6 +58,18 @@ impl<G: Grain> Runnable for G {
         } else {
             start_here(act, spawner, grain, first, poll);
         }
+    }
+
+    /// Most timers' runs have this one turn, so it goes past the system lane and the loop of `turns`.
+    fn timer_run(act: Arc<Activation<G>>, mut g: Box<G>, timer: SlabKey) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let turn = watching_mailbox(&act, pin!(timer_turn(&act, &mut *g, timer)), || ()).await;
+            if let Err(end) = turn {
+                Box::pin(end::deactivate(&act, g, end)).await;
+            } else if let Some(g) = act.rest(g) {
+                Box::pin(run(act, Some(g), None)).await;
+            }
+        })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millet_core::BoxFuture;
+use millet_core::{BootTime, BoxFuture};
 
 use crate::{
     Ctx, EndReason, Grain,
@@ -16,6 +16,7 @@ use crate::{
     calling::message::Header,
     checks::LeaseStatus,
     state::{saving, show},
+    time::slab::SlabKey,
     unwind::caught,
 };
 
@@ -86,27 +87,34 @@ async fn system_item<G: Grain>(
             Err(EndReason::Panicked)
         }
         System::Continue(work) => {
-            may_start(act).await?;
-            background_turn(act, g, work).await
+            let now = may_start(act).await?;
+            background_turn(act, g, now, work).await
         }
-        System::Tick(id) => {
-            // The timer may be cancelled during this wait.
-            may_start(act).await?;
-            let Some(due) = act.timer_due(id) else { return Ok(()) };
-            let turn = background_turn(act, g, |g, ctx| (due.fire)(g, ctx)).await;
-            let panicked = act.rearm(id, due).is_some_and(|fire| drop_caught(act, fire));
-            if panicked { turn.and(Err(EndReason::Panicked)) } else { turn }
-        }
+        System::Tick(id) => timer_turn(act, g, id).await,
     }
 }
 
-/// Runs the turn of a timer or continuation, and saves what it changed.
+/// Runs a due timer, and arms it again if it repeats. An error ends the activation.
+pub(super) async fn timer_turn<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &mut G,
+    id: SlabKey,
+) -> Result<(), EndReason> {
+    // The timer may be cancelled during this wait.
+    let now = may_start(act).await?;
+    let Some(due) = act.timer_due(id) else { return Ok(()) };
+    let turn = background_turn(act, g, now, |g, ctx| (due.fire)(g, ctx)).await;
+    let panicked = act.rearm(id, due).is_some_and(|fire| drop_caught(act, fire));
+    if panicked { turn.and(Err(EndReason::Panicked)) } else { turn }
+}
+
+/// Runs the turn of a timer or continuation, and saves what it changed. The entry check passed at `now`.
 async fn background_turn<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &mut G,
+    now: BootTime,
     work: impl for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send,
 ) -> Result<(), EndReason> {
-    let now = act.host.deps.clock.boottime();
     act.mark_background(now);
     let ctx = Ctx::new(act.clone(), Header::background(now, act.host.deps.fresh_request()), false);
     // Call `work` inside `caught`: a synchronous continuation runs, and may panic, as soon as it is called.
@@ -119,13 +127,20 @@ async fn background_turn<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
-    saving::settle(act, g, ctx.deadline()).await.map_err(|_| EndReason::SaveFailed)
+    if !saving::is_dirty(g) {
+        return Ok(());
+    }
+    Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|_| EndReason::SaveFailed)
 }
 
-/// No turn starts in a frozen session.
-async fn may_start<G: Grain>(act: &Activation<G>) -> Result<(), EndReason> {
-    if act.lease_status() == LeaseStatus::Valid || act.until_unfrozen().await {
-        Ok(())
+/// No turn starts in a frozen session. Returns the time at which one may.
+async fn may_start<G: Grain>(act: &Activation<G>) -> Result<BootTime, EndReason> {
+    let clock = &act.host.deps.clock;
+    let now = clock.boottime();
+    if act.lease_status_at(now) == LeaseStatus::Valid {
+        Ok(now)
+    } else if Box::pin(act.until_unfrozen()).await {
+        Ok(clock.boottime())
     } else {
         Err(why_lease_ended(act))
     }

@@ -325,6 +325,25 @@ async fn shared_turns_may_re_enter() {
     assert_eq!(bench.get::<A>(1).get().await, Ok(6));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_burst_of_tells_is_worked_off_while_its_sender_keeps_its_thread() {
+    let bench = Bench::of::<A>();
+    let grain = bench.get::<A>(1);
+    grain.get().await.expect("active");
+    let (tell, told) = std::sync::mpsc::channel();
+    let sender = tokio::spawn(async move {
+        (0..100).for_each(|_| grain.tell_add(1).expect("taken"));
+        // The turn's message is in the mailbox after the first poll.
+        let mut last = Box::pin(grain.run(move |g, _| {
+            tell.send(g.value()).expect("the sender waits");
+            boxed(async { Ok(0) })
+        }));
+        let _ = futures::FutureExt::now_or_never(&mut last);
+        told.recv_timeout(LONG)
+    });
+    assert_eq!(sender.await.expect("no panic"), Ok(100));
+}
+
 /// A full mailbox refuses with `Overloaded`, which did not run; what it took is run.
 /// Shows G6.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
