@@ -21,7 +21,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 /// Reminders are due within so long a time, and the nodes are killed after a quarter and after half of it.
 const SPREAD: Duration = Duration::from_secs(60);
-/// Pages of reminders have left memory by then.
+/// Pages of reminders have left memory by then, and the node has given it back.
 const SETTLE: Duration = Duration::from_secs(150);
 /// For a call during a failover.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -216,6 +216,7 @@ pub fn idle(count: u64) -> Result<Value> {
     wait_until(now_ms() + SETTLE.as_millis() as u64);
     let settled = members.memory()?;
     members.restart()?;
+    wait_until(now_ms() + SETTLE.as_millis() as u64 / 3);
     let [settled, restarted] =
         [settled, members.memory()?].map(|bytes| (bytes - empty) as f64 / count as f64);
     Ok(json!({ "set_per_s": set_per_s, "bytes_each": settled, "bytes_each_after_restart": restarted }))

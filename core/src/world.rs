@@ -1,7 +1,7 @@
 //! The outside world behind traits, so that production and the simulator run the same assembly:
 //! disk, entropy, threads, task spawner. (The network seam is `server`'s; it needs an async runtime.)
 
-use std::{io, path::Path};
+use std::{io, path::Path, time::Duration};
 
 use crate::{BoxFuture, text};
 
@@ -37,6 +37,12 @@ pub trait Threads: Send + Sync + 'static {
     fn resident(&self) -> Option<u64> {
         None
     }
+    /// User and system time of this process so far, if the system says.
+    fn cpu_time(&self) -> Option<Duration> {
+        None
+    }
+    /// Gives the system back the memory that the allocator keeps for reuse. Threads that allocate may wait meanwhile.
+    fn trim_heap(&self) {}
 }
 
 /// The one place where tasks start. A panic of a task is logged and counted.

@@ -14,6 +14,7 @@ use super::{
     parts::{ApiListener, Assembly, Parts},
     rebalance, reminders,
     stores::{MakeLink, Replicated, Stores},
+    trim,
 };
 use crate::{
     adapters::{
@@ -128,6 +129,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     }
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
     rebalance::start(&world, &config.node, &parts.directory, &parts.runtime, leaving.clone());
+    trim::start(&world, leaving.clone());
     tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
         config,

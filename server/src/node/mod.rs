@@ -4,7 +4,7 @@
 //! - `assemble`: how the `parts` are put together, on any World.
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
-//! - `stores`: where its metadata and state live.
+//! - `stores`: where its metadata and state live. `trim`: gives freed memory back.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready.
 //! - `leave`: the graceful way out.
@@ -27,6 +27,7 @@ mod rebalance;
 mod reminders;
 mod stats;
 mod stores;
+mod trim;
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 

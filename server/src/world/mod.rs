@@ -7,6 +7,7 @@ mod clock;
 pub(crate) mod dial;
 pub mod disk;
 mod fatal;
+mod heap;
 pub(crate) mod in_process;
 pub mod inherited;
 #[cfg(target_os = "linux")]

@@ -133,6 +133,14 @@ impl Threads for OsThreads {
         super::os::process().map(|process| process.resident_bytes)
     }
 
+    fn cpu_time(&self) -> Option<Duration> {
+        super::os::process().map(|process| process.cpu)
+    }
+
+    fn trim_heap(&self) {
+        super::heap::trim();
+    }
+
     fn spawn(&self, name: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()> {
         std::thread::Builder::new().name(name.to_owned()).spawn(body).map(drop)
     }

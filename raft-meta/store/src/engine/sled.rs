@@ -42,6 +42,9 @@ const LOCK_TRIES: u32 = 200;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 /// Milliseconds between two times that sled writes by itself. Nothing that was promised waits for it.
 const FLUSH_MS: u64 = 500;
+/// sled counts a cached page by its size on disk. With its copies and the allocator's gaps it takes about so many times
+/// as much memory.
+const IN_MEMORY: u64 = 4;
 
 /// A sled database in a folder of its own.
 pub struct SledEngine {
@@ -177,7 +180,7 @@ impl SledEngine {
     fn open_database(&self) -> io::Result<sled::Db> {
         let config = sled::Config::new()
             .path(self.database_dir())
-            .cache_capacity(self.cache_bytes)
+            .cache_capacity(self.cache_bytes / IN_MEMORY)
             .flush_every_ms(Some(FLUSH_MS))
             .mode(sled::Mode::HighThroughput);
         for _ in 0..LOCK_TRIES {

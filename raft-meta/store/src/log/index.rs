@@ -13,6 +13,11 @@ use super::{GroupId, LogEntry, LogState};
 /// Largest entry: a full batch of state writes of [`millet_core::limits::STATE_BYTES`] fits several times.
 pub(super) const PAYLOAD_BYTES: usize = 64 * 1024 * 1024;
 
+/// Followers and the machine read the newest entries, about as many as one append message takes. Older ones stay in
+/// memory only within one part in `OLD_PART` of the cache, so that a burst of writes does not keep the cache full.
+const NEWEST: usize = 512;
+const OLD_PART: usize = 16;
+
 /// Where an entry's record lies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Place {
@@ -174,10 +179,14 @@ impl Index {
         Ok(slot.place.replace(place))
     }
 
+    fn limit(&self) -> usize {
+        if self.recent.len() > NEWEST { self.cache_limit / OLD_PART } else { self.cache_limit }
+    }
+
     /// Drops the oldest entries from memory that are on disk, down to the limit.
     pub fn evict(&mut self) {
         let mut looks = self.recent.len();
-        while self.cached_bytes > self.cache_limit && looks > 0 {
+        while self.cached_bytes > self.limit() && looks > 0 {
             looks -= 1;
             let Some((id, index, slot_id)) = self.recent.pop_front() else { return };
             let Some(slot) =
@@ -290,6 +299,18 @@ mod tests {
         assert!(matches!(found[..], [Found::OnDisk(90, _), Found::Here(_), Found::Here(_)]));
         assert_eq!(index.purge(G, 100, Bytes::new()), Freed::from([(1, 100)]));
         assert_eq!(index.cached_bytes(), 0);
+    }
+
+    #[test]
+    fn only_the_newest_entries_may_fill_the_cache() {
+        for (limit, kept) in [(160_000, NEWEST), (1_600_000, 1_000)] {
+            let mut index = Index::new(limit);
+            for (id, n) in index.append(G, &entries(1..1_501)).unwrap().into_iter().zip(1..) {
+                index.placed(G, n, id, Place { segment: 1, offset: n * 144, len: 100 }).unwrap();
+            }
+            index.evict();
+            assert_eq!(index.cached_bytes(), kept * 100);
+        }
     }
 
     /// An entry written late must not take the place of the one that replaced it.

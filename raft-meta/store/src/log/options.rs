@@ -26,7 +26,8 @@ pub struct WalOptions {
     pub first_segment_bytes: u64,
     /// The others; larger batches get larger segments. 16 MiB.
     pub segment_bytes: u64,
-    /// Entries kept in memory over all groups; older ones are read from disk. 64 MiB.
+    /// Entries kept in memory over all groups; older ones are read from disk. 64 MiB for the newest 512, else a
+    /// sixteenth of that.
     pub cache_bytes: usize,
     /// Not yet written; callers wait while there is more. 64 MiB.
     pub queue_bytes: usize,
