@@ -38,6 +38,8 @@ pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<
     if act.lease_status_at(began) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
     }
+    // Or it would look idle since the runtime's start.
+    act.touch(began);
     act.note_done();
     act.go(Event::Activated);
     host.activated(&act.key);

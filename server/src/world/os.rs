@@ -34,6 +34,11 @@ pub fn wall_ns() -> u64 {
     nanos(clock_gettime(ClockId::Realtime))
 }
 
+/// Nanoseconds of user and system time that this process has used.
+pub(super) fn cpu_ns() -> u64 {
+    nanos(clock_gettime(ClockId::ProcessCPUTime))
+}
+
 fn nanos(t: Timespec) -> u64 {
     let seconds = u64::try_from(t.tv_sec).unwrap_or(0);
     seconds.saturating_mul(1_000_000_000).saturating_add(u64::try_from(t.tv_nsec).unwrap_or(0))

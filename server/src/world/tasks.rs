@@ -134,7 +134,7 @@ impl Threads for OsThreads {
     }
 
     fn cpu_time(&self) -> Option<Duration> {
-        super::os::process().map(|process| process.cpu)
+        Some(Duration::from_nanos(super::os::cpu_ns()))
     }
 
     fn trim_heap(&self) {

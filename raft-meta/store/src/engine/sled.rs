@@ -45,6 +45,8 @@ const FLUSH_MS: u64 = 500;
 /// sled counts a cached page by its size on disk. With its copies and the allocator's gaps it takes about so many times
 /// as much memory.
 const IN_MEMORY: u64 = 4;
+/// With less sled panics.
+const LEAST_CACHE_BYTES: u64 = 256;
 
 /// A sled database in a folder of its own.
 pub struct SledEngine {
@@ -180,7 +182,7 @@ impl SledEngine {
     fn open_database(&self) -> io::Result<sled::Db> {
         let config = sled::Config::new()
             .path(self.database_dir())
-            .cache_capacity(self.cache_bytes / IN_MEMORY)
+            .cache_capacity((self.cache_bytes / IN_MEMORY).max(LEAST_CACHE_BYTES))
             .flush_every_ms(Some(FLUSH_MS))
             .mode(sled::Mode::HighThroughput);
         for _ in 0..LOCK_TRIES {
