@@ -246,7 +246,7 @@ impl<S: Hosted> GrainRef<S> {
             .map_err(|kind| to.refused(kind))
     }
 
-    /// Builds the header. Refuses a call cycle and a context that is too large.
+    /// Builds the header. Refuses a call without time, a call cycle and a context that is too large.
     #[inline]
     fn header<M: HostedMethod<Service = S>>(
         &self,
@@ -265,6 +265,10 @@ impl<S: Hosted> GrainRef<S> {
             is_routed: false,
             waited: Waited::default(),
         };
+        // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
+        if self.limit.is_zero() && !one_way {
+            return Err(ErrorKind::DeadlineExceeded { blocker: None });
+        }
         let Some(origin) = &self.origin else {
             let context = merged(None, &self.context)?;
             let request = self.binding.deps.fresh_request();

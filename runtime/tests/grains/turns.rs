@@ -238,6 +238,15 @@ async fn g5_a_turn_never_starts_after_its_deadline() {
     assert_eq!(bench.runtime.stats().expired, 1);
 }
 
+/// G5: a call without time is known not to have run, also if the grain is busy with turns that might let it in.
+#[tokio::test]
+async fn g5_a_call_without_time_is_refused_before_it_reaches_the_grain() {
+    let bench = Bench::of::<A>();
+    let error = bench.get::<A>(1).with_deadline(Duration::ZERO).get().await.expect_err("too late");
+    assert_eq!(error.ran(), Ran::No);
+    assert_eq!(bench.runtime.stats().expired, 0, "no mailbox has seen it");
+}
+
 /// A call that did start and is not done by its deadline is `Unknown`, and names the turn.
 /// Shows G5a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
