@@ -15,7 +15,7 @@ use crate::cargo;
 const CONTROLS: [(&str, &str, &str, &str); 2] =
     [("R23", "reset_links", "5", "I2"), ("Remind", "kill_worker", "15", "I6")];
 /// Real processes do not repeat, so a control has this many runs to show its harm.
-const TRIES: usize = 4;
+const TRIES: usize = 6;
 
 /// Runs; true if nothing was violated and every kind of fault took effect, or with `--controls` if each was caught.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {

@@ -299,6 +299,7 @@ impl Params {
             in_step: self.in_step,
             step_downs: self.aim == Some(Aim::Releases),
             orderly: self.orderly,
+            long_rings: false,
         }
     }
 }

@@ -79,7 +79,7 @@ pub fn record(dir: &Path, seed: u64, ttl: Duration, kinds: &[Kind]) -> Result<(A
 impl Traffic {
     /// Starts the clients.
     pub fn start(cluster: &Cluster, seed: u64, recorder: Arc<Recorder>, file: PathBuf) -> Result<Self> {
-        let mut settings = Settings { seed, deadline: DEADLINE, ..Settings::default() };
+        let mut settings = Settings { seed, deadline: DEADLINE, long_rings: true, ..Settings::default() };
         settings.clients.extend([(Workload::Store, 2), (Workload::Nomad, 2), (Workload::Reminder, 1)]);
         let settings = Arc::new(settings);
         let ways: Arc<[Client]> =

@@ -124,14 +124,15 @@ pub(crate) async fn tell<W: Way>(
     }
 }
 
-/// Has an alarm set a reminder that appends `op` at `due_ms`.
+/// Has an alarm set a reminder.
 pub(crate) async fn remind<W: Way>(
     way: &W,
     key: u64,
-    (op, due_ms): (OpId, u64),
+    args: alarm::SetArgs,
     deadline: Duration,
 ) -> Result<(Served, Value), Failed> {
-    let set = way.call::<alarm::Set>(Key::Int(key), alarm::SetArgs { op, due_ms }, deadline);
+    let op = args.op;
+    let set = way.call::<alarm::Set>(Key::Int(key), args, deadline);
     in_time((Workload::Reminder, key), op, deadline, async { Ok((set.await?, Value::Done)) }).await
 }
 

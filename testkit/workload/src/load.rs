@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::{
     ask::{Failed, ask, perform, record, remind, tell, type_name},
     dice::Dice,
-    grains::sleeper,
+    grains::{alarm::alarm::SetArgs, sleeper},
     recorder::Recorder,
     settings::{Role, Settings},
     stop::Stop,
@@ -22,6 +22,10 @@ const TRIES: u32 = 3;
 const AMOUNT: u64 = 20;
 /// Long enough for a fault to begin before a reminder is due.
 const REMIND_WITHIN_MS: u64 = 3_000;
+/// How long a reminder's turn takes before it appends, so that crashes meet such turns.
+const RING_MS: u64 = 200;
+/// The same with [`Settings::long_rings`].
+const LONG_RING_MS: u64 = 2_000;
 
 /// Runs one client until it is stopped.
 ///
@@ -158,13 +162,15 @@ impl<W: Way> Client<W> {
     /// An append that a reminder makes. Its time is by the callers' clock, which is never wrong.
     async fn remind(&mut self, key: u64) {
         let (way, workload) = (self.way(), Workload::Reminder);
+        let own = u64::from(self.role.client) << 32 | (self.steps / 2);
+        let (key, ring_ms) = if self.settings.long_rings { (own, LONG_RING_MS) } else { (key, RING_MS) };
         let (op, _) =
             self.recorder.invoke(self.role.client, workload, (type_name(workload), key), |_| Call::Append);
         let due_ms = self.recorder.wall_ms() + self.dice.below(REMIND_WITHIN_MS);
         let _ = record(
             &self.recorder,
             op,
-            remind(&self.ways[way], key, (op, due_ms), self.settings.deadline).await,
+            remind(&self.ways[way], key, SetArgs { op, due_ms, ring_ms }, self.settings.deadline).await,
         );
     }
 

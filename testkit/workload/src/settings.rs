@@ -46,6 +46,9 @@ pub struct Settings {
     pub step_downs: bool,
     /// Whether every activation ends in good order, so that write-behind loses nothing.
     pub orderly: bool,
+    /// Reminders' turns take seconds, and every second reminder has a fresh alarm. Every node then has such a turn
+    /// most of the time, also a node that has just started, so that few crashes are enough to meet one.
+    pub long_rings: bool,
 }
 
 impl Default for Settings {
@@ -70,6 +73,7 @@ impl Default for Settings {
             in_step: false,
             step_downs: false,
             orderly: false,
+            long_rings: false,
         }
     }
 }

@@ -7,9 +7,6 @@ use millet_oracle::history::{OpId, Served};
 
 use super::ledger::{Ledger, Pages};
 
-/// How long a reminder's turn takes before it appends, so that crashes meet such turns.
-const RINGS: Duration = Duration::from_millis(200);
-
 /// A leased grain that appends an op id when its reminder is due.
 pub struct Alarm {
     ledger: Ledger,
@@ -29,19 +26,20 @@ impl Grain for Alarm {
 
 #[millet::grain(name = "proof.Alarm", key = int)]
 impl Alarm {
-    /// Sets a reminder for this time since 1970. After an error it may be set or not.
+    /// Sets a reminder for this time since 1970, whose turn takes `ring_ms`. After an error it may be set or not.
     #[outside]
-    async fn set(&self, ctx: &Ctx<Self>, op: OpId, due_ms: u64) -> Result<Served, String> {
+    async fn set(&self, ctx: &Ctx<Self>, op: OpId, due_ms: u64, ring_ms: u64) -> Result<Served, String> {
         let (by, due) = (self.ledger.by(ctx), SystemTime::UNIX_EPOCH + Duration::from_millis(due_ms));
-        let set = ctx.remind::<alarm::Ring>(&op.to_string(), alarm::RingArgs { op }, Schedule::at(due));
+        let set =
+            ctx.remind::<alarm::Ring>(&op.to_string(), alarm::RingArgs { op, ring_ms }, Schedule::at(due));
         set.await.map(|()| by).map_err(|e| e.to_string())
     }
 
     /// Appends, unless an earlier call of the same reminder has.
-    async fn ring(&mut self, ctx: &Ctx<Self>, op: OpId) {
+    async fn ring(&mut self, ctx: &Ctx<Self>, op: OpId, ring_ms: u64) {
         if self.ledger.entries.iter().all(|entry| entry.op != op) {
             let by = self.ledger.by(ctx);
-            tokio::time::sleep(RINGS).await;
+            tokio::time::sleep(Duration::from_millis(ring_ms)).await;
             self.ledger.append_as(by, op);
         }
     }
