@@ -406,6 +406,7 @@ impl Directory {
         loop {
             self.salt.fetch_add(1, Ordering::Relaxed);
             let activations = self.residents().map_or(0, |r| r.activations());
+            self.vitals.set_sessions(self.view().sessions().count());
             self.vitals.beat(activations, self.ids.wanted_ms(self.deps.clock.wall_ms()));
             tokio::select! {
                 () = tokio::time::sleep(PROBE_EVERY) => {}

@@ -7,7 +7,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -32,7 +32,9 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(1);
 /// Requests under way to one member; at one repeat per 100 ms none is skipped before they time out.
 const PENDING_PER_MEMBER: usize = 12;
 /// The loop looks around at least this often, for the watchdog and for reports.
-const LOOK: Duration = Duration::from_millis(100);
+const LOOK: Duration = Duration::from_millis(500);
+/// So many keepalives at once keep the leader busy for a few milliseconds.
+const SMALL_CLUSTER: usize = 32;
 /// The watchdog counts at most this much per look: time in which the keeper did not run either (a
 /// suspended machine) is not held against the runtime.
 const LOOK_COUNTS: Duration = Duration::from_secs(1);
@@ -43,6 +45,7 @@ pub struct Vitals {
     revision: AtomicU64,
     activations: AtomicU64,
     reserve_ms: AtomicU64,
+    sessions: AtomicUsize,
     probe: AtomicU64,
     stopped: AtomicBool,
     wake: Notify,
@@ -52,6 +55,11 @@ impl Vitals {
     /// How far the watch is.
     pub fn set_revision(&self, revision: Revision) {
         self.revision.fetch_max(revision.0, Ordering::AcqRel);
+    }
+
+    /// How many sessions the watch knows.
+    pub(crate) fn set_sessions(&self, sessions: usize) {
+        self.sessions.store(sessions, Ordering::Relaxed);
     }
 
     /// The main runtime ran its probe task (R26), and this is its load and its wish for snowflakes.
@@ -77,6 +85,7 @@ impl Vitals {
             revision: Revision(self.revision.load(Ordering::Acquire)),
             activations: self.activations.load(Ordering::Relaxed),
             reserve_ms: self.reserve_ms.load(Ordering::Relaxed),
+            keeps_step: (1..=SMALL_CLUSTER).contains(&self.sessions.load(Ordering::Relaxed)),
         }
     }
 }
@@ -355,6 +364,6 @@ mod tests {
             now = now.after(LOOK);
             !dog.look(now, 300)
         });
-        assert_eq!(bites.count(), 89, "9 s after the one second that the sleep counted for");
+        assert_eq!(bites.count(), 17, "9 s after the one second that the sleep counted for");
     }
 }

@@ -9,6 +9,8 @@ use millet_core::{
 
 use super::{HEDGE_AFTER, Report, rate::Rate};
 
+/// Keepalives in a TTL.
+const KEEPALIVES: u32 = 8;
 /// Keepalives whose first send is remembered; with eight a TTL, older ones could renew nothing.
 const REMEMBERED: usize = 16;
 /// A watch that stays behind starts over this often, less one, in the TTL after which the session is given
@@ -71,7 +73,7 @@ impl Live {
         }
         self.sent.push_back((self.number, now));
         self.last_sent = now;
-        self.next_at = now.after(self.ttl / 8);
+        self.next_at = now.after(self.ttl / KEEPALIVES);
         self.hedge_at = now.after(HEDGE_AFTER);
         self.hedged = false;
     }
@@ -104,6 +106,15 @@ impl Live {
     pub(crate) fn next_soon(&mut self, now: BootTime, number: u64) {
         if number == self.number {
             self.next_at = self.next_at.min(now.max(self.last_sent.after(AT_ONCE)));
+        }
+    }
+
+    /// Sends the next keepalive when cluster time reaches a multiple of their period, if that is sooner: never later.
+    pub(crate) fn fall_in_step(&mut self, now: BootTime, answer: &KeepaliveAnswer) {
+        let period_ms = u64::try_from((self.ttl / KEEPALIVES).as_millis()).unwrap_or(u64::MAX).max(1);
+        if answer.number == self.number {
+            let left = Duration::from_millis(period_ms - answer.cluster_ms % period_ms);
+            self.next_at = self.next_at.min(now.after(left));
         }
     }
 

@@ -71,6 +71,18 @@ fn run(keeper: &mut Keeper, from: BootTime, to: BootTime) -> Vec<(BootTime, Effe
     }
 }
 
+/// In a small cluster the next keepalive leaves at a multiple of 500 ms of cluster time, but never later than otherwise.
+#[test]
+fn keepalives_fall_in_step_by_coming_sooner() {
+    let next = |keeps_step, cluster_ms| {
+        let mut keeper = opened_at(ms(0));
+        keeper.report(Report { keeps_step, ..Report::default() });
+        keeper.answered(ms(80), 0, &KeepaliveAnswer { cluster_ms, ..answer(1, Verdict::Renewed) });
+        keeper.next_wake()
+    };
+    assert_eq!([next(true, 7_300), next(true, 7_020), next(false, 7_300)], [ms(280), ms(500), ms(500)]);
+}
+
 /// An opened session is not ready, whatever time passes, until a keepalive is answered with Renewed.
 #[test]
 fn r7_no_authority_before_the_first_renewed_keepalive() {

@@ -180,7 +180,7 @@ impl Driver {
         }
     }
 
-    /// Every 100 ms: keepalives first, then the clock, then one Tick (R6).
+    /// Every 100 ms: keepalives first, then the clock, then one Tick (R6), unless it would change nothing.
     fn tick(&mut self, term: &mut Term, in_flight: &InFlight) {
         term.ticks = term.ticks.saturating_add(1);
         while let Ok(keepalive) = self.keepalives.try_recv() {
@@ -209,6 +209,7 @@ impl Driver {
         reached(Point::KeepalivesClosed);
         match closed.stamp(&mut term.clock, || clock.boottime(), clock.wall_ms()) {
             Err(closed) => term.renewals.reopen(closed),
+            Ok(proposal) if proposal.is_needless(&self.machine.read()) => {}
             Ok(proposal) => {
                 reached(Point::TickStamped);
                 term.ticking = true;

@@ -82,7 +82,7 @@ pub struct MemberOptions {
 }
 
 impl MemberOptions {
-    /// Entries between two snapshots unless said otherwise: about 15 minutes of Ticks, or a few seconds
+    /// Entries between two snapshots unless said otherwise: 15 to 80 minutes of Ticks, or a few seconds
     /// of full load.
     pub const SNAPSHOT_EVERY: u64 = 10_000;
     /// Bytes of a segment of the log unless said otherwise.

@@ -186,8 +186,8 @@ settings! {
         /// Milliseconds until a silent node's session ends and its grains may start elsewhere. Shorter
         /// fails over faster but leaves less time for a metadata failover.
         session_ttl_ms: u64 = 4000_u64;
-        /// Milliseconds between two Ticks of cluster time. Each is one log entry; the tick is in every
-        /// failover path twice.
+        /// Milliseconds between two Ticks of cluster time. One that renews or ends a session is a log entry.
+        /// The tick is in every failover path twice.
         tick_ms: u64 = 100_u64;
         /// Milliseconds between two heartbeats of the metadata leader.
         heartbeat_ms: u64 = 100_u64;
@@ -271,7 +271,7 @@ settings! {
         /// node is the only member and makes its own cluster when it first starts.
         members: Vec<String> = [];
         /// Entries between two snapshots of a metadata group. More make the log and a restart longer; the
-        /// default is about 15 minutes of Ticks, or a few seconds of full load.
+        /// default is 15 to 80 minutes of Ticks, or a few seconds of full load.
         snapshot_every: u64 = 10_000_u64;
         /// Bytes of one segment file of the metadata log. From 4 MiB on one is prepared ahead of need.
         log_segment_bytes: u64 = 16_777_216_u64;

@@ -104,10 +104,11 @@ impl Leader {
     }
 
     /// Closes the set, reads the clock, proposes (R6).
-    pub(super) fn stamp(&mut self, model: &Timed, now: u64) {
+    pub(super) fn stamp(&mut self, model: &Timed, now: u64, meta: &Meta) {
         self.may_stamp = false;
         let read = self.now(model, now);
         match self.renewals.close().stamp(&mut self.clock, || read, 0) {
+            Ok(proposal) if proposal.is_needless(&meta.machine) => {}
             Ok(proposal) => self.proposal = Some(proposal),
             Err(closed) => self.renewals.reopen(closed),
         }

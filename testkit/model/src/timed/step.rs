@@ -186,7 +186,7 @@ impl State {
                 self.deliver(model, message);
             }
             Action::Turn => self.leader.turn(model, self.now),
-            Action::Stamp => self.leader.stamp(model, self.now),
+            Action::Stamp => self.leader.stamp(model, self.now, &self.meta),
             Action::Commit => self.commit(model),
             Action::CommitOld => {
                 if let Some(tick) = self.old_tick.take() {

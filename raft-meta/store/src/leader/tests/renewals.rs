@@ -58,6 +58,26 @@ fn stamp<W: std::fmt::Debug>(renewals: &mut Renewals<W>, clock: &mut LeaderClock
     renewals.close().stamp(clock, || at(ms), 0).unwrap()
 }
 
+/// A Tick is left out only while it would renew nobody and end nobody, and for less than a quarter of a TTL.
+#[test]
+fn a_tick_that_changes_nothing_is_needless() {
+    let mut rig = Rig::new();
+    let session = rig.join(1);
+    let (mut renewals, mut clock, mut written) = (Renewals::new(), clock(), Vec::new());
+    for ms in (100..=6_000).step_by(100) {
+        if ms == 300 {
+            queued(renewals.offer(&rig.machine, &keepalive(session, 2, 1), ()));
+        }
+        let proposal = stamp(&mut renewals, &mut clock, ms);
+        if !proposal.is_needless(&rig.machine) {
+            apply(&mut rig, &proposal);
+            written.push((ms, rig.machine.is_ended(session)));
+        }
+    }
+    let lives = [300, 1_300, 2_300, 3_300, 4_300].map(|ms| (ms, false));
+    assert_eq!(written, [&lives[..], &[(4_400, true)]].concat());
+}
+
 /// The set is closed first, then the clock is read: what comes in while it is read is not in the Tick.
 #[test]
 fn r6_the_clock_is_read_after_the_set_is_closed() {
