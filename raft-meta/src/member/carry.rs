@@ -40,8 +40,9 @@ struct Seen {
 /// Carries out what is noted, while this member leads `meta`; ends with the member.
 pub(super) async fn drive(running: Weak<Running>, place: Membership) {
     let (mut seen, mut goes) = (Seen::default(), Goes::default());
+    let Some(mut looks) = running.upgrade().map(|running| running.core.every(LOOK)) else { return };
     loop {
-        tokio::time::sleep(LOOK).await;
+        looks.tick().await;
         let Some(running) = running.upgrade() else { return };
         if let Some((id, addr)) = goes.gone(&running) {
             running.core.spawn(farewell(Arc::downgrade(&running), id, addr));
@@ -68,6 +69,9 @@ pub(super) async fn drive(running: Weak<Running>, place: Membership) {
                 true
             }
         });
+        drop(running);
+        // A whole one, however long this look has taken.
+        tokio::time::sleep(LOOK).await;
     }
 }
 

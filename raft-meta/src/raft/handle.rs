@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use millet_core::world::Threads;
 use openraft::{
     BasicNode, Config, Raft, ReadPolicy, ServerState, SnapshotPolicy,
@@ -14,9 +15,11 @@ use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     sync::{oneshot, watch},
+    time::{Instant, Interval, MissedTickBehavior},
 };
 
 use super::{
+    beat::beat,
     codec::ours,
     contact::{Contact, Contacts},
     files::SnapshotFiles,
@@ -42,6 +45,7 @@ pub(crate) struct Core {
     handle: Handle,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
+    began: Instant,
 }
 
 impl Core {
@@ -57,7 +61,7 @@ impl Core {
         };
         threads.run("raft", Box::pin(body), Box::new(move || _ = end.send_replace(true)))?;
         let handle = there.await.map_err(|_| io::Error::other("raft: its thread has ended"))?;
-        Ok(Self { handle, stop, ended })
+        Ok(Self { handle, stop, ended, began: Instant::now() })
     }
 
     /// Runs a future on the core's thread and waits for it.
@@ -71,6 +75,13 @@ impl Core {
     /// Starts a task that ends with the core at the latest.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         self.handle.spawn(work);
+    }
+
+    /// A timer that fires together with all others of this period on the core's thread, in one wake-up.
+    pub(crate) fn every(&self, period: Duration) -> Interval {
+        let mut timer = tokio::time::interval_at(self.began, period);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        timer
     }
 
     /// Ends the thread; what still runs on it is dropped.
@@ -221,6 +232,8 @@ impl Group {
         let raft = started
             .map_err(|e| io::Error::other(format!("group {} does not start: {e}", options.group.0)))?;
         let leadership = watch_leadership(&core, &raft, member, length, book.clone());
+        // Why the group has stopped is said by `Group::failed`.
+        core.spawn(beat(raft.clone(), options.timing, core.clone()).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
         let port = GroupPort { raft: raft.clone(), files, threads: options.threads, contacts, stops };
         let port = Arc::new(port);

@@ -1,6 +1,7 @@
 //! The only place that names openraft: its types, our log and machines behind its traits, its network
 //! over tonic, and [`Group`], the handle everything else uses.
 
+mod beat;
 mod codec;
 mod contact;
 mod files;

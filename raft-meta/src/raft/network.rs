@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream};
+use futures::{Stream, StreamExt, channel::mpsc, stream};
 use millet_proto::wire::{RaftMessage, SnapshotChunk, Whereabouts, raft_client::RaftClient};
 use openraft::{
     AnyError, BasicNode, OptionalSend,
@@ -23,6 +23,7 @@ use openraft::{
         TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Code, Status, metadata::MetadataValue, transport::Channel};
 
@@ -108,6 +109,7 @@ impl RaftNetworkFactory<Cfg> for Factory {
             refused: 0,
             left: Arc::clone(&self.left),
             told: Arc::default(),
+            kept: Mutex::default(),
         }
     }
 }
@@ -126,12 +128,21 @@ pub(crate) struct Link {
     left: Left,
     /// The version of the address book that the other side has heard last; 0: nothing, or it may have forgotten.
     told: Arc<AtomicU64>,
+    /// Never locked: openraft wants a link to be `Sync`.
+    kept: Mutex<Option<Kept>>,
+}
+
+/// An append stream on which every request has been answered.
+struct Kept {
+    requests: mpsc::Sender<AppendEntriesRequest<Cfg>>,
+    answers: BoxStream<'static, Answer>,
 }
 
 /// The longest pause before an append stream is opened again.
 const REOPEN_MS: u64 = 200;
 
 type Rpc<T> = Result<T, RPCError<Cfg>>;
+type Answer = Rpc<StreamAppendResult<Cfg>>;
 
 fn failed(status: &Status) -> RPCError<Cfg> {
     match status.code() {
@@ -181,6 +192,7 @@ impl Link {
         let client = RaftClient::new(self.dial.channel(&now))
             .max_decoding_message_size(MESSAGE_BYTES)
             .max_encoding_message_size(MESSAGE_BYTES);
+        *self.kept.get_mut() = None;
         self.client.insert((now, client)).1.clone()
     }
 
@@ -201,6 +213,92 @@ impl Link {
         let ms = (10 << self.refused.min(10)).min(REOPEN_MS);
         self.refused = self.refused.saturating_add(1);
         tokio::time::sleep(Duration::from_millis(ms)).await;
+    }
+
+    /// A request that comes alone, as heartbeats do, goes on a stream that stays open for the next. To open one for
+    /// each would cost twice as much.
+    async fn alone(&mut self, request: AppendEntriesRequest<Cfg>, option: RPCOption) -> Rpc<Option<Answer>> {
+        // Forgets the stream if the member has moved.
+        self.client();
+        // Taken out: if the caller gives up, its answer must not be taken for the next one's.
+        if let Some(mut kept) = self.kept.get_mut().take()
+            && kept.requests.try_send(request.clone()).is_ok()
+            && let answer @ Some(Ok(_)) = self.answer(kept).await
+        {
+            return Ok(answer);
+        }
+        let (mut requests, input) = mpsc::channel(1);
+        requests.try_send(request).expect("a new channel has room");
+        let answers = self.open(input, option).await?;
+        Ok(self.answer(Kept { requests, answers }).await)
+    }
+
+    /// A stream ends with the first request that the other side does not accept.
+    async fn answer(&mut self, mut kept: Kept) -> Option<Answer> {
+        let answer = kept.answers.next().await;
+        *self.kept.get_mut() = matches!(answer, Some(Ok(Ok(_)))).then_some(kept);
+        answer
+    }
+
+    /// Opens an append stream.
+    async fn open(
+        &mut self,
+        input: impl Stream<Item = AppendEntriesRequest<Cfg>> + Send + 'static,
+        option: RPCOption,
+    ) -> Rpc<BoxStream<'static, Answer>> {
+        let (origin, to, waiting) = (self.origin.clone(), self.to, Arc::new(AtomicU64::new(0)));
+        let sent = Arc::clone(&waiting);
+        let (book, told) = (self.dial.book().clone(), Arc::clone(&self.told));
+        let requests = input.map(move |rpc| {
+            sent.fetch_add(1, Ordering::Relaxed);
+            // An empty payload is refused by the receiver; encoding to memory does not fail.
+            let message = origin.message(to, codec::put(&rpc).unwrap_or_default());
+            RaftMessage { places: news(&book, &told), ..message }
+        });
+        let setup = option.hard_ttl().max(Duration::from_millis(500));
+        let call = tokio::time::timeout(setup, self.client().append(requests)).await;
+        let ears = self.ears();
+        let opened = match call {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => Err(ears.heard(&status)),
+            Err(_) => Err(self.late(RPCTypes::AppendEntries, setup)),
+        };
+        if opened.is_err() {
+            self.told.store(0, Ordering::Relaxed);
+            self.pause().await;
+        } else {
+            self.refused = 0;
+        }
+        let answers = opened?;
+        let late = self.late(RPCTypes::AppendEntries, APPEND_ANSWER);
+        let told = Arc::clone(&self.told);
+        let out = stream::unfold(Some((answers, waiting, late, ears, told)), move |state| async move {
+            let (mut answers, waiting, late, ears, told) = state?;
+            let answer = loop {
+                match tokio::time::timeout(APPEND_ANSWER, answers.next()).await {
+                    Ok(answer) => break answer?,
+                    // Nothing was asked: a stream may be silent.
+                    Err(_) if waiting.load(Ordering::Relaxed) == 0 => {}
+                    Err(_) => {
+                        told.store(0, Ordering::Relaxed);
+                        return Some((Err(late), None));
+                    }
+                }
+            };
+            waiting.fetch_sub(1, Ordering::Relaxed);
+            let result = match answer {
+                Ok(message) => {
+                    codec::read::<StreamAppendResult<Cfg>>(&message.payload).map_err(|e| broken(&e))
+                }
+                Err(status) => Err(ears.heard(&status)),
+            };
+            if result.is_err() {
+                told.store(0, Ordering::Relaxed);
+            }
+            let go_on = matches!(&result, Ok(Ok(_)));
+            Some((result, go_on.then_some((answers, waiting, late, ears, told))))
+        });
+        Ok(out.boxed())
     }
 
     async fn ask_vote(
@@ -276,67 +374,19 @@ impl RaftNetworkV2<Cfg> for Link {
 
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
+        mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Cfg>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Answer>>>
     where
         S: Stream<Item = AppendEntriesRequest<Cfg>> + OptionalSend + Unpin + 'static,
     {
-        let (origin, to, waiting) = (self.origin.clone(), self.to, Arc::new(AtomicU64::new(0)));
-        let sent = Arc::clone(&waiting);
-        let (book, told) = (self.dial.book().clone(), Arc::clone(&self.told));
-        let requests = input.map(move |rpc| {
-            sent.fetch_add(1, Ordering::Relaxed);
-            // An empty payload is refused by the receiver; encoding to memory does not fail.
-            let message = origin.message(to, codec::put(&rpc).unwrap_or_default());
-            RaftMessage { places: news(&book, &told), ..message }
-        });
         Box::pin(async move {
-            let setup = option.hard_ttl().max(Duration::from_millis(500));
-            let call = tokio::time::timeout(setup, self.client().append(requests)).await;
-            let ears = self.ears();
-            let opened = match call {
-                Ok(Ok(answer)) => Ok(answer.into_inner()),
-                Ok(Err(status)) => Err(ears.heard(&status)),
-                Err(_) => Err(self.late(RPCTypes::AppendEntries, setup)),
-            };
-            if opened.is_err() {
-                self.told.store(0, Ordering::Relaxed);
-                self.pause().await;
-            } else {
-                self.refused = 0;
+            if input.size_hint() == (1, Some(1))
+                && let Some(request) = input.next().await
+            {
+                return Ok(stream::iter(self.alone(request, option).await?).boxed());
             }
-            let answers = opened?;
-            let late = self.late(RPCTypes::AppendEntries, APPEND_ANSWER);
-            let told = Arc::clone(&self.told);
-            let out = stream::unfold(Some((answers, waiting, late, ears, told)), move |state| async move {
-                let (mut answers, waiting, late, ears, told) = state?;
-                let answer = loop {
-                    match tokio::time::timeout(APPEND_ANSWER, answers.next()).await {
-                        Ok(answer) => break answer?,
-                        // Nothing was asked: a stream may be silent.
-                        Err(_) if waiting.load(Ordering::Relaxed) == 0 => {}
-                        Err(_) => {
-                            told.store(0, Ordering::Relaxed);
-                            return Some((Err(late), None));
-                        }
-                    }
-                };
-                waiting.fetch_sub(1, Ordering::Relaxed);
-                let result = match answer {
-                    Ok(message) => {
-                        codec::read::<StreamAppendResult<Cfg>>(&message.payload).map_err(|e| broken(&e))
-                    }
-                    Err(status) => Err(ears.heard(&status)),
-                };
-                if result.is_err() {
-                    told.store(0, Ordering::Relaxed);
-                }
-                let go_on = matches!(&result, Ok(Ok(_)));
-                Some((result, go_on.then_some((answers, waiting, late, ears, told))))
-            });
-            let out: BoxStream<'s, _> = Box::pin(out);
-            Ok(out)
+            self.open(input, option).await
         })
     }
 

@@ -1,0 +1,57 @@
+//! Keeps openraft's timer off while it has nothing to find. It fires five times a heartbeat in every group, which was
+//! a sixth of what an idle member costs.
+//!
+//! The timer does two things. A leader's sends heartbeats: here they are sent directly, for all groups in one wake-up.
+//! A follower's begins an election, but never before `election_min` has passed since it heard its leader: here the
+//! timer is on from before that moment. Elections therefore begin when they would have begun anyway.
+
+use std::time::Duration;
+
+use openraft::{
+    Instant as _, Raft, ServerState, async_runtime::WatchReceiver as _, errors::Fatal,
+    type_config::alias::InstantOf,
+};
+
+use super::{Core, machine::Machine, types::Cfg};
+use crate::Timing;
+
+/// Until the group stops.
+pub(super) async fn beat(raft: Raft<Cfg, Machine>, timing: Timing, core: Core) -> Result<(), Fatal<Cfg>> {
+    let mut beats = core.every(timing.heartbeat);
+    let mut heard = None;
+    loop {
+        beats.tick().await;
+        if raft.metrics().borrow_watched().state == ServerState::Leader {
+            heard = None;
+            raft.runtime_config().tick(false);
+            raft.trigger().heartbeat().await?;
+        } else if !may_rest(heard, timing) {
+            let asked = raft.with_raft_state(|state| {
+                let follows = matches!(state.server_state, ServerState::Follower | ServerState::Learner);
+                state.vote_last_modified().filter(|_| follows)
+            });
+            heard = asked.await?;
+            raft.runtime_config().tick(!may_rest(heard, timing));
+        }
+    }
+}
+
+/// Whether no election can be due before the next beat.
+fn may_rest(heard: Option<InstantOf<Cfg>>, timing: Timing) -> bool {
+    heard.is_some_and(|at| is_early(at.elapsed(), timing))
+}
+
+fn is_early(silence: Duration, timing: Timing) -> bool {
+    silence + timing.heartbeat < timing.election_min
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_timer_is_on_a_beat_before_the_first_election_can_be_due() {
+        let rests = |ms| is_early(Duration::from_millis(ms), Timing::default());
+        assert_eq!([rests(0), rests(199), rests(200), rests(5_000)], [true, true, false, false]);
+    }
+}
