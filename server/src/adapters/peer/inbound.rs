@@ -209,11 +209,13 @@ impl Reader {
         let (mut ticks, mut signs) = (tokio::time::interval(TICK), tokio::time::interval(PING));
         // Hours may have passed since the last one was looked at.
         signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let now = || self.transport.world.clock.boottime();
         let (mut deadline, left) = self.next_deadline(now());
         let (mut look, mut before) = (pin!(tokio::time::sleep(left)), BootTime::default());
         loop {
-            let is_full = self.lane.look(super::lane::LaneState::kept_bytes) >= BYTES;
+            let kept = self.lane.look(super::lane::LaneState::kept_bytes);
+            let is_full = kept >= BYTES;
             tokio::select! {
                 frame = incoming.message(), if !is_full => match frame {
                     Ok(Some(frame)) => {
@@ -247,7 +249,7 @@ impl Reader {
                     look.set(tokio::time::sleep(left));
                 }
                 // A lane that is full or frozen is looked at again.
-                _ = ticks.tick() => self.lane.with(|_| ()),
+                _ = ticks.tick(), if kept > 0 => self.lane.with(|_| ()),
                 // The peer's pings wait behind the calls that are not read.
                 _ = signs.tick(), if is_full => self.lane.with(|state| state.pong(0)),
             }

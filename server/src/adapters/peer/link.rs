@@ -2,7 +2,10 @@
 //! back, and ends everybody's wait when the link or a session ends (R26).
 
 use std::{
-    sync::{Arc, OnceLock, Weak, atomic::Ordering},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -18,7 +21,10 @@ use millet_proto::{
     status::cut,
     wire,
 };
-use tokio::{io::AsyncWriteExt as _, sync::oneshot};
+use tokio::{
+    io::AsyncWriteExt as _,
+    sync::{Notify, oneshot},
+};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
@@ -31,7 +37,7 @@ use super::{
 };
 use crate::world::Dial;
 
-/// How often deadlines are looked at and a frozen writer is woken.
+/// How often deadlines are looked at and a frozen writer is woken, while calls wait.
 const TICK: Duration = Duration::from_millis(10);
 /// Pings on the control lane.
 pub(super) const PING: Duration = Duration::from_secs(1);
@@ -57,6 +63,9 @@ pub(super) struct Link {
     pending_limit: usize,
     queued_limit: usize,
     patience: Duration,
+    /// No call waits, so nothing ticks until `called` is notified.
+    rests: AtomicBool,
+    called: Notify,
     ended: CancellationToken,
     /// When and why it ended.
     failed: OnceLock<(BootTime, String)>,
@@ -90,6 +99,8 @@ impl Link {
             pending_limit: config.pending_per_peer.div_ceil(config.lanes.max(1) as usize),
             queued_limit: config.queued_bytes_per_peer / config.lanes.max(1) as usize,
             patience: config.patience,
+            rests: AtomicBool::new(false),
+            called: Notify::new(),
             ended: CancellationToken::new(),
             failed: OnceLock::new(),
             transport: Arc::downgrade(transport),
@@ -141,6 +152,9 @@ impl Link {
             })
         });
         let id = queued?;
+        if self.rests.load(Ordering::Relaxed) {
+            self.called.notify_one();
+        }
         Ok(Sent::new(answer, Some((lane.clone(), id))))
     }
 
@@ -197,8 +211,20 @@ impl Link {
     async fn ticking(&self) {
         loop {
             self.tick();
+            if !self.is_waited_on() {
+                self.rests.store(true, Ordering::Relaxed);
+                // Again: a call that came before this look is seen, and a later one sees `rests`, by the lane's lock.
+                if !self.is_waited_on() {
+                    self.called.notified().await;
+                }
+                self.rests.store(false, Ordering::Relaxed);
+            }
             tokio::time::sleep(TICK).await;
         }
+    }
+
+    fn is_waited_on(&self) -> bool {
+        self.lanes.iter().any(|lane| lane.look(super::lane::LaneState::waiting) > 0)
     }
 
     /// Opens the control lane, lets both sides bound each other's clock, then opens the call lanes.
