@@ -107,13 +107,13 @@ impl<G: Runnable> Activation<G> {
         self.inner.lock()
     }
 
-    /// Takes the grain for a new run, if the activation is idle.
-    pub(super) fn wake_idle(&self) -> Option<Box<G>> {
+    /// Takes the grain if the activation is idle: for a new run, or to end it.
+    pub(crate) fn take_idle(&self, event: Event) -> Option<Box<G>> {
         let mut inner = self.inner.lock();
         if inner.phase != Phase::Idle {
             return None;
         }
-        inner.go(Event::Woken);
+        inner.go(event);
         inner.grain.take()
     }
 

@@ -196,16 +196,6 @@ impl<G: Runnable> Activation<G> {
             self.inner.lock().cold().guards.push(guard);
         }
     }
-
-    /// Starts ending an idle activation whose lease has ended, and takes its grain. `None` if it is not idle.
-    pub(crate) fn seize_idle(&self) -> Option<Box<G>> {
-        let mut inner = self.inner.lock();
-        if inner.phase != Phase::Idle {
-            return None;
-        }
-        inner.go(Event::Ending);
-        inner.grain.take()
-    }
 }
 
 impl<G: Runnable> Inner<G> {

@@ -13,7 +13,7 @@ use super::{
     cold::{OFF_TURN, System, Timer, TimerCall},
     flags::Flag,
     panics::drop_caught,
-    phase::Phase,
+    phase::{Event, Phase},
 };
 use crate::{
     calling::message::FirstPoll,
@@ -212,7 +212,7 @@ pub(crate) struct DueTimer<G: Runnable> {
 impl<G: Runnable> Timed for Activation<G> {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
-            What::Tick(id) => match self.wake_idle() {
+            What::Tick(id) => match self.take_idle(Event::Woken) {
                 Some(grain) => return others.add(G::timer_run(self, grain, id)),
                 None => System::Tick(id),
             },

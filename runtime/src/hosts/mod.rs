@@ -29,6 +29,7 @@ use crate::{
         cold::{EndGuard, System},
         host::Host,
         panics::drop_caught,
+        phase::Event,
     },
     calling::{binding::Deliver as _, wait::late},
     lifecycle::end,
@@ -157,7 +158,7 @@ impl<G: Grain> Host<G> {
         if !act.lose() {
             return 0;
         }
-        let Some(mut g) = act.seize_idle() else {
+        let Some(mut g) = act.take_idle(Event::Ending) else {
             act.refuse_waiting();
             // Wakes a run that waits among readers or for its session.
             act.push_system(System::End(reason, None));
