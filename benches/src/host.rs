@@ -42,7 +42,6 @@ pub fn run(words: &[&str]) -> Result<()> {
         [NODE, dir, peer, members, first] => host(dir, peer, members, *first == "first"),
         [WORKER, dir, members] => work(dir, members),
         [HOST, dir, members] => {
-            drop(child::end_with_parent());
             serve(joining(Path::new(dir), &list(members)).grain::<Spread>().grain::<Echoing>(), false)
         }
         #[cfg(target_os = "linux")]
@@ -65,25 +64,31 @@ pub fn list(members: &str) -> Vec<String> {
 }
 
 fn host(dir: &str, peer: &str, members: &str, first: bool) -> Result<()> {
-    drop(child::end_with_parent());
     let members = list(members);
     let builder = Node::builder().config(settings(Path::new(dir), peer, &members)).grain::<Count>();
     serve(builder, first && !members.is_empty())
 }
 
-/// Runs a node until the parent ends; says its address when it is ready.
+/// Runs a node until the parent ends; says its address when it is ready. Told anything, it says how often it has
+/// synced its log.
 fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?.block_on(async {
+    let told = child::end_with_parent();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let node = runtime.block_on(async {
         let node = builder.launch().await?;
         if forms {
             node.form_cluster().await?;
         }
         node.ready().await;
-        let peer = node.addresses().peer.context("a node with a peer port")?;
-        child::say_ready(&peer.to_string())?;
-        // The watch over the parent ends the process.
-        std::future::pending().await
-    })
+        anyhow::Ok(node)
+    })?;
+    child::say_ready(&node.addresses().peer.context("a node with a peer port")?.to_string())?;
+    // The watch over the parent ends the process.
+    for _ in told {
+        let syncs = node.member().and_then(|member| member.log_syncs()).context("a member that runs")?;
+        child::say_ready(&syncs.count().to_string())?;
+    }
+    Ok(())
 }
 
 /// Told `once FIRST COUNT CALLERS`, it asks so many leased counters from that key on, once each, and says how
@@ -190,6 +195,15 @@ impl Members {
     pub fn host_process(&self, name: &str) -> Result<Child> {
         let dir = self.folder.path().join(name).display().to_string();
         Child::spawn(&["child", HOST, &dir, &self.addresses.join(",")])
+    }
+
+    /// How often they have synced their logs, together.
+    pub fn syncs(&mut self) -> Result<u64> {
+        let syncs = |child: &mut Child| {
+            child.tell("syncs")?;
+            Ok(child.hears()?.first().context("it says a number")?.parse::<u64>()?)
+        };
+        self.children.iter_mut().map(syncs).sum()
     }
 
     /// Their process ids.

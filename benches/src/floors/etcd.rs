@@ -67,7 +67,7 @@ impl Etcd {
     }
 
     /// The address of the one that leads, once one does.
-    async fn leader(&self) -> Result<&str> {
+    pub async fn leader(&self) -> Result<&str> {
         let until = Instant::now() + ELECTED;
         while Instant::now() < until {
             for address in &self.clients {

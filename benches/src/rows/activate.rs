@@ -20,7 +20,7 @@ pub const ROW: Row = Row {
            activation, one turn, reply; activations a second. Ours: a whole node in memory, sharded type, no \
            store. Floor: a cell without a task, its entry in the map and one ask",
     sides: &[Side::new("millet", millet), Side::new("keyed cell", cells)],
-    goals: &[Goal::at_least("per_s", 0.5).times("keyed cell")],
+    goals: &[Goal::at_least("per_s", 1.1).times("actix (bare spawn)")],
     peers: &[
         Peer::per_s("orlando", "c/p_orlando/spawn"),
         Peer::per_s("rio-rs", "c/p_rio/activate_remote"),

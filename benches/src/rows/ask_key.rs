@@ -20,7 +20,7 @@ pub const ROW: Row = Row {
            with a tokio channel per counter, held by position",
     sides: &[Side::new("millet", millet), Side::new("keyed cell", cells), Side::new("tokio mpsc", channels)],
     goals: &[
-        Goal::at_least("per_s", 0.7).times("keyed cell"),
+        Goal::at_least("per_s", 0.6).times("keyed cell"),
         Goal::at_least("per_s", 1.0).times("tokio mpsc"),
         Goal::at_least("per_s", 6.0).times("orlando"),
     ],

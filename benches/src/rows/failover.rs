@@ -22,7 +22,7 @@ pub const ROW: Row = Row {
            default settings: a session's TTL is 4 s. With a launcher, `millet run` around the victim closes its \
            session when it sees the end. No floor: others' figures are in docs/performance.md",
     sides: &[Side::new("millet", millet)],
-    goals: &[Goal::at_most("p99_ms", 5000.0), Goal::at_most("launched_p99_ms", 300.0)],
+    goals: &[Goal::at_most("p99_ms", 3000.0), Goal::at_most("launched_p99_ms", 300.0)],
     peers: &[],
     missing: &[],
 };

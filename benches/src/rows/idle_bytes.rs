@@ -23,7 +23,7 @@ pub const ROW: Row = Row {
            thread, and divides what resident memory has grown by. Ours: the runtime alone, owning everything. \
            Floor: a cell without a task and its entry in the map",
     sides: &[Side::new("millet", millet), Side::new("keyed cell", cells)],
-    goals: &[Goal::at_most("bytes", 256.0)],
+    goals: &[Goal::at_most("bytes", 176.0)],
     peers: &[bytes("rio-rs", "c/p_rio/activate_remote"), bytes("orlando", "c/p_orlando/spawn")],
     missing: &[],
 };

@@ -21,7 +21,7 @@ pub const ROW: Row = Row {
            opening the state; nothing is saved). Floor: the same 64 tasks on one node whose metadata is in its own memory",
     sides: &[Side::new("millet", millet), Side::new("in memory", memory)],
     goals: &[
-        Goal::at_least("per_s", 0.4).times("in memory"),
+        Goal::at_least("per_s", 80_000.0),
         Goal::at_most("cold_p50_us", 1000.0),
         Goal::at_most("cold_state_p50_us", 1500.0),
     ],

@@ -5,6 +5,7 @@ mod ask_key;
 mod ask_one;
 mod failover;
 mod idle_bytes;
+mod idle_cluster;
 mod lease;
 mod mailbox;
 mod overload;
@@ -30,6 +31,7 @@ pub const ROWS: &[Row] = &[
     remote::ROW_ONE,
     lease::ROW,
     state_write::ROW,
+    idle_cluster::ROW,
     failover::ROW,
     overload::ROW,
     timers::ROW,

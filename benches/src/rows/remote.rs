@@ -50,7 +50,8 @@ pub const ROW_256: Row = Row {
         Side::new("tcp", |size| floor(Floor::Tcp, Load::Many(256, size.of(600_000, 2_000)))),
     ],
     goals: &[
-        Goal::at_least("per_s", 0.8).times("tonic stream"),
+        Goal::at_least("per_s", 0.6).times("tonic stream"),
+        Goal::at_most("cpu_us", 3.5),
         Goal::at_least("per_s", 8.0).times("rio-rs"),
     ],
     peers: &[
@@ -74,7 +75,10 @@ pub const ROW_ONE: Row = Row {
         Side::new("tonic unary", |size| floor(Floor::Unary, Load::One(size))),
         Side::new("tcp", |size| floor(Floor::Tcp, Load::One(size))),
     ],
-    goals: &[Goal::at_most("p50_us", 1.1).times("tonic unary"), Goal::at_most("p50_us", 1.0).times("rio-rs")],
+    goals: &[
+        Goal::at_most("p50_us", 1.1).times("tonic unary"),
+        Goal::at_most("p50_us", 0.95).times("rio-rs"),
+    ],
     peers: &[
         Peer::p50("rio-rs", "d/p_rio/seq"),
         Peer::p50("coerce", "d/p_coerce/seq"),

@@ -25,7 +25,7 @@ pub const ROW: Row = Row {
            1,000 grains of a whole node in memory, steps of 10 ms, each firing a turn of its grain. Beside it a \
            task with a tokio sleep per timer, steps of 1 ms, which counts",
     sides: &[Side::new("millet", millet), Side::new("tokio sleep", sleeps)],
-    goals: &[Goal::at_most("cpu_us", 0.2).times("tokio sleep")],
+    goals: &[Goal::at_most("cpu_us", 1.0).times("tokio sleep")],
     peers: &[],
     missing: &[],
 };
