@@ -40,7 +40,7 @@ struct Seen {
 /// Carries out what is noted, while this member leads `meta`; ends with the member.
 pub(super) async fn drive(running: Weak<Running>, place: Membership) {
     let (mut seen, mut goes) = (Seen::default(), Goes::default());
-    let Some(mut looks) = running.upgrade().map(|running| running.core.every(LOOK)) else { return };
+    let Some(mut looks) = running.upgrade().map(|running| running.core.grid.every(LOOK)) else { return };
     loop {
         looks.tick().await;
         let Some(running) = running.upgrade() else { return };

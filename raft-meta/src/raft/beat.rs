@@ -11,13 +11,30 @@ use openraft::{
     Instant as _, Raft, ServerState, async_runtime::WatchReceiver as _, errors::Fatal,
     type_config::alias::InstantOf,
 };
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use super::{Core, machine::Machine, types::Cfg};
+use super::{machine::Machine, types::Cfg};
 use crate::Timing;
 
+/// Timers that fire together if they have the same period, in one wake-up of their thread.
+#[derive(Clone, Copy)]
+pub(crate) struct Grid(Instant);
+
+impl Grid {
+    pub(super) fn from_now() -> Self {
+        Self(Instant::now()) // tidy: seam: the phase of tokio's own timers, which decides nothing
+    }
+
+    pub(crate) fn every(self, period: Duration) -> Interval {
+        let mut timer = tokio::time::interval_at(self.0, period);
+        timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        timer
+    }
+}
+
 /// Until the group stops.
-pub(super) async fn beat(raft: Raft<Cfg, Machine>, timing: Timing, core: Core) -> Result<(), Fatal<Cfg>> {
-    let mut beats = core.every(timing.heartbeat);
+pub(super) async fn beat(raft: Raft<Cfg, Machine>, timing: Timing, grid: Grid) -> Result<(), Fatal<Cfg>> {
+    let mut beats = grid.every(timing.heartbeat);
     let mut heard = None;
     loop {
         beats.tick().await;

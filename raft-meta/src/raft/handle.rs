@@ -15,11 +15,10 @@ use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     sync::{oneshot, watch},
-    time::{Instant, Interval, MissedTickBehavior},
 };
 
 use super::{
-    beat::beat,
+    beat::{Grid, beat},
     codec::ours,
     contact::{Contact, Contacts},
     files::SnapshotFiles,
@@ -45,7 +44,8 @@ pub(crate) struct Core {
     handle: Handle,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
-    began: Instant,
+    /// For the timers on this thread.
+    pub(crate) grid: Grid,
 }
 
 impl Core {
@@ -61,7 +61,7 @@ impl Core {
         };
         threads.run("raft", Box::pin(body), Box::new(move || _ = end.send_replace(true)))?;
         let handle = there.await.map_err(|_| io::Error::other("raft: its thread has ended"))?;
-        Ok(Self { handle, stop, ended, began: Instant::now() })
+        Ok(Self { handle, stop, ended, grid: Grid::from_now() })
     }
 
     /// Runs a future on the core's thread and waits for it.
@@ -75,13 +75,6 @@ impl Core {
     /// Starts a task that ends with the core at the latest.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         self.handle.spawn(work);
-    }
-
-    /// A timer that fires together with all others of this period on the core's thread, in one wake-up.
-    pub(crate) fn every(&self, period: Duration) -> Interval {
-        let mut timer = tokio::time::interval_at(self.began, period);
-        timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        timer
     }
 
     /// Ends the thread; what still runs on it is dropped.
@@ -233,7 +226,7 @@ impl Group {
             .map_err(|e| io::Error::other(format!("group {} does not start: {e}", options.group.0)))?;
         let leadership = watch_leadership(&core, &raft, member, length, book.clone());
         // Why the group has stopped is said by `Group::failed`.
-        core.spawn(beat(raft.clone(), options.timing, core.clone()).map(drop));
+        core.spawn(beat(raft.clone(), options.timing, core.grid).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
         let port = GroupPort { raft: raft.clone(), files, threads: options.threads, contacts, stops };
         let port = Arc::new(port);
