@@ -14,7 +14,7 @@ use millet_core::{
 use crate::directory::Directory;
 
 /// A stream that says nothing for this long is taken for half-open: the store's Ticks alone make it
-/// speak ten times a second.
+/// speak about twice a second.
 const SILENCE: Duration = Duration::from_millis(1500);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);

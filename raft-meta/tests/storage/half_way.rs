@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use millet_core::world::Disk;
+use millet_core::{SessionId, world::Disk};
 use millet_raft_meta::{
     EngineKind,
     engine::{Engine, Put, SledEngine},
@@ -99,9 +99,13 @@ fn stopped() -> (SimDisk, Mutex<Book>) {
     on_runtime(async {
         let one = One::start(&simulated(&disk), &Started::default()).await.unwrap();
         one.work(1, &Book::default(), &[100; 30], &mut |event| book.lock().note(event)).await;
-        // Until this group's log has been purged for sure, 64 entries at once: each Tick is one.
+        // Until this group's log has been purged for sure, 64 entries at once.
         let index = |path: &PathBuf| path.to_str()?.split_once("snapshot-0-")?.1.parse::<u64>().ok();
-        let purged = async || disk.paths().iter().filter_map(index).any(|index| index > 150);
+        let purged = async || {
+            // An entry that changes nothing: there is no such session.
+            let _refused = one.meta.undrain(SessionId(0)).await;
+            disk.paths().iter().filter_map(index).any(|index| index > 150)
+        };
         until_async("the log is purged", purged, LIMIT).await;
         one.stop().await.unwrap();
     });

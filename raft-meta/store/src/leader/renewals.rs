@@ -18,6 +18,9 @@ use crate::machine::{Command, Machine, Renewed, Session, Tick, Ticked};
 const HEARD_WITHIN: u64 = 2;
 /// The log's time lags by less than this part of a TTL: two keepalives of a node.
 const LAG_IN_TTL: u64 = 4;
+/// And by less than this, just over the default period of keepalives. The next leader goes on from the log's time, so
+/// a failover across a change of leaders takes that much longer.
+const LAG_MS: u64 = 550;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Waiter<W> {
@@ -206,14 +209,13 @@ impl<W> Proposal<W> {
     }
 
     /// Whether the Tick can be left out: it renews nobody and ends nobody, and the log's time is recent. That is as safe
-    /// as a Tick that was lost. A session that opens meanwhile gets its first deadline from the log's time, hence the
-    /// last condition.
+    /// as a Tick that was lost. A session that opens meanwhile gets its first deadline from the log's time.
     pub fn is_needless(&self, machine: &Machine) -> bool {
         let Command::Tick(Tick { time_ms, renewed, .. }) = &self.command else { return false };
         let lag_ms = time_ms.saturating_sub(machine.time_ms());
         let can_wait =
             |session: &Session| session.deadline_ms >= *time_ms && lag_ms < session.ttl_ms / LAG_IN_TTL;
-        renewed.is_empty() && machine.sessions().all(can_wait)
+        renewed.is_empty() && lag_ms < LAG_MS && machine.sessions().all(can_wait)
     }
 
     /// The answers, made from the apply result (R6): each waiter hears of its own keepalive number. The

@@ -26,7 +26,7 @@ use crate::{security::Days, world::UnknownName};
 const MEMBER: Duration = Duration::from_secs(2);
 /// Members asked at a time.
 const AT_ONCE: usize = 16;
-/// A node that is this many revisions behind is told of: two seconds of Ticks.
+/// A node that is this many revisions behind is told of: two to ten seconds of Ticks.
 const BEHIND: u64 = 20;
 /// The same for entries of a member.
 const LAG: u64 = 1000;

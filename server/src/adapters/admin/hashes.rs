@@ -12,7 +12,7 @@ use super::Admin;
 
 /// A member that has not answered by then is told as silent: a hash looks at every row.
 const MEMBER: Duration = Duration::from_secs(5);
-/// Looks until members that apply ten entries a second are met at one of them.
+/// Looks until members that apply up to ten entries a second are met at one of them.
 const LOOKS: u32 = 8;
 /// Between two of them: another part of the tenth of a second each time.
 const PAUSE: Duration = Duration::from_millis(37);

@@ -13,7 +13,7 @@ use crate::{
     host::shim::Call,
 };
 
-/// Ticks are written ten times a second: a member that cannot sync has noticed long before.
+/// Ticks are written twice a second: a member that cannot sync has noticed long before.
 const NOTICED: Duration = Duration::from_secs(10);
 /// How long a member may go on on a full disk: with space that it has reserved before.
 const FULL: Duration = Duration::from_secs(3);

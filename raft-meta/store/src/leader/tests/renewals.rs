@@ -58,7 +58,7 @@ fn stamp<W: std::fmt::Debug>(renewals: &mut Renewals<W>, clock: &mut LeaderClock
     renewals.close().stamp(clock, || at(ms), 0).unwrap()
 }
 
-/// A Tick is left out only while it would renew nobody and end nobody, and for less than a quarter of a TTL.
+/// A Tick is left out only while it would renew nobody and end nobody, and for half a second at most.
 #[test]
 fn a_tick_that_changes_nothing_is_needless() {
     let mut rig = Rig::new();
@@ -74,7 +74,7 @@ fn a_tick_that_changes_nothing_is_needless() {
             written.push((ms, rig.machine.is_ended(session)));
         }
     }
-    let lives = [300, 1_300, 2_300, 3_300, 4_300].map(|ms| (ms, false));
+    let lives = [300, 900, 1_500, 2_100, 2_700, 3_300, 3_900].map(|ms| (ms, false));
     assert_eq!(written, [&lives[..], &[(4_400, true)]].concat());
 }
 
