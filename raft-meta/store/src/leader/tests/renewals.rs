@@ -64,7 +64,7 @@ fn a_tick_that_changes_nothing_is_needless() {
     let mut rig = Rig::new();
     let session = rig.join(1);
     let (mut renewals, mut clock, mut written) = (Renewals::new(), clock(), Vec::new());
-    for ms in (100..=6_000).step_by(100) {
+    for ms in (100..=4_400).step_by(100) {
         if ms == 300 {
             queued(renewals.offer(&rig.machine, &keepalive(session, 2, 1), ()));
         }
