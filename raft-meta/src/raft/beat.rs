@@ -1,5 +1,5 @@
-//! Keeps openraft's timer off while it has nothing to find. It fires five times a heartbeat in every group, which was
-//! a sixth of what an idle member costs.
+//! Keeps openraft's timer off while it has nothing to find. It fires five times a heartbeat in every group, and
+//! each time wakes the thread.
 //!
 //! The timer does two things. A leader's sends heartbeats: here they are sent directly, for all groups in one wake-up.
 //! A follower's begins an election, but never before `election_min` has passed since it heard its leader: here the

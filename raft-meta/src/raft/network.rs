@@ -216,7 +216,7 @@ impl Link {
     }
 
     /// A request that comes alone, as heartbeats do, goes on a stream that stays open for the next. To open one for
-    /// each would cost twice as much.
+    /// each would cost headers and trailers as well.
     async fn alone(&mut self, request: AppendEntriesRequest<Cfg>, option: RPCOption) -> Rpc<Option<Answer>> {
         // Forgets the stream if the member has moved.
         self.client();
