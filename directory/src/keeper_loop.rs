@@ -85,8 +85,11 @@ impl Vitals {
             revision: Revision(self.revision.load(Ordering::Acquire)),
             activations: self.activations.load(Ordering::Relaxed),
             reserve_ms: self.reserve_ms.load(Ordering::Relaxed),
-            keeps_step: (1..=SMALL_CLUSTER).contains(&self.sessions.load(Ordering::Relaxed)),
         }
+    }
+
+    fn is_cluster_small(&self) -> bool {
+        (1..=SMALL_CLUSTER).contains(&self.sessions.load(Ordering::Relaxed))
     }
 }
 
@@ -175,6 +178,7 @@ pub async fn keeper_loop(
             ));
         }
         driver.keeper.report(vitals.report());
+        driver.keeper.keep_step(vitals.is_cluster_small());
         let effects = driver.keeper.step(now);
         driver.perform(effects);
         let wait = driver.keeper.next_wake().since(driver.clock.boottime()).min(LOOK);

@@ -76,7 +76,7 @@ fn run(keeper: &mut Keeper, from: BootTime, to: BootTime) -> Vec<(BootTime, Effe
 fn keepalives_fall_in_step_by_coming_sooner() {
     let next = |keeps_step, cluster_ms| {
         let mut keeper = opened_at(ms(0));
-        keeper.report(Report { keeps_step, ..Report::default() });
+        keeper.keep_step(keeps_step);
         keeper.answered(ms(80), 0, &KeepaliveAnswer { cluster_ms, ..answer(1, Verdict::Renewed) });
         keeper.next_wake()
     };

@@ -55,7 +55,8 @@ impl Node {
     pub(super) fn new(n: usize, rate: u64, model: &Timed) -> Self {
         let mut keeper = Keeper::new(KeeperSettings { ttl: Duration::from_millis(model.ttl_ms) });
         // The watch is `shard`'s: here it is always up to date.
-        keeper.report(Report { revision: Revision(u64::MAX), keeps_step: n == 0, ..Report::default() });
+        keeper.report(Report { revision: Revision(u64::MAX), ..Report::default() });
+        keeper.keep_step(n == 0);
         Self {
             n,
             rate,
