@@ -135,9 +135,9 @@ fn joining(dir: &Path, members: &[String]) -> NodeBuilder {
     Node::builder().config(config)
 }
 
-/// Of a node without the ports `api` and `admin`.
+/// Of a node without the ports `api` and `admin`. Variables such as `MILLET_CLUSTER_SESSION_TTL_MS` set the timings.
 pub fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
-    let mut config = Config::default();
+    let mut config = Config { cluster: Config::from_env().unwrap().cluster, ..Config::default() };
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = peer.to_owned();
     config.node.api_listen = String::new();
