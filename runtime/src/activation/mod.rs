@@ -235,6 +235,13 @@ impl<G: Runnable> Inner<G> {
         }
         waker
     }
+    fn take_idle(&mut self, event: Event) -> Option<Box<G>> {
+        if self.phase != Phase::Idle {
+            return None;
+        }
+        self.go(event);
+        self.grain.take()
+    }
     /// How many messages are in the mailbox.
     fn queued(&self) -> usize {
         self.cold.as_ref().map_or(0, |cold| cold.queue.len())

@@ -143,6 +143,14 @@ impl<G: Runnable> Activation<G> {
         })
     }
 
+    /// Takes an idle grain for the turn of a due timer. The timer was last touched when it was set, so it is fetched from
+    /// memory now, together with the others that are due.
+    fn take_for_timer(&self, id: SlabKey) -> Option<Box<G>> {
+        let mut inner = self.inner.lock();
+        inner.cold.iter().for_each(|cold| cold.timers.prefetch(id));
+        inner.take_idle(Event::Woken)
+    }
+
     /// What a due timer runs; `None` if it was cancelled meanwhile.
     pub(crate) fn timer_due(&self, id: SlabKey) -> Option<DueTimer<G>> {
         let mut inner = self.inner.lock();
@@ -212,7 +220,7 @@ pub(crate) struct DueTimer<G: Runnable> {
 impl<G: Runnable> Timed for Activation<G> {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
-            What::Tick(id) => match self.take_idle(Event::Woken) {
+            What::Tick(id) => match self.take_for_timer(id) {
                 Some(grain) => return others.add(G::timer_run(self, grain, id)),
                 None => System::Tick(id),
             },

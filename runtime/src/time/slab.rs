@@ -1,5 +1,7 @@
 //! A slab with generational keys: slots are reused, keys are not.
 
+use prefetch_index::prefetch_index;
+
 /// Identifies one item of a slab.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SlabKey {
@@ -58,6 +60,13 @@ impl<T> Slab<T> {
     pub(crate) fn get_mut(&mut self, id: SlabKey) -> Option<&mut T> {
         let slot = self.slots.get_mut(id.index as usize).filter(|slot| slot.generation == id.generation)?;
         slot.item.as_mut()
+    }
+
+    /// Tells the processor that an item will be needed soon.
+    pub(crate) fn prefetch(&self, id: SlabKey) {
+        // A slot seldom begins with a cache line. Its rest is in the line where the next one begins.
+        prefetch_index(&self.slots, id.index as usize);
+        prefetch_index(&self.slots, id.index as usize + 1);
     }
 
     pub(crate) fn remove(&mut self, id: SlabKey) -> Option<T> {
