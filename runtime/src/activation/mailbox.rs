@@ -1,11 +1,21 @@
 //! A queue with one reader: senders push to a vector, and the reader swaps it for an empty one. The owner provides the
 //! lock. `lanes` decides whether a message may wait, and which task it wakes.
+//!
+//! A deep mailbox keeps its messages in chunks. One vector would copy them all under the lock whenever it grows, and hold
+//! their memory until the last has run. The tests compare it with one plain queue.
 
 use std::collections::VecDeque;
 
+/// The messages of a chunk. A mailbox with the default limit needs only one.
+const CHUNK: usize = 1024;
+
 /// Messages in the order of their arrival. A new or taken mailbox holds no memory.
 #[derive(Debug)]
-pub struct Mailbox<T>(Vec<T>);
+pub struct Mailbox<T> {
+    newest: Vec<T>,
+    /// Chunks of exactly [`CHUNK`] messages, oldest first.
+    older: VecDeque<Vec<T>>,
+}
 
 impl<T> Mailbox<T> {
     /// Puts a message behind the others.
@@ -14,57 +24,72 @@ impl<T> Mailbox<T> {
     /// Returns the message if `limit` messages wait already.
     #[inline]
     pub fn push(&mut self, message: T, limit: usize) -> Result<(), T> {
-        if self.0.len() >= limit {
+        if self.len() >= limit {
             return Err(message);
         }
-        self.0.push(message);
+        if self.newest.len() == CHUNK {
+            self.begin_chunk();
+        }
+        self.newest.push(message);
         Ok(())
     }
 
     /// Whether nothing waits.
     #[inline]
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.len() == 0
     }
 
     /// How many messages wait.
+    #[inline]
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.newest.len() + self.older.len() * CHUNK
     }
 
-    /// Fills the empty `batch` with at most `limit` messages. The mailbox reuses the memory of the previous batch, so a
-    /// stream of messages allocates nothing.
+    /// Fills the empty `batch` with the oldest messages, at most `limit`, which is that of `push`. The mailbox reuses the
+    /// memory of the previous batch, so a reader that keeps up causes no allocation.
     #[inline]
     pub fn swap(&mut self, batch: &mut VecDeque<T>, limit: usize) {
         debug_assert!(batch.is_empty(), "a batch is worked off before the next");
-        if self.0.len() > limit {
+        if let Some(chunk) = self.older.pop_front() {
+            *batch = chunk.into();
+        } else if self.newest.len() > limit {
             // The excess was inherited. It stays, or the emptied mailbox would admit `limit` more.
-            return batch.extend(self.0.drain(..limit));
+            batch.extend(self.newest.drain(..limit));
+        } else {
+            let emptied = std::mem::take(batch).into();
+            *batch = std::mem::replace(&mut self.newest, emptied).into();
         }
-        let emptied = std::mem::take(batch).into();
-        *batch = std::mem::replace(&mut self.0, emptied).into();
     }
 
     /// Takes all messages, and their memory.
     pub fn take(&mut self) -> Vec<T> {
-        std::mem::take(&mut self.0)
+        std::mem::take(std::mem::take(self).waiting())
     }
 
-    /// What waits, for a reader that picks from it.
+    /// What waits, for a reader that picks from it. Joins the chunks.
     pub fn waiting(&mut self) -> &mut Vec<T> {
-        &mut self.0
+        if !self.older.is_empty() {
+            self.newest = self.older.drain(..).flatten().chain(self.newest.drain(..)).collect();
+        }
+        &mut self.newest
+    }
+
+    #[cold]
+    fn begin_chunk(&mut self) {
+        self.older.push_back(std::mem::replace(&mut self.newest, Vec::with_capacity(CHUNK)));
     }
 }
 
 impl<T> Default for Mailbox<T> {
     fn default() -> Self {
-        Self(Vec::new())
+        Vec::new().into()
     }
 }
 
 impl<T> From<Vec<T>> for Mailbox<T> {
     fn from(waiting: Vec<T>) -> Self {
-        Self(waiting)
+        Self { newest: waiting, older: VecDeque::new() }
     }
 }
 
@@ -105,6 +130,32 @@ mod tests {
         assert!(mailbox.waiting().capacity() > 0);
         drop(mailbox.take());
         assert_eq!(mailbox.waiting().capacity(), 0);
-        assert_eq!(size_of_val(&mailbox), size_of::<Vec<u8>>());
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_deep_mailbox_keeps_the_order_and_the_limit_of_a_plain_queue(
+            limit in 1..5 * CHUNK,
+            steps in proptest::collection::vec((0..2 * CHUNK, 0..3), 1..8),
+        ) {
+            let (mut mailbox, mut plain, mut numbers) = (Mailbox::default(), VecDeque::new(), 0_u32..);
+            for (pushes, then) in steps {
+                for n in numbers.by_ref().take(pushes) {
+                    let fits = plain.len() < limit;
+                    assert_eq!(mailbox.push(n, limit).is_ok(), fits);
+                    plain.extend(fits.then_some(n));
+                }
+                if then == 0 {
+                    assert_eq!(plain, *mailbox.waiting());
+                } else if then == 1 {
+                    let mut batch = VecDeque::new();
+                    mailbox.swap(&mut batch, limit);
+                    assert_eq!(batch.is_empty(), plain.is_empty());
+                    assert!(plain.drain(..batch.len()).eq(batch));
+                }
+                assert_eq!(mailbox.len(), plain.len());
+            }
+            assert_eq!(plain, mailbox.take());
+        }
     }
 }
