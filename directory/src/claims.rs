@@ -50,10 +50,14 @@ impl Owners for Directory {
     }
 
     fn claim_now(&self, grain: &GrainId) -> Option<Claim> {
+        self.claim_at(grain, self.deps.clock.boottime())
+    }
+
+    fn claim_at(&self, grain: &GrainId, now: BootTime) -> Option<Claim> {
         let Some(key) = self.shard_key(grain) else {
             return self.is_local(grain).then(|| self.claim_local(grain).ok()).flatten();
         };
-        let session = self.valid_session()?;
+        let session = self.session().filter(|session| session.valid_at(now))?;
         self.open_claim(&key, session)
     }
 
@@ -111,7 +115,10 @@ impl Owners for Directory {
     }
 
     fn prefers_here(&self, grain: &GrainId) -> bool {
-        let now = self.deps.clock.boottime();
+        self.prefers_here_at(grain, self.deps.clock.boottime())
+    }
+
+    fn prefers_here_at(&self, grain: &GrainId, now: BootTime) -> bool {
         let Some(mine) = self.session_at(now) else { return false };
         matches!(self.locate_in(&self.glance(), mine, grain, &[]), Target::Here { .. })
     }
@@ -160,8 +167,8 @@ impl Owners for Directory {
 impl Directory {
     /// The shard of a grain of a sharded type, by the cluster's row, else by this build's declaration.
     pub(crate) fn shard_key(&self, grain: &GrainId) -> Option<ShardKey> {
-        let declared = self.types.get(&grain.ty).map(|t| t.decl.ownership);
-        let ownership = self.glance().type_row(&grain.ty).map(|row| row.ownership).or(declared)?;
+        let declared = || self.types.get(&grain.ty).map(|t| t.decl.ownership);
+        let ownership = self.glance().type_row(&grain.ty).map(|row| row.ownership).or_else(declared)?;
         match ownership {
             Ownership::Leased => None,
             Ownership::Sharded { shards } => {

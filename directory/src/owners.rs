@@ -56,6 +56,11 @@ pub trait Owners: Send + Sync + 'static {
     /// node. `None`: use `claim`.
     fn claim_now(&self, grain: &GrainId) -> Option<Claim>;
 
+    /// As `claim_now`, for a caller that has just read the clock.
+    fn claim_at(&self, grain: &GrainId, _now: BootTime) -> Option<Claim> {
+        self.claim_now(grain)
+    }
+
     /// The node's session of this moment, whatever an activation was born under. No right is decided by it (R12),
     /// and a control shows why. A tell that goes on from a grain that has no claim yet is an output of it.
     fn own_session(&self) -> Option<Arc<SessionLease>> {
@@ -93,6 +98,11 @@ pub trait Owners: Send + Sync + 'static {
     /// Whether a call to the grain should be given to this node's runtime right away: it is held here,
     /// or prefer-local placement would put it here and no other owner is known.
     fn prefers_here(&self, grain: &GrainId) -> bool;
+
+    /// As `prefers_here`, for a caller that has just read the clock.
+    fn prefers_here_at(&self, grain: &GrainId, _now: BootTime) -> bool {
+        self.prefers_here(grain)
+    }
 
     /// Instead of `claim`, for a leased grain that this node has no room for: gives its lease back if the node holds it
     /// unused. Returns the error that sends callers elsewhere.

@@ -60,7 +60,7 @@ impl Deps {
     }
 
     /// A request id for a call that no request caused.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn fresh_request(&self) -> RequestId {
         let stripe = stripe();
         let n = self.requests[stripe].0.fetch_add(1, Ordering::Relaxed);
@@ -84,13 +84,18 @@ impl Bindings {
         self.hosted.insert(TypeId::of::<B>(), Arc::new(binding));
     }
 
+    #[inline]
     pub(crate) fn get_or<B: Any + Send + Sync>(&self, foreign: impl FnOnce() -> B) -> Arc<B> {
-        let id = TypeId::of::<B>();
-        let found = match self.hosted.get(&id) {
+        let found = match self.hosted.get(&TypeId::of::<B>()) {
             Some(hosted) => hosted.clone(),
-            None => self.foreign.lock().entry(id).or_insert_with(|| Arc::new(foreign())).clone(),
+            None => self.foreign_or(foreign),
         };
         found.downcast().expect("it is kept under its type")
+    }
+
+    #[inline(never)]
+    fn foreign_or<B: Any + Send + Sync>(&self, make: impl FnOnce() -> B) -> Arc<dyn Any + Send + Sync> {
+        self.foreign.lock().entry(TypeId::of::<B>()).or_insert_with(|| Arc::new(make())).clone()
     }
 
     pub(crate) fn hosts<B: Any>(&self) -> bool {

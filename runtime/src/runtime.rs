@@ -49,6 +49,7 @@ pub struct Runtime {
 
 impl Runtime {
     /// A reference to a grain, from outside of any grain. Default deadline, new request per call.
+    #[inline]
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
         GrainRef::<S>::new(self.binding(), key.into(), None).into()
     }

@@ -143,7 +143,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// Notes that the turn of a message starts; some are timed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) {
         let ms = self.host.deps.ms(now);
         self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);

@@ -1,13 +1,17 @@
 //! The activations of one grain type on this node: a sharded hash map of pointers.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering},
+use std::{
+    slice,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use hashbrown::{HashTable, hash_table::Entry};
 use millet_core::Key;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use prefetch_index::prefetch_index;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Activation, Runnable};
@@ -21,7 +25,24 @@ fn folded(n: u64) -> u64 {
     low ^ high
 }
 
-type Part<G> = Mutex<HashTable<Arc<Activation<G>>>>;
+/// Not inlined, so that the look-up of an integer key stays small.
+#[inline(never)]
+fn text_hash(text: &str, seed: u64) -> u64 {
+    xxh3_64_with_seed(text.as_bytes(), seed)
+}
+
+type Table<G> = HashTable<Arc<Activation<G>>>;
+
+/// One cache line, so that calls to different parts do not contend.
+#[repr(align(64))]
+struct Part<G: Runnable>(Mutex<Table<G>>);
+
+impl<G: Runnable> Part<G> {
+    #[inline]
+    fn lock(&self) -> MutexGuard<'_, Table<G>> {
+        self.0.lock()
+    }
+}
 
 pub(crate) struct Catalog<G: Runnable> {
     seed: u64,
@@ -32,14 +53,18 @@ pub(crate) struct Catalog<G: Runnable> {
 impl<G: Runnable> Catalog<G> {
     /// `seed` must be random, so that callers cannot choose keys that collide.
     pub(crate) fn new(seed: u64) -> Self {
-        Self { seed, closed: AtomicBool::new(false), parts: (0..PARTS).map(|_| Mutex::default()).collect() }
+        Self {
+            seed,
+            closed: AtomicBool::new(false),
+            parts: (0..PARTS).map(|_| Part(Mutex::default())).collect(),
+        }
     }
 
     #[inline]
     fn hash(&self, key: &Key) -> u64 {
         match key {
             Key::Int(n) => folded(n ^ self.seed),
-            Key::Text(text) => xxh3_64_with_seed(text.as_bytes(), self.seed),
+            Key::Text(text) => text_hash(text, self.seed),
         }
     }
 
@@ -48,7 +73,7 @@ impl<G: Runnable> Catalog<G> {
         &self.parts[(hash >> 40) as usize % PARTS]
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn find(&self, key: &Key) -> Option<Arc<Activation<G>>> {
         let hash = self.hash(key);
         self.part(hash).lock().find(hash, |a| a.key == *key).cloned()
@@ -69,6 +94,10 @@ impl<G: Runnable> Catalog<G> {
     ) -> Option<Arc<Activation<G>>> {
         let hash = self.hash(key);
         let mut part = self.part(hash).lock();
+        if part.len() == part.capacity() {
+            // Growing hashes every key, and would wait for memory at each.
+            part.iter().for_each(|act| prefetch_index(slice::from_ref(&act.key), 0));
+        }
         match part.entry(hash, |a| a.key == *key, |a| self.hash(&a.key)) {
             Entry::Occupied(e) => Some(e.get().clone()),
             Entry::Vacant(_) if self.closed.load(Ordering::Acquire) => None,

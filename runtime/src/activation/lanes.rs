@@ -19,9 +19,10 @@ use crate::calling::message::{FirstPoll, Message, calls_of};
 /// A run that a tell has started waits for the sender's thread, which is fastest for a few messages. When so many wait,
 /// another thread may take the run, and works them off while the sender goes on.
 const BURST: usize = 32;
-/// How long a tell spins that finds the lock taken: some microseconds. Meanwhile the other sender pushes many messages
-/// with the cache lines on its own core. Senders that take turns pass the lines to and fro, and are a fifth slower.
-const BACK_OFF: usize = 256;
+/// A tell that finds the lock taken during a burst spins once for each waiting message, at most so often: some tens of
+/// microseconds. Meanwhile the other sender pushes many messages with the cache lines on its own core. Senders that take
+/// turns pass the lines to and fro, which is slower for both.
+const BACK_OFF: usize = 1024;
 
 /// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken<G: Runnable> {
@@ -101,20 +102,17 @@ impl<G: Runnable> Activation<G> {
     /// Waits for the lock, which another thread has.
     #[cold]
     fn lock_later(&self, is_tell: bool) -> MutexGuard<'_, Inner<G>> {
-        if is_tell {
-            (0..BACK_OFF).for_each(|_| std::hint::spin_loop());
+        let mut inner = self.inner.lock();
+        let spins = inner.queued().min(BACK_OFF);
+        if is_tell && spins >= BURST {
+            MutexGuard::unlocked(&mut inner, || (0..spins).for_each(|_| std::hint::spin_loop()));
         }
-        self.inner.lock()
+        inner
     }
 
     /// Takes the grain if the activation is idle: for a new run, or to end it.
     pub(crate) fn take_idle(&self, event: Event) -> Option<Box<G>> {
-        let mut inner = self.inner.lock();
-        if inner.phase != Phase::Idle {
-            return None;
-        }
-        inner.go(event);
-        inner.grain.take()
+        self.inner.lock().take_idle(event)
     }
 
     /// Puts an item into the system lane. False if the activation takes none: not begun, or ending.
@@ -183,7 +181,7 @@ impl<G: Runnable> Activation<G> {
     }
 
     /// Ends a run that has emptied both lanes.
-    #[inline]
+    #[inline(always)]
     fn put_back(mut inner: MutexGuard<'_, Inner<G>>, grain: Box<G>) {
         let old_waker = if inner.cold.is_some() { inner.shrink() } else { None };
         inner.grain = Some(grain);

@@ -40,7 +40,9 @@ pub(crate) trait Deliver<S: Hosted>: Send + Sync {
     fn blocker(&self, key: &Key) -> Option<Blocker>;
 }
 
-/// What the references to one service share: the type, and its host on this node.
+/// What the references to one service share: the type, and its host on this node. The alignment keeps the reference
+/// counts of two stripes out of one cache line.
+#[repr(align(128))]
 pub(crate) struct Binding<S: Hosted> {
     pub(crate) deps: Arc<Deps>,
     /// `None` where this node hosts none.

@@ -23,7 +23,7 @@ use crate::{Hosted, HostedMethod, Reply, checks::LeaseStatus, metrics::meter::Wa
 pub struct GrainRef<S: Hosted> {
     binding: Arc<Binding<S>>,
     /// The grain's key, or why there can be no such grain.
-    key: Result<Key, ErrorKind>,
+    key: Result<Key, PlatformError>,
     origin: Option<Arc<Origin>>,
     limit: Duration,
     context: Vec<(String, String)>,
@@ -42,14 +42,10 @@ impl<S: Hosted> Clone for GrainRef<S> {
 }
 
 impl<S: Hosted> GrainRef<S> {
+    #[inline]
     pub(crate) fn new(binding: Arc<Binding<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
-        let key = match &binding.ty {
-            Err(kind) => Err(kind.clone()),
-            Ok(_) if key.kind() == <S as Service>::KEYS => Ok(key),
-            Ok(_) => Err(ErrorKind::BadKey {
-                why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
-            }),
-        };
+        let is_valid = binding.ty.is_ok() && key.kind() == <S as Service>::KEYS;
+        let key = if is_valid { Ok(key) } else { Err(no_such_grain(&binding, key)) };
         Self { binding, key, origin, limit: limits::DEFAULT_DEADLINE, context: Vec::new() }
     }
 
@@ -90,14 +86,16 @@ impl<S: Hosted> GrainRef<S> {
 
     /// The grain's key; `BadKey` if it is not one of this type's.
     pub fn key(&self) -> Result<&Key, PlatformError> {
-        self.key.as_ref().map_err(|kind| kind.clone().into())
+        self.key.as_ref().map_err(Clone::clone)
     }
 
     /// What is called, or why it cannot be.
+    #[inline(always)]
     fn target(&self) -> Result<Target<'_>, PlatformError> {
         match (&self.binding.ty, &self.key) {
             (Ok(ty), Ok(key)) => Ok(Target { ty, key }),
-            (Err(kind), _) | (_, Err(kind)) => Err(kind.clone().into()),
+            (Err(kind), _) => Err(kind.clone().into()),
+            (_, Err(error)) => Err(error.clone()),
         }
     }
 
@@ -221,11 +219,11 @@ impl<S: Hosted> GrainRef<S> {
             LeaseStatus::Frozen => return Err(to.refused(frozen())),
             LeaseStatus::Ended => return Err(self.fenced()),
         }
-        let args = match &self.binding.host {
-            None => args,
+        let (args, header) = match &self.binding.host {
+            None => (args, header),
             Some(host) => {
                 let message = Message {
-                    header: header.clone(),
+                    header,
                     msg: M::into_msg(args, Reply::nobody()),
                     bounce: <S as Hosted>::reject,
                 };
@@ -234,7 +232,7 @@ impl<S: Hosted> GrainRef<S> {
                     Err(back) => match *back {
                         (NotDelivered::Refused(kind), _) => return Err(to.refused(kind)),
                         (NotDelivered::Elsewhere, message) => match M::from_msg(message.msg) {
-                            Ok((args, _)) => args,
+                            Ok((args, _)) => (args, message.header),
                             Err(_) => return Err(to.refused(unanswered())),
                         },
                     },
@@ -247,7 +245,7 @@ impl<S: Hosted> GrainRef<S> {
     }
 
     /// Builds the header. Refuses a call without time, a call cycle and a context that is too large.
-    #[inline]
+    #[inline(always)]
     fn header<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
@@ -329,6 +327,13 @@ impl<S: Hosted> GrainRef<S> {
             context: header.context.unwrap_or_else(no_context),
         })
     }
+}
+
+/// Why a reference names no grain.
+#[cold]
+fn no_such_grain<S: Hosted>(binding: &Binding<S>, key: Key) -> PlatformError {
+    let why = format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS);
+    binding.ty.clone().err().unwrap_or(ErrorKind::BadKey { why }).into()
 }
 
 /// How a call ended.

@@ -1,6 +1,6 @@
 //! Where the result of a call goes: to a caller in this process, to a connection, or nowhere.
 
-use std::sync::Arc;
+use std::{mem::ManuallyDrop, sync::Arc};
 
 use millet_core::{CallError, Method, Outcome, PlatformError};
 use millet_directory::Answers;
@@ -109,8 +109,10 @@ impl<M: Method> Reply<M> {
     }
 
     /// Hands the result over. Only the runtime calls this, after the exit check.
-    pub fn send(mut self, result: Result<M::Res, CallError<M::Error>>) {
-        self.take().send(result);
+    #[inline]
+    pub fn send(self, result: Result<M::Res, CallError<M::Error>>) {
+        // What `take` leaves behind owns nothing.
+        ManuallyDrop::new(self).take().send(result);
     }
 
     /// Whether the reply has no receiver.
@@ -132,6 +134,15 @@ impl<M: Method> Reply<M> {
 }
 
 impl<M: Method> ReplyTo<M> {
+    /// Drops it unanswered. During a turn's panic it is kept instead, to be told of the panic.
+    #[cold]
+    fn abandon(self) {
+        if std::thread::panicking() && TURNS.get() > 0 {
+            ORPHANS.with_borrow_mut(|o| o.push(Box::new(move |e| self.send(Err(e.into())))));
+        }
+    }
+
+    #[inline]
     fn send(self, result: Result<M::Res, CallError<M::Error>>) {
         // A caller that has gone away is no error: the turn ran all the same.
         match self {
@@ -154,12 +165,11 @@ impl<M: Method> ReplyTo<M> {
 }
 
 impl<M: Method> Drop for Reply<M> {
+    #[inline]
     fn drop(&mut self) {
-        let to = self.take();
-        if matches!(to, ReplyTo::Nobody) || !std::thread::panicking() || TURNS.get() == 0 {
-            return;
+        if !self.is_to_nobody() {
+            self.take().abandon();
         }
-        ORPHANS.with_borrow_mut(|o| o.push(Box::new(move |e| to.send(Err(e.into())))));
     }
 }
 

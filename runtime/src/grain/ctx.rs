@@ -248,7 +248,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Ends a shared turn: checks that its output may leave, replies. Called by generated code, which waits
     /// for the result.
-    #[inline]
+    #[inline(always)]
     pub fn complete_shared<M: Method>(
         &self,
         reply: Reply<M>,

@@ -2,14 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{Chain, ErrorKind, GrainId, Key};
+use millet_core::{ErrorKind, GrainId, Key};
 
 use crate::{
     Grain, Placement,
     activation::{Activation, host::Host, lanes::NotTaken},
     calling::{
         binding::{Activate, Deliver, NotDelivered, Undelivered},
-        message::{Blocker, FirstPoll, Message},
+        message::{Blocker, FirstPoll, Header, Message},
         origin::frozen,
     },
 };
@@ -26,7 +26,7 @@ impl<G: Grain> Host<G> {
         loop {
             let act = match self.catalog.find(key) {
                 Some(act) => act,
-                None => match self.make(key, activate, &message.header.chain) {
+                None => match self.make(key, activate, &message.header) {
                     Ok(act) => act,
                     Err(not) => return Err(Box::new((not, message))),
                 },
@@ -49,9 +49,15 @@ impl<G: Grain> Host<G> {
         }
     }
 
-    fn make(&self, key: &Key, activate: Activate, chain: &Chain) -> Result<Arc<Activation<G>>, NotDelivered> {
+    #[inline(never)]
+    fn make(
+        &self,
+        key: &Key,
+        activate: Activate,
+        header: &Header,
+    ) -> Result<Arc<Activation<G>>, NotDelivered> {
         if activate == Activate::IfPreferred
-            && !self.deps.owners.prefers_here(&GrainId::new(self.ty.clone(), key.clone()))
+            && !self.deps.owners.prefers_here_at(&GrainId::new(self.ty.clone(), key.clone()), header.sent)
         {
             return Err(NotDelivered::Elsewhere);
         }
@@ -65,7 +71,7 @@ impl<G: Grain> Host<G> {
             });
         }
         let worker = match self.options.placement {
-            Placement::Pool(workers) => self.pick_worker(workers, chain).map(Some),
+            Placement::Pool(workers) => self.pick_worker(workers, &header.chain).map(Some),
             _ => self.may_activate(key).map(|()| None),
         };
         let worker = worker.map_err(NotDelivered::Refused)?;

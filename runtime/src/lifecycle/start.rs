@@ -20,10 +20,14 @@ use crate::{
     unwind::{Caught, caught_now, panic_message},
 };
 
-/// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check.
-pub(crate) async fn activate<G: Grain>(act: &Arc<Activation<G>>) -> Result<(Box<G>, BootTime), ErrorKind> {
+/// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check. `now` was
+/// read just before, and serves the claim.
+pub(crate) async fn activate<G: Grain>(
+    act: &Arc<Activation<G>>,
+    now: BootTime,
+) -> Result<(Box<G>, BootTime), ErrorKind> {
     let host = &act.host;
-    let made = claim_and_create(act).await;
+    let made = claim_and_create(act, now).await;
     let (mut g, visited, previous) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
     edit::carry_out(act, &mut *g).await?;
     if !visited.is_empty() {
@@ -81,6 +85,7 @@ async fn find_place<G: Grain>(host: &Host<G>, room: &Arc<Room>, id: &GrainId) ->
 /// Claims the lease and creates the grain. Loads no state. Also returns the grant that a move has replaced.
 async fn claim_and_create<G: Grain>(
     act: &Activation<G>,
+    now: BootTime,
 ) -> Result<(Box<G>, Vec<Arc<Slot>>, Option<Grant>), ErrorKind> {
     let host = &act.host;
     let id = act.id();
@@ -88,10 +93,10 @@ async fn claim_and_create<G: Grain>(
         Some(room) => Some(Box::pin(find_place(host, room, &id)).await?),
         None => None,
     };
-    let claim = match host.deps.owners.claim_now(&id) {
+    let claim = match host.deps.owners.claim_at(&id, now) {
         Some(claim) => claim,
         None => {
-            act.note_since(host.deps.clock.boottime());
+            act.note_since(now);
             match host.deps.owners.claim(&id).await {
                 Ok(claim) => claim,
                 Err(kind) => {

@@ -34,6 +34,10 @@ use crate::{
     time::slab::SlabKey,
 };
 
+/// The length of [`Step::Gather`]: about ten microseconds. Without it, a stream of tells from another core took up to
+/// twice as long. A yield in its place gains nothing, because it wakes another thread.
+const GATHER_SPINS: u32 = 512;
+
 thread_local! {
     /// First polls of runs on this thread's stack.
     static DEPTH: Cell<u32> = const { Cell::new(0) };
@@ -67,7 +71,7 @@ impl<G: Grain> Runnable for G {
             if let Err(end) = turn {
                 Box::pin(end::deactivate(&act, g, end)).await;
             } else if let Some(g) = act.rest(g) {
-                Box::pin(run(act, Some(g), None)).await;
+                Box::pin(run(act, g, None)).await;
             }
         })
     }
@@ -91,7 +95,7 @@ fn start_away<G: Grain>(
     });
 }
 
-#[inline]
+#[inline(always)]
 fn start_here<G: Grain>(
     act: Arc<Activation<G>>,
     spawner: &dyn Spawner,
@@ -113,7 +117,8 @@ fn start_here<G: Grain>(
         (Some(g), Some(message)) if may_run(&act, &message, now) => {
             polled(Box::pin(first_turn(act, g, message, now)))
         }
-        (grain, first) => polled(Box::pin(run(act, grain, first))),
+        (Some(g), first) => polled(Box::pin(run(act, g, first))),
+        (None, first) => polled(Box::pin(first_run(act, first, Some(now)))),
     };
     DEPTH.set(depth);
     if let Some(rest) = rest {
@@ -123,6 +128,7 @@ fn start_here<G: Grain>(
 }
 
 /// A run whose first poll happens on another task.
+#[inline(never)]
 fn later<G: Grain>(
     act: Arc<Activation<G>>,
     grain: Option<Box<G>>,
@@ -135,9 +141,10 @@ fn later<G: Grain>(
             if may_run(&act, &message, now) {
                 return first_turn(act, g, message, now).await;
             }
-            Box::pin(run(act, Some(g), Some(message))).await;
+            Box::pin(run(act, g, Some(message))).await;
         }),
-        (grain, first) => Box::pin(run(act, grain, first)),
+        (Some(g), first) => Box::pin(run(act, g, first)),
+        (None, first) => Box::pin(first_run(act, first, None)),
     }
 }
 
@@ -150,6 +157,7 @@ fn polled(mut run: Pin<Box<impl Future<Output = ()> + Send + 'static>>) -> Optio
 
 /// The turn of a message that finds its grain idle. Most end within the first poll, so this future holds one turn only
 /// and leaves the rest to `turns`. The entry check passed at `now`.
+#[inline(always)]
 fn first_turn<G: Grain>(
     act: Arc<Activation<G>>,
     mut g: Box<G>,
@@ -181,18 +189,25 @@ fn first_turn<G: Grain>(
     }
 }
 
-/// Activates the grain if necessary, and runs until both lanes are empty.
-async fn run<G: Grain>(
+/// Runs an active grain until both lanes are empty.
+fn run<G: Grain>(
     act: Arc<Activation<G>>,
-    grain: Option<Box<G>>,
+    g: Box<G>,
+    first: Option<Message<G::Service>>,
+) -> impl Future<Output = ()> {
+    let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
+    turns(ctx, g, Batch::<G>::from_iter(first), None)
+}
+
+/// Activates the grain, and runs until both lanes are empty. `now` is a clock read made just before, if there is one.
+async fn first_run<G: Grain>(
+    act: Arc<Activation<G>>,
     mut first: Option<Message<G::Service>>,
+    now: Option<BootTime>,
 ) {
-    if let Some(g) = grain {
-        let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
-        return turns(ctx, g, Batch::<G>::from_iter(first), None).await;
-    }
+    let now = now.unwrap_or_else(|| act.host.deps.clock.boottime());
     let mut return_to_mailbox = || act.return_to_mailbox(&mut first.take().into_iter().collect());
-    let activated = watching_mailbox(&act, pin!(start::activate(&act)), &mut return_to_mailbox).await;
+    let activated = watching_mailbox(&act, pin!(start::activate(&act, now)), &mut return_to_mailbox).await;
     if activated.is_err() {
         return_to_mailbox();
     }
@@ -202,10 +217,7 @@ async fn run<G: Grain>(
             act.note_taken(0);
             first_turn(act, g, message, now).await;
         }
-        (Ok((g, _)), first) => {
-            let ctx = Ctx::new(act, Header::background(BootTime(0), RequestId(0)), false);
-            Box::pin(turns(ctx, g, Batch::<G>::from_iter(first), None)).await;
-        }
+        (Ok((g, _)), first) => Box::pin(run(act, g, first)).await,
     }
 }
 
@@ -216,6 +228,7 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
         let act = ctx.activation();
         match schedule.next(act.flags.has_system_work(), !batch.is_empty()) {
             Step::Yield => tokio::task::yield_now().await,
+            Step::Gather => (0..GATHER_SPINS).for_each(|_| std::hint::spin_loop()),
             Step::SendReply => yield_once().await,
             Step::System => {
                 act.return_to_mailbox(&mut batch);

@@ -1,6 +1,16 @@
 //! What a run does next. Pure: `run` says what waits, and carries the step out.
 
+use std::{ops::Range, time::Duration};
+
 use millet_core::{BootTime, limits};
+
+/// A batch of so many tells is followed by [`Step::Gather`]. Fewer are no stream, and more need no help. Nor is a single
+/// burst a stream: its first tell starts the run, and the others make one batch.
+const GATHERED: Range<u32> = 16..256;
+/// A yield wakes another thread, which costs as much as dozens of turns that are shorter than this.
+const SHORT: Duration = Duration::from_nanos(500);
+/// So many short tells in a row count as one turn of the budget.
+const SHORT_TELLS: u32 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
@@ -10,6 +20,9 @@ pub(super) enum Step {
     Message,
     /// Take a new batch from the mailbox. The run ends if both lanes are empty, unless it is to `linger`.
     Refill { linger: bool },
+    /// Wait some microseconds before the next `Refill`. A run that keeps up with a sender on another core would take a
+    /// few tells at a time, and the two would spend their time passing the mailbox's cache lines to and fro.
+    Gather,
     /// Yield to the task that the last reply woke. No other thread can steal that task, and the next turn may be long.
     SendReply,
     /// Let other tasks of this thread go first: the run has used up its budget.
@@ -29,6 +42,10 @@ pub(super) struct Schedule {
     /// The last message was a tell that followed another message. The next one is probably on its way, and sleeping
     /// until it comes costs more than its turn.
     is_streaming: bool,
+    /// Tells in a row since the last `Refill`.
+    tells: u32,
+    /// Tells in a row in this run.
+    streak: u32,
     has_reply_to_send: bool,
 }
 
@@ -47,6 +64,8 @@ impl Schedule {
             budget: limits::TURN_BUDGET,
             taken: Taken::Message,
             is_streaming: false,
+            tells: 0,
+            streak: 0,
             has_reply_to_send: last_turn.is_some(),
         }
     }
@@ -62,6 +81,10 @@ impl Schedule {
             (true, Taken::Message, _) | (true, Taken::Batch, false) => (Step::System, Taken::System),
             (_, _, true) => (Step::Message, Taken::Message),
             (_, _, false) => {
+                let tells = std::mem::take(&mut self.tells);
+                if GATHERED.contains(&tells) && self.streak > tells + 1 && !has_system_work {
+                    return Step::Gather;
+                }
                 self.taken = Taken::Batch;
                 return Step::Refill { linger: std::mem::take(&mut self.is_streaming) };
             }
@@ -79,6 +102,10 @@ impl Schedule {
     #[inline]
     pub(super) fn started(&mut self, method: &'static str, now: BootTime, is_tell: bool, wakes_lane: bool) {
         self.is_streaming = is_tell && self.last_turn.is_some();
+        [self.tells, self.streak] =
+            [self.tells, self.streak].map(|n| if is_tell { n.saturating_add(1) } else { 0 });
+        let was_short = self.last_turn.is_some_and(|(_, began)| began < now && now < began.after(SHORT));
+        self.budget += u32::from(was_short && !self.streak.is_multiple_of(SHORT_TELLS));
         self.has_reply_to_send = wakes_lane;
         self.last_turn = Some((method, now));
     }
@@ -111,6 +138,46 @@ mod tests {
         assert_eq!(run.next(false, false), END);
         run.started("m", BootTime(0), true, false);
         assert_eq!([(); 2].map(|()| run.next(false, false)), [Refill { linger: true }, END]);
+    }
+
+    /// The steps before the first yield, for batches of so many tells that take so many nanoseconds each.
+    fn until_yield(batch: u32, turn_ns: u64) -> Vec<Step> {
+        let (mut run, mut now, mut left) = (Schedule::after(None), 0, batch);
+        let steps = std::iter::repeat_with(|| {
+            let step = run.next(false, left > 0);
+            match step {
+                Message => {
+                    run.started("m", BootTime(now), true, false);
+                    (now, left) = (now + turn_ns, left - 1);
+                }
+                Refill { .. } => left = batch,
+                System | Gather | SendReply | Yield => {}
+            }
+            step
+        });
+        steps.take(100_000).take_while(|step| *step != Yield).collect()
+    }
+
+    #[test]
+    fn short_tells_stretch_the_budget_and_still_use_it_up() {
+        let turns = |batch, ns| until_yield(batch, ns).iter().filter(|step| **step == Message).count() as u32;
+        assert_eq!(turns(1000, 500), limits::TURN_BUDGET);
+        for batch in [1, 7, 8, 1000] {
+            assert!(
+                (limits::TURN_BUDGET + 1..=limits::TURN_BUDGET * SHORT_TELLS).contains(&turns(batch, 100))
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_stream_of_small_batches_is_gathered() {
+        assert_eq!(
+            [15, 16, 256].map(|batch| until_yield(batch, 100).contains(&Gather)),
+            [false, true, false]
+        );
+        let mut steps = until_yield(16, 100);
+        steps.dedup();
+        assert_eq!(steps[..5], [Message, Refill { linger: true }, Message, Gather, Refill { linger: true }]);
     }
 
     #[test]

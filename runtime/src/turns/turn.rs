@@ -80,7 +80,7 @@ pub(super) async fn exclusive_turn<G: Grain>(
     let turn = Caught(pin!(G::Service::write(g, ctx, msg)));
     let ended = match span {
         _ if !turn_outlives_caller() => {
-            tokio::time::timeout(ctx.deadline_left(), turn).await.unwrap_or(Ok(()))
+            Box::pin(tokio::time::timeout(ctx.deadline_left(), turn)).await.unwrap_or(Ok(()))
         }
         None => turn.await,
         Some(span) => Box::pin(turn.instrument(*span)).await,
