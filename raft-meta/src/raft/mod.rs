@@ -11,6 +11,7 @@ mod log;
 mod machine;
 mod members;
 mod network;
+mod notices;
 mod offline;
 mod port;
 mod shortening;

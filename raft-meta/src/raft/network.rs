@@ -31,6 +31,7 @@ use super::{
     codec,
     files::SnapshotFile,
     machine::OurSnapshot,
+    notices::coalesced,
     speakers::Speakers,
     types::{Cfg, Vote},
 };
@@ -386,7 +387,7 @@ impl RaftNetworkV2<Cfg> for Link {
             {
                 return Ok(stream::iter(self.alone(request, option).await?).boxed());
             }
-            self.open(input, option).await
+            self.open(coalesced(input, |request| request.entries.is_empty()), option).await
         })
     }
 

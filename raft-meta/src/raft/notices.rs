@@ -1,0 +1,65 @@
+//! Lets a commit's notice ride on the next entries.
+//!
+//! After each commit openraft sends every follower an append without entries, which only names the commit. That doubles
+//! the messages of a busy group, and they compete with the answer to the client. Every append names the commit, so a
+//! notice waits briefly and is dropped if another request follows. Followers then apply up to [`HOLD`] later. Commits
+//! and reads do not wait for that, and heartbeats have their own stream.
+
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _, stream};
+use tokio::time::{Instant, timeout_at};
+
+/// Enough for a client on the same network to send its next write. Tokio's timers add up to a millisecond.
+const HOLD: Duration = Duration::from_millis(2);
+
+/// The requests of one append stream, without the notices that a later request replaces within [`HOLD`]. The first
+/// request is never held: it may probe where the follower's log ends.
+pub(super) fn coalesced<T>(
+    requests: impl Stream<Item = T> + Unpin,
+    is_notice: fn(&T) -> bool,
+) -> impl Stream<Item = T> {
+    stream::unfold((requests.fuse(), true), move |(mut requests, is_first)| async move {
+        let mut request = requests.next().await?;
+        let until = Instant::now() + HOLD; // tidy: seam: tokio's clock, which the simulator drives
+        while !is_first
+            && is_notice(&request)
+            && let Ok(Some(later)) = timeout_at(until, requests.next()).await
+        {
+            request = later;
+        }
+        Some((request, (requests, false)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Requests come at these milliseconds; those in lower case are notices. Returns when which one leaves.
+    async fn sent(requests: &[(u64, char)]) -> Vec<(u128, char)> {
+        let start = Instant::now();
+        let requests = stream::iter(requests).then(|&(at, request)| async move {
+            // tidy: sleep: on a paused clock
+            tokio::time::sleep_until(start + Duration::from_millis(at)).await;
+            request
+        });
+        let sent = coalesced(Box::pin(requests), char::is_ascii_lowercase);
+        sent.map(|request| (start.elapsed().as_millis(), request)).collect().await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_never_wait_and_replace_a_notice() {
+        assert_eq!(sent(&[(0, 'A'), (0, 'a'), (1, 'B'), (1, 'C')]).await, [(0, 'A'), (1, 'B'), (1, 'C')]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_newest_notice_leaves_when_the_oldest_has_waited_long_enough() {
+        assert_eq!(sent(&[(0, 'A'), (0, 'a'), (1, 'b'), (9, 'C')]).await, [(0, 'A'), (2, 'b'), (9, 'C')]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_and_the_last_request_are_not_held() {
+        assert_eq!(sent(&[(0, 'a'), (0, 'B'), (0, 'b')]).await, [(0, 'a'), (0, 'B'), (0, 'b')]);
+    }
+}
