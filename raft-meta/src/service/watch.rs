@@ -13,13 +13,18 @@ use millet_core::{
 };
 use millet_proto::wire::{WatchResponse, watch_response};
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 use tonic::Status;
 
 use crate::{AddressBook, machine::Machine, member::Progress, status::MemberRow};
 
 /// A silent watch says how far it is this often; clients take thrice that for the loss of the member.
 const PROGRESS: Duration = Duration::from_secs(1);
+/// Most entries are leases, of which watchers hear nothing, and each would cost a message to every node. So mere
+/// progress is told once in this time, or when it has reached [`UNTOLD`] entries.
+const PROGRESS_PAUSE: Duration = Duration::from_millis(20);
+/// Well below the 20 revisions by which a view may lag before `milletctl status` reports it.
+const UNTOLD: u64 = 8;
 
 /// What watchers hear beside the changes: where nodes and members are, and who the members are.
 pub(super) struct News {
@@ -60,6 +65,10 @@ struct Watcher {
     fresh: bool,
     /// How many snapshots this member had installed when the stream began.
     restores: u64,
+    /// How many events this member had applied at the last look.
+    events: u64,
+    /// Without further events, the next look is not before this.
+    pause_ends: Instant,
 }
 
 /// A stream of everything after `from`.
@@ -70,7 +79,16 @@ pub(super) fn watch(
     news: News,
 ) -> BoxStream<'static, Result<WatchResponse, Status>> {
     let restores = progress.borrow().restores;
-    let watcher = Watcher { machine, progress, at: from, queue: VecDeque::new(), fresh: true, restores };
+    let watcher = Watcher {
+        machine,
+        progress,
+        at: from,
+        queue: VecDeque::new(),
+        fresh: true,
+        restores,
+        events: 0,
+        pause_ends: Instant::now(),
+    };
     stream::unfold(Some((watcher, news)), |state| async move {
         let (mut watcher, mut news) = state?;
         match watcher.next().await {
@@ -97,6 +115,16 @@ impl Watcher {
             }
             self.restores = progress.restores;
             if progress.revision > self.at || (self.fresh && progress.revision == self.at) {
+                if progress.events == self.events && Instant::now() < self.pause_ends {
+                    let news = self.progress.wait_for(|now| {
+                        now.events != progress.events || now.revision.0 >= self.at.0 + UNTOLD
+                    });
+                    // A member that stops is noticed after the look.
+                    drop(tokio::time::timeout_at(self.pause_ends, news).await);
+                    self.pause_ends = Instant::now();
+                    continue;
+                }
+                (self.events, self.pause_ends) = (progress.events, Instant::now() + PROGRESS_PAUSE);
                 if let Some(first) = self.look()? {
                     return Ok(first);
                 }
@@ -199,6 +227,37 @@ mod tests {
         let mut again = watch(behind.machine(), progress, Revision(2), news());
         let Ok(Watched::Resync(view)) = next(&mut again).await else { panic!("the whole view") };
         assert_eq!((view.revision, view.sessions.len(), view.sessions[0].id.0), (Revision(5), 1, 5));
+    }
+
+    /// Entries that tell watchers nothing cost one message in a while; an event is told at once.
+    #[tokio::test(start_paused = true)]
+    async fn progress_alone_is_told_seldom_and_holds_up_no_event() {
+        let (mut meta, progress) = made();
+        let mut stream = watch(meta.machine(), progress, Revision(1), news());
+        assert_eq!(next(&mut stream).await.unwrap(), Watched::Progress(Revision(1)));
+        for index in 2..=3 {
+            apply(&mut meta, index, &Command::Batch(Vec::new()));
+            assert!(stream.next().now_or_never().is_none());
+        }
+        assert_eq!(next(&mut stream).await.unwrap(), Watched::Progress(Revision(3)));
+        apply(&mut meta, 4, &Command::Batch(Vec::new()));
+        assert!(stream.next().now_or_never().is_none());
+        apply(&mut meta, 5, &open(7));
+        let began = Instant::now();
+        assert!(matches!(next(&mut stream).await, Ok(Watched::Event(e)) if e.revision == Revision(5)));
+        assert_eq!(began.elapsed(), Duration::ZERO);
+    }
+
+    /// Or a healthy cluster under load would be reported as degraded.
+    #[tokio::test(start_paused = true)]
+    async fn a_watcher_is_never_left_many_entries_behind() {
+        let (mut meta, progress) = made();
+        let mut stream = watch(meta.machine(), progress, Revision(1), news());
+        next(&mut stream).await.unwrap();
+        for untold in 1..=UNTOLD {
+            apply(&mut meta, 1 + untold, &Command::Batch(Vec::new()));
+            assert_eq!(stream.next().now_or_never().is_some(), untold == UNTOLD);
+        }
     }
 
     /// R8: a member that lags behind the watcher says nothing until it has caught up.
