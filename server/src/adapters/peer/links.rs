@@ -1,10 +1,10 @@
 //! The links of a transport. Every call looks for one and few calls open one, so looking writes nothing that threads
 //! share, and who opens or ends some puts a new table in place of the old one.
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use millet_core::SessionId;
+use millet_core::{SessionId, map::HashMap};
 use parking_lot::Mutex;
 
 use super::link::Link;

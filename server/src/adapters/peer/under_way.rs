@@ -34,10 +34,9 @@ impl UnderWay {
     /// Notes a call; false if one with its id is under way.
     pub(super) fn begin(&mut self, id: u64, call: Call) -> bool {
         let (held, deadline) = (call.held, call.deadline);
-        if self.calls.contains_key(&id) {
+        if self.calls.try_insert(id, call).is_err() {
             return false;
         }
-        self.calls.insert(id, call);
         self.bytes += held;
         self.earliest = self.earliest.min(deadline);
         true

@@ -75,11 +75,6 @@ impl<T> Lane<T> {
         }
         (result, wake)
     }
-
-    /// The exit check of the connection writer: our session, and a clock read made now (R12).
-    fn may_speak(&self) -> bool {
-        self.lease.valid_at(self.clock.boottime())
-    }
 }
 
 /// The frames of a lane, in order.
@@ -113,8 +108,9 @@ impl<T> Stream for Writer<T> {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        let now_ms = boot_ms(self.lane.clock.boottime());
-        match state.pack(now_ms, self.lane.may_speak()) {
+        // The exit check of the connection writer: our session, and a clock read made now (R12).
+        let now = self.lane.clock.boottime();
+        match state.pack(boot_ms(now), self.lane.lease.valid_at(now)) {
             Some(frame) => {
                 reached(Point::FrameChecked);
                 self.lane.counters.sent(self.lane.number).add(frame.encoded_len());
