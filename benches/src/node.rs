@@ -6,7 +6,7 @@ use std::{future::Future, sync::Arc};
 use anyhow::{Context, Result};
 use millet::{
     Key, Node, NodeBuilder,
-    world::{RealDisk, World, network_pool},
+    world::{RealDisk, World, grain_pool, network_pool},
 };
 
 use crate::{
@@ -23,7 +23,7 @@ where
     T: Send + 'static,
     Work: Future<Output = Result<T>> + Send + 'static,
 {
-    let grains = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let grains = grain_pool().build()?;
     let io = network_pool()?;
     let world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
     let launch = io.spawn(builder.launch_in(world));

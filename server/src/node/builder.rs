@@ -10,7 +10,7 @@ use crate::{
     adapters::launcher::Launcher,
     config::Config,
     world::{
-        Marked, RealDisk, Tasks, World, network_pool, os,
+        Marked, RealDisk, Tasks, World, grain_pool, network_pool, os,
         signals::{Ending, Endings},
     },
 };
@@ -207,8 +207,7 @@ impl NodeBuilder {
         if let Err(e) = os::raise_file_limit() {
             tracing::warn!(error = %e, "the limit of open files stays as it is; raise it with ulimit -n");
         }
-        let mut grains = tokio::runtime::Builder::new_multi_thread();
-        grains.enable_all().thread_name("millet-grains");
+        let mut grains = grain_pool();
         if let Ok(n @ 1..) = usize::try_from(described.config.node.worker_threads) {
             grains.worker_threads(n);
         }

@@ -18,7 +18,8 @@ use tokio::{
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use super::{
-    sockets::{Net, Reading, Stream, Writing, halves},
+    busy_poll::Polled,
+    sockets::{Net, Reading, Stream, Writing, halves, plain},
     writes::writes_to_stream,
 };
 
@@ -67,7 +68,13 @@ impl Dial {
     ///
     /// Cancel safety: dropping the future gives the attempt up.
     pub async fn halves(&self, addr: &str) -> Result<(Reading, Writing), io::Error> {
-        Ok(halves(tokio::time::timeout(CONNECT_LIMIT, self.0.connect(addr)).await??))
+        Ok(match plain(tokio::time::timeout(CONNECT_LIMIT, self.0.connect(addr)).await??) {
+            Ok(socket) => {
+                let (reading, writing) = socket.into_split();
+                (Box::new(reading), Box::new(Polled::new(writing)))
+            }
+            Err(stream) => halves(stream),
+        })
     }
 
     /// The same as `raft-meta` asks for it: an address that is none gives a channel that fails.

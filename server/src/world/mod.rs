@@ -3,6 +3,7 @@
 //!
 //! This folder is the only place that names the operating system, sockets and the task spawner's runtime.
 
+pub(crate) mod busy_poll;
 mod clock;
 pub(crate) mod dial;
 pub mod disk;
@@ -37,7 +38,7 @@ pub use fatal::Fatal;
 pub use net::{Accepted, Incoming, OsNet};
 pub use places::{Placed, UnknownName};
 pub use sockets::{Listener, Net, Reading, Stream, Writing};
-pub use tasks::{Marked, OsThreads, Tasks, network_pool};
+pub use tasks::{Marked, OsThreads, Tasks, grain_pool, network_pool};
 pub(crate) use writes::writes_to_stream;
 
 /// Everything a node needs from outside, in one cheap-to-clone value.

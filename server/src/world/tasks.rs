@@ -169,6 +169,13 @@ impl Threads for OsThreads {
     }
 }
 
+/// The settings of the pool that runs turns and serves the lanes of calls: one thread a core.
+pub fn grain_pool() -> tokio::runtime::Builder {
+    let mut pool = tokio::runtime::Builder::new_multi_thread();
+    pool.enable_all().thread_name("millet-grains").on_thread_park(super::busy_poll::before_sleep);
+    pool
+}
+
 /// The pool that serves the network: it decodes and queues only, so few threads are enough. One on two cores: of two
 /// each wakes the other whenever a task comes from elsewhere, which took a tenth of a save's time.
 pub fn network_pool() -> io::Result<tokio::runtime::Runtime> {

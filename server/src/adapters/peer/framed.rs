@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
 use super::lane::FRAME_LIMIT;
-use crate::world::{Accepted, Reading, Writing};
+use crate::world::{Accepted, Reading, Writing, busy_poll};
 
 /// What says that a connection is such a lane.
 pub(super) const PREFACE: &[u8] = b"MILLET LANE\r\n\r\n";
@@ -133,6 +133,9 @@ async fn write(mut frames: impl Stream<Item = Frame> + Unpin, mut to: Writing) -
         frame.write(&mut bytes);
         to.write_all_buf(&mut bytes).await?;
         to.flush().await?;
+        if frame.calls.len() != 1 {
+            busy_poll::skip();
+        }
         if length > KEPT {
             bytes = BytesMut::new();
         }
