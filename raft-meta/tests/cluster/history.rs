@@ -108,11 +108,13 @@ async fn r18_an_evicted_session_ends_when_its_time_is_over() {
     // The last renewal lies at most the wait for a Tick before the eviction.
     assert!(evicted.elapsed() > TTL - Duration::from_millis(500), "after {:?}", evicted.elapsed());
     assert_eq!(renew(&keeper, &mut out).await, Verdict::Dead);
-    let page = cluster.member(follower).events(Since::Number(0), &[Kind::Session].into(), 100).unwrap();
-    let told = page.events.iter().any(|e| {
-        matches!(&e.what, What::Session { session, became: Became::Ended(Cause::Expired), .. } if *session == out.session)
-    });
-    assert!(told, "{page:?}");
+    let told = async || {
+        let page = cluster.member(follower).events(Since::Number(0), &[Kind::Session].into(), 100).unwrap();
+        page.events.iter().any(|e| {
+            matches!(&e.what, What::Session { session, became: Became::Ended(Cause::Expired), .. } if *session == out.session)
+        })
+    };
+    until_async("the follower tells of the end", told, LIMIT).await;
     let again = steer(&cluster, follower).evict(out.session, false).await;
     assert!(matches!(&again, Err(MetaError::Refused(why)) if why.contains("has ended")), "{again:?}");
     cluster.end().await;

@@ -395,6 +395,21 @@ async fn a_grain_that_migrates_under_calls_loses_and_doubles_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_plans_revision_is_as_new_as_a_lease_that_was_just_granted() {
+    let cluster = Cluster::start().await;
+    let mut client = client(&cluster.nodes[1]).await;
+    for key in 0..20 {
+        cluster.nodes[0].get::<CounterService>(key).total().await.expect("answered");
+        let name = || named("test.Counter", key);
+        let ask = MigrateGrainRequest { name: name(), to: cluster.nodes[2].id().to_string(), options: dry() };
+        let plan = client.migrate_grain(ask).await.expect("answered").into_inner().result.expect("a plan");
+        let unchanged = dry().map(|dry| WriteOptions { if_revision: plan.revision, ..dry });
+        migrate(&client, name(), &cluster.nodes[2], unchanged).await.expect("nothing has changed");
+    }
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_grain_that_is_deactivated_under_calls_loses_and_doubles_none() {
     let cluster = Cluster::start().await;
     let mut client = client(&cluster.nodes[1]).await;

@@ -44,7 +44,9 @@ async fn the_status_of_a_whole_cluster_names_everyone_and_a_lost_node_degrades_i
     assert!(status.nodes.iter().all(|n| n.answers && n.ready && n.member > 0 && n.memory_bytes > 1 << 20));
     let bumpers = status.types.iter().find(|t| t.r#type == "test.Bumper").expect("hosted");
     assert_eq!((bumpers.active, bumpers.ownership.as_str()), (20, "leased"));
-    assert_eq!(status.leases, Some(20));
+    let leases =
+        async || client.clone().get_status(GetStatusRequest {}).await.expect("answered").into_inner().leases;
+    until_async("this member has applied every lease", async || leases().await == Some(20), LIMIT).await;
 
     drop(cluster.nodes.pop());
     let lost = async || {

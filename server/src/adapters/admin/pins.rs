@@ -64,6 +64,7 @@ impl Admin {
         let ask = InspectPinsRequest { cluster: self.cluster()?.into() };
         let answers = self.ask_each(|mut c, ask: InspectPinsRequest| async move { c.pins(ask).await }, &ask);
         let told = answers.await?.into_iter().max_by_key(|answer| answer.revision).ok_or_else(no_member)?;
+        self.catch_up(told.revision).await?;
         Ok(Pins { told })
     }
 }

@@ -53,7 +53,8 @@ impl PlacementService for Service {
                 }
             }),
         };
-        let revision = view.revision().0;
+        // A lease is read from the members, and may be newer than the view.
+        let revision = view.revision().0.max(owner.as_ref().map_or(0, |owner| owner.grant));
         Ok(Response::new(admin::GetOwnerResponse { owner, ownership: ownership.into(), revision }))
     }
 
@@ -98,6 +99,8 @@ impl PlacementService for Service {
         &self,
         request: Request<admin::ListShardsRequest>,
     ) -> Answer<admin::ListShardsResponse> {
+        // First, so that the view is as new as the pins.
+        let pins = self.0.pins().await;
         let (view, only) = (self.0.directory()?.view(), request.into_inner().r#type);
         if !only.is_empty() {
             type_of(&view, &only)?;
@@ -105,7 +108,7 @@ impl PlacementService for Service {
         let named = view.type_names().into_iter().filter(|name| only.is_empty() || *name == only);
         let mut shards: Vec<_> = named.flat_map(|name| shards_of(&view, name)).collect();
         let mut notes = Vec::new();
-        match self.0.pins().await {
+        match pins {
             Ok(pins) => pins.note(&mut shards),
             Err(status) => notes.push(format!("pins are not shown: {}", status.message())),
         }

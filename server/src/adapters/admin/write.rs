@@ -15,6 +15,8 @@ use super::{
 };
 use crate::security::Bearer;
 
+/// Several times as long as a watch may hold back mere progress.
+const CATCH_UP: Duration = Duration::from_millis(200);
 /// How long a write is waited for unless its options say otherwise.
 const WAIT: Duration = Duration::from_secs(30);
 /// Bytes of a request that the record and the log show.
@@ -106,6 +108,20 @@ impl Admin {
         Err(Status::aborted(format!(
             "it changed at revision {changed}, after {wanted}: look again, and decide anew"
         )))
+    }
+
+    /// Waits briefly until this node's view has reached a revision that was read from the members. Answers carry the
+    /// view's revision, and one that is older than what they show would be refused as `if_revision`.
+    pub(super) async fn catch_up(&self, revision: u64) -> Result<(), Status> {
+        let directory = self.directory()?;
+        let reached = async {
+            while directory.view().revision().0 < revision {
+                tokio::time::sleep(CATCH_UP / 50).await;
+            }
+        };
+        // A view that stays behind only makes such a write look again.
+        drop(tokio::time::timeout(CATCH_UP, reached).await);
+        Ok(())
     }
 
     /// The plan of a write, where only that was asked for.

@@ -111,6 +111,7 @@ impl Admin {
         let directory = self.directory()?;
         let held = directory.owner(grain).await;
         let held = held.map_err(|e| Status::unavailable(format!("who holds {grain} is not known: {e}")))?;
+        self.catch_up(held.map_or(0, |owner| owner.grant.index)).await?;
         let view = directory.view();
         Ok(held.map(|owner| (owner, view.sessions().find(|s| s.id == owner.session).cloned())))
     }
