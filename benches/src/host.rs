@@ -137,7 +137,8 @@ fn joining(dir: &Path, members: &[String]) -> NodeBuilder {
 
 /// Of a node without the ports `api` and `admin`. Variables such as `MILLET_CLUSTER_SESSION_TTL_MS` set the timings.
 pub fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
-    let mut config = Config { cluster: Config::from_env().unwrap().cluster, ..Config::default() };
+    let cluster = Config::from_env().unwrap_or_else(|error| panic!("{error}")).cluster;
+    let mut config = Config { cluster, ..Config::default() };
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = peer.to_owned();
     config.node.api_listen = String::new();

@@ -87,7 +87,7 @@ pub(super) fn watch(
         fresh: true,
         restores,
         events: 0,
-        pause_ends: Instant::now(),
+        pause_ends: now(),
     };
     stream::unfold(Some((watcher, news)), |state| async move {
         let (mut watcher, mut news) = state?;
@@ -97,6 +97,10 @@ pub(super) fn watch(
         }
     })
     .boxed()
+}
+
+fn now() -> Instant {
+    Instant::now() // tidy: seam: tokio's clock, which the simulator drives
 }
 
 impl Watcher {
@@ -115,16 +119,16 @@ impl Watcher {
             }
             self.restores = progress.restores;
             if progress.revision > self.at || (self.fresh && progress.revision == self.at) {
-                if progress.events == self.events && Instant::now() < self.pause_ends {
+                if progress.events == self.events && now() < self.pause_ends {
                     let news = self.progress.wait_for(|now| {
                         now.events != progress.events || now.revision.0 >= self.at.0 + UNTOLD
                     });
                     // A member that stops is noticed after the look.
                     drop(tokio::time::timeout_at(self.pause_ends, news).await);
-                    self.pause_ends = Instant::now();
+                    self.pause_ends = now();
                     continue;
                 }
-                (self.events, self.pause_ends) = (progress.events, Instant::now() + PROGRESS_PAUSE);
+                (self.events, self.pause_ends) = (progress.events, now() + PROGRESS_PAUSE);
                 if let Some(first) = self.look()? {
                     return Ok(first);
                 }

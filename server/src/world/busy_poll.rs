@@ -60,7 +60,7 @@ pub(crate) fn skip() {
 }
 
 /// Called by a thread that has run out of work.
-pub(super) fn before_sleep() {
+pub(super) fn on_idle() {
     let Some((connection, flushed)) = FLUSHED.take() else { return };
     let Some(connection) = connection.upgrade().filter(|c| c.lock().backoff.may_poll()) else { return };
     while flushed.elapsed() < WINDOW {
@@ -110,7 +110,9 @@ mod tests {
     fn a_slow_peer_is_seldom_polled_for_and_always_once_it_is_fast() {
         let mut backoff = Backoff::default();
         let mut polls = |outcome: fn(&mut Backoff)| {
-            (0..100 * MOST_SKIPS).filter_map(|_| backoff.may_poll().then(|| outcome(&mut backoff))).count()
+            (0..100 * MOST_SKIPS)
+                .filter(|_| backoff.may_poll().then(|| outcome(&mut backoff)).is_some())
+                .count()
         };
         assert!((100..120).contains(&polls(Backoff::missed)));
         assert!(polls(Backoff::hit) >= 99 * MOST_SKIPS as usize);
@@ -123,13 +125,13 @@ mod tests {
         let (mut to, (mut peer, _)) = (Polled::new(to), listener.accept().await.unwrap());
         to.write_u8(1).await.unwrap();
         to.flush().await.unwrap();
-        before_sleep();
+        on_idle();
         assert_eq!(to.0.lock().backoff.penalty, 1);
 
         peer.write_u8(2).await.unwrap();
         from.readable().await.unwrap();
         to.flush().await.unwrap();
-        before_sleep();
+        on_idle();
         assert_eq!(from.read_u8().await.unwrap(), 2);
 
         to.flush().await.unwrap();

@@ -172,7 +172,7 @@ impl Threads for OsThreads {
 /// The settings of the pool that runs turns and serves the lanes of calls: one thread a core.
 pub fn grain_pool() -> tokio::runtime::Builder {
     let mut pool = tokio::runtime::Builder::new_multi_thread();
-    pool.enable_all().thread_name("millet-grains").on_thread_park(super::busy_poll::before_sleep);
+    pool.enable_all().thread_name("millet-grains").on_thread_park(super::busy_poll::on_idle);
     pool
 }
 
