@@ -4,6 +4,8 @@
 //! the messages of a busy group, and they compete with the answer to the client. Every append names the commit, so a
 //! notice waits briefly and is dropped if another request follows. Followers then apply up to [`HOLD`] later. Commits
 //! and reads do not wait for that, and heartbeats have their own stream.
+//!
+//! A quiet group holds nothing back: an operator who makes a change expects every member to show it at once.
 
 use std::time::Duration;
 
@@ -12,23 +14,27 @@ use tokio::time::{Instant, timeout_at};
 
 /// Enough for a client on the same network to send its next write. Tokio's timers add up to a millisecond.
 const HOLD: Duration = Duration::from_millis(2);
+/// A group is busy after so many requests in a row, each within [`GAP`] of the one before.
+const BUSY: usize = 64;
+const GAP: Duration = Duration::from_millis(10);
 
-/// The requests of one append stream, without the notices that a later request replaces within [`HOLD`]. The first
-/// request is never held: it may probe where the follower's log ends.
+/// The requests of one append stream. While it is busy, it lacks the notices that a request replaces within [`HOLD`].
 pub(super) fn coalesced<T>(
     requests: impl Stream<Item = T> + Unpin,
     is_notice: fn(&T) -> bool,
 ) -> impl Stream<Item = T> {
-    stream::unfold((requests.fuse(), true), move |(mut requests, is_first)| async move {
+    stream::unfold((requests.fuse(), None, 0), move |(mut requests, last, streak)| async move {
         let mut request = requests.next().await?;
-        let until = Instant::now() + HOLD; // tidy: seam: tokio's clock, which the simulator drives
-        while !is_first
+        let now = Instant::now(); // tidy: seam: tokio's clock, which the simulator drives
+        let streak =
+            if last.is_some_and(|last: Instant| now <= last + GAP) { BUSY.min(streak + 1) } else { 0 };
+        while streak == BUSY
             && is_notice(&request)
-            && let Ok(Some(later)) = timeout_at(until, requests.next()).await
+            && let Ok(Some(later)) = timeout_at(now + HOLD, requests.next()).await
         {
             request = later;
         }
-        Some((request, (requests, false)))
+        Some((request, (requests, Some(now), streak)))
     })
 }
 
@@ -36,16 +42,18 @@ pub(super) fn coalesced<T>(
 mod tests {
     use super::*;
 
-    /// Requests come at these milliseconds; those in lower case are notices. Returns when which one leaves.
+    /// A busy stream gets requests at these milliseconds; those in lower case are notices. Returns when which one leaves.
     async fn sent(requests: &[(u64, char)]) -> Vec<(u128, char)> {
         let start = Instant::now();
-        let requests = stream::iter(requests).then(|&(at, request)| async move {
-            // tidy: sleep: on a paused clock
-            tokio::time::sleep_until(start + Duration::from_millis(at)).await;
-            request
-        });
+        let requests = stream::repeat(&(0, 'X')).take(BUSY).chain(stream::iter(requests)).then(
+            |&(at, request)| async move {
+                // tidy: sleep: on a paused clock
+                tokio::time::sleep_until(start + Duration::from_millis(at)).await;
+                request
+            },
+        );
         let sent = coalesced(Box::pin(requests), char::is_ascii_lowercase);
-        sent.map(|request| (start.elapsed().as_millis(), request)).collect().await
+        sent.skip(BUSY).map(|request| (start.elapsed().as_millis(), request)).collect().await
     }
 
     #[tokio::test(start_paused = true)]
@@ -59,7 +67,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_first_and_the_last_request_are_not_held() {
-        assert_eq!(sent(&[(0, 'a'), (0, 'B'), (0, 'b')]).await, [(0, 'a'), (0, 'B'), (0, 'b')]);
+    async fn nothing_is_held_after_a_pause_or_at_the_end() {
+        assert_eq!(sent(&[(20, 'A'), (20, 'a'), (21, 'B')]).await, [(20, 'A'), (20, 'a'), (21, 'B')]);
+        assert_eq!(sent(&[(0, 'a')]).await, [(0, 'a')]);
     }
 }

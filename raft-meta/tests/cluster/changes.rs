@@ -113,7 +113,12 @@ async fn r34_a_lost_member_is_replaced_in_every_group_while_nodes_write() {
     println!("replaced after {:?}: {}", start.elapsed(), changed.text);
     assert_eq!((changed.member, changed.done), (4, true));
     assert_eq!(cluster.voters(0).await, [[1, 2, 4], [1, 2, 4]]);
-    assert_eq!(cluster.groups(1).await.change, None);
+    until_async(
+        "the other member has applied the end",
+        async || cluster.groups(1).await.change.is_none(),
+        LIMIT,
+    )
+    .await;
     assert!(writer.check(&store, session).await > 0);
     // Asked again it has nothing to do; the one that is gone cannot be replaced by another.
     assert!(cluster.replace(1, 3, by).await.unwrap().text.contains("already"));
