@@ -44,7 +44,7 @@ pub(super) struct Schedule {
     is_streaming: bool,
     /// Tells in a row since the last `Refill`.
     tells: u32,
-    /// Tells in a row in this run.
+    /// Tells in a row in this run. It wraps, so that an endless stream goes on using up the budget.
     streak: u32,
     has_reply_to_send: bool,
 }
@@ -103,7 +103,7 @@ impl Schedule {
     pub(super) fn started(&mut self, method: &'static str, now: BootTime, is_tell: bool, wakes_lane: bool) {
         self.is_streaming = is_tell && self.last_turn.is_some();
         [self.tells, self.streak] =
-            [self.tells, self.streak].map(|n| if is_tell { n.saturating_add(1) } else { 0 });
+            [self.tells, self.streak].map(|n| if is_tell { n.wrapping_add(1) } else { 0 });
         let was_short = self.last_turn.is_some_and(|(_, began)| began < now && now < began.after(SHORT));
         self.budget += u32::from(was_short && !self.streak.is_multiple_of(SHORT_TELLS));
         self.has_reply_to_send = wakes_lane;
@@ -167,6 +167,15 @@ mod tests {
                 (limits::TURN_BUDGET + 1..=limits::TURN_BUDGET * SHORT_TELLS).contains(&turns(batch, 100))
             );
         }
+    }
+
+    #[test]
+    fn an_endless_stream_of_short_tells_still_yields() {
+        let mut run = Schedule { streak: u32::MAX, ..Schedule::after(None) };
+        assert!((0..1000).any(|now| {
+            run.started("m", BootTime(now), true, false);
+            run.next(false, true) == Yield
+        }));
     }
 
     #[test]
