@@ -135,30 +135,30 @@ mod tests {
     }
 
     proptest::proptest! {
-            #[test]
-            fn a_deep_mailbox_keeps_the_order_and_the_limit_of_a_plain_queue(
-                limit in 1..5 * CHUNK,
-                steps in proptest::collection::vec((0..2 * CHUNK, 0..3), 1..8),
-            ) {
-                let (mut mailbox, mut plain, mut numbers) = (Mailbox::default(), VecDeque::new(), 0_u32..);
-                for (pushes, then) in steps {
-                    for n in numbers.by_ref().take(pushes) {
-                        let fits = plain.len() < limit;
-                        assert_eq!(mailbox.push(n, limit).is_ok(), fits);
-                        plain.extend(fits.then_some(n));
-                    }
-                    if then == 0 {
-                        assert_eq!(plain, *mailbox.waiting());
-                    } else if then == 1 {
-                        let mut batch = VecDeque::new();
-                        mailbox.swap(&mut batch, pushes + 1);
-    assert!(batch.len() <= pushes + 1);
-                        assert_eq!(batch.is_empty(), plain.is_empty());
-                        assert!(plain.drain(..batch.len()).eq(batch));
-                    }
-                    assert_eq!(mailbox.len(), plain.len());
+        #[test]
+        fn a_deep_mailbox_keeps_the_order_and_the_limit_of_a_plain_queue(
+            limit in 1..5 * CHUNK,
+            steps in proptest::collection::vec((0..2 * CHUNK, 0..3), 1..8),
+        ) {
+            let (mut mailbox, mut plain, mut numbers) = (Mailbox::default(), VecDeque::new(), 0_u32..);
+            for (pushes, then) in steps {
+                for n in numbers.by_ref().take(pushes) {
+                    let fits = plain.len() < limit;
+                    assert_eq!(mailbox.push(n, limit).is_ok(), fits);
+                    plain.extend(fits.then_some(n));
                 }
-                assert_eq!(plain, mailbox.take());
+                if then == 0 {
+                    assert_eq!(plain, *mailbox.waiting());
+                } else if then == 1 {
+                    let mut batch = VecDeque::new();
+                    mailbox.swap(&mut batch, pushes + 1);
+                    assert!(batch.len() <= pushes + 1);
+                    assert_eq!(batch.is_empty(), plain.is_empty());
+                    assert!(plain.drain(..batch.len()).eq(batch));
+                }
+                assert_eq!(mailbox.len(), plain.len());
             }
+            assert_eq!(plain, mailbox.take());
         }
+    }
 }
