@@ -66,8 +66,13 @@ impl PartialOrd for GrainType {
     }
 }
 impl Ord for GrainType {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.as_str().cmp(other.as_str())
+        if std::ptr::eq(self.named(), other.named()) {
+            Ordering::Equal
+        } else {
+            self.as_str().cmp(other.as_str())
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::{
     any::{Any, TypeId},
     collections::HashMap,
+    hash::{BuildHasherDefault, Hasher},
     sync::{
         Arc, OnceLock, Weak,
         atomic::{AtomicU64, Ordering},
@@ -77,7 +78,22 @@ pub(crate) struct Bindings {
     foreign: Mutex<ByType>,
 }
 
-type ByType = millet_core::map::HashMap<TypeId, Arc<dyn Any + Send + Sync>>;
+type ByType = HashMap<TypeId, Arc<dyn Any + Send + Sync>, BuildHasherDefault<TypeHasher>>;
+
+/// A `TypeId` is a hash already. Taken as it is, it is a constant of every look-up.
+#[derive(Default)]
+struct TypeHasher(u64);
+
+impl Hasher for TypeHasher {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.iter().fold(self.0, |hash, byte| hash.rotate_left(8) ^ u64::from(*byte));
+    }
+    #[inline]
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
 
 impl Bindings {
     pub(crate) fn add<B: Any + Send + Sync>(&mut self, binding: B) {

@@ -1,20 +1,15 @@
 //! The activations of one grain type on this node: a sharded hash map of pointers.
 
-use std::{
-    slice,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
-use hashbrown::{HashTable, hash_table::Entry};
 use millet_core::Key;
 use parking_lot::{Mutex, MutexGuard};
-use prefetch_index::prefetch_index;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Activation, Runnable};
+use super::{Activation, Runnable, table};
 
 /// The number of parts, each with its own lock. A sweep visits a few at a time.
 pub(crate) const PARTS: usize = 256;
@@ -31,7 +26,7 @@ fn text_hash(text: &str, seed: u64) -> u64 {
     xxh3_64_with_seed(text.as_bytes(), seed)
 }
 
-type Table<G> = HashTable<Arc<Activation<G>>>;
+type Table<G> = table::Table<Arc<Activation<G>>>;
 
 /// One cache line, so that calls to different parts do not contend.
 #[repr(align(64))]
@@ -41,6 +36,35 @@ impl<G: Runnable> Part<G> {
     #[inline]
     fn lock(&self) -> MutexGuard<'_, Table<G>> {
         self.0.lock()
+    }
+}
+
+/// A key whose part is locked.
+pub(crate) struct Locked<'a, G: Runnable> {
+    table: MutexGuard<'a, Table<G>>,
+    hash: u32,
+    key: &'a Key,
+    /// Another thread had the lock.
+    pub(crate) has_waited: bool,
+}
+
+impl<G: Runnable> Locked<'_, G> {
+    #[inline(always)]
+    pub(crate) fn get(&self) -> Option<&Arc<Activation<G>>> {
+        self.table.find(self.hash, |a| a.key == *self.key)
+    }
+
+    /// Adds the activation of a key that has none.
+    #[inline]
+    fn insert(&mut self, act: Activation<G>) -> Arc<Activation<G>> {
+        let act = Arc::new(act);
+        self.table.insert(self.hash, act.clone());
+        act
+    }
+
+    /// False if this very activation is not here. The caller's reference keeps it from being dropped under the lock.
+    fn remove(&mut self, act: &Arc<Activation<G>>) -> bool {
+        self.table.remove(self.hash, |a| Arc::ptr_eq(a, act)).is_some()
     }
 }
 
@@ -68,22 +92,26 @@ impl<G: Runnable> Catalog<G> {
         }
     }
 
-    /// Picks the part from hash bits that the table uses neither for probing nor for tags.
-    fn part(&self, hash: u64) -> &Part<G> {
-        &self.parts[(hash >> 40) as usize % PARTS]
+    /// Locks the part of a key. The high half of the hash picks the part, and the low half serves its table.
+    #[inline(always)]
+    pub(crate) fn lock<'a>(&'a self, key: &'a Key) -> Locked<'a, G> {
+        let hash = self.hash(key);
+        let part = &self.parts[(hash >> 40) as usize % PARTS];
+        let (table, has_waited) =
+            part.0.try_lock().map_or_else(|| (part.lock(), true), |table| (table, false));
+        #[expect(clippy::cast_possible_truncation, reason = "the low half")]
+        Locked { table, hash: hash as u32, key, has_waited }
     }
 
     #[inline(always)]
     pub(crate) fn find(&self, key: &Key) -> Option<Arc<Activation<G>>> {
-        let hash = self.hash(key);
-        self.part(hash).lock().find(hash, |a| a.key == *key).cloned()
+        self.lock(key).get().cloned()
     }
 
     /// Looks at an activation under the lock of its part.
     #[inline]
     pub(crate) fn look<R>(&self, key: &Key, f: impl FnOnce(&Activation<G>) -> Option<R>) -> Option<R> {
-        let hash = self.hash(key);
-        f(self.part(hash).lock().find(hash, |a| a.key == *key)?)
+        f(self.lock(key).get()?)
     }
 
     /// The activation of this key, made by `make` if there is none. A key never has two (R12). `None` after `clear`.
@@ -92,53 +120,29 @@ impl<G: Runnable> Catalog<G> {
         key: &Key,
         make: impl FnOnce() -> Activation<G>,
     ) -> Option<Arc<Activation<G>>> {
-        let hash = self.hash(key);
-        let mut part = self.part(hash).lock();
-        if part.len() == part.capacity() {
-            // Growing hashes every key, and would wait for memory at each.
-            part.iter().for_each(|act| prefetch_index(slice::from_ref(&act.key), 0));
+        let mut entry = self.lock(key);
+        if let Some(found) = entry.get() {
+            return Some(found.clone());
         }
-        match part.entry(hash, |a| a.key == *key, |a| self.hash(&a.key)) {
-            Entry::Occupied(e) => Some(e.get().clone()),
-            Entry::Vacant(_) if self.closed.load(Ordering::Acquire) => None,
-            Entry::Vacant(e) => {
-                let made = Arc::new(make());
-                e.insert(made.clone());
-                Some(made)
-            }
-        }
+        (!self.closed.load(Ordering::Acquire)).then(|| entry.insert(make()))
     }
 
     /// Removes this very activation, not a later one of the same key.
     pub(crate) fn remove(&self, act: &Arc<Activation<G>>) {
-        let hash = self.hash(&act.key);
-        let removed = match self.part(hash).lock().find_entry(hash, |a| Arc::ptr_eq(a, act)) {
-            Ok(e) => Some(e.remove().0),
-            Err(_) => None,
-        };
-        drop(removed);
+        self.lock(&act.key).remove(act);
     }
 
     /// Removes an activation or replaces it with its successor, in one step, so that no new message overtakes the
-    /// inherited ones. `successor` is told whether the activation is in the catalog, and may lock it. This is the only
-    /// place that nests locks, always in this order.
+    /// inherited ones. `successor` is told whether the activation is in the catalog, and may lock it. Locks nest only in
+    /// this order: first the part's, then the activation's.
     pub(crate) fn succeed(
         &self,
         act: &Arc<Activation<G>>,
         successor: impl FnOnce(bool) -> Option<Activation<G>>,
     ) -> Option<Arc<Activation<G>>> {
-        let hash = self.hash(&act.key);
-        let mut part = self.part(hash).lock();
-        let entry = part.find_entry(hash, |a| Arc::ptr_eq(a, act)).ok();
-        let next = successor(entry.is_some()).map(Arc::new);
-        let removed = match (entry, &next) {
-            (Some(mut e), Some(next)) => Some(std::mem::replace(e.get_mut(), next.clone())),
-            (Some(e), None) => Some(e.remove().0),
-            (None, _) => None,
-        };
-        drop(part);
-        drop(removed);
-        next
+        let mut entry = self.lock(&act.key);
+        let was_here = entry.remove(act);
+        successor(was_here).map(|next| if was_here { entry.insert(next) } else { Arc::new(next) })
     }
 
     pub(crate) fn len(&self) -> usize {

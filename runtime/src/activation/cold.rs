@@ -78,6 +78,8 @@ pub(crate) struct Cold<G: Runnable> {
     pub(crate) work: HashMap<u32, AbortHandle>,
     pub(crate) timers: Slab<Timer<G>>,
     next_id: u32,
+    /// The stripe of the thread whose tells go first in a burst.
+    pub(super) sender: usize,
     /// When write-behind states are saved next, and that timer's entry in the wheel.
     pub(crate) flush: Option<(BootTime, SlabKey)>,
     pub(crate) guards: Vec<EndGuard>,
@@ -108,6 +110,7 @@ impl<G: Runnable> Cold<G> {
             work: HashMap::new(),
             timers: Slab::after(timers_set),
             next_id: 0,
+            sender: 0,
             flush: None,
             guards: Vec::new(),
             no_work: None,

@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     pin::{Pin, pin},
     sync::Arc,
-    task::Poll,
+    task::{Poll, Waker},
 };
 
 use millet_core::{
@@ -88,6 +88,15 @@ impl<G: Runnable> Activation<G> {
         any
     }
 
+    /// Refuses waiting calls if the session is frozen. A new message then wakes the run.
+    #[inline(never)]
+    fn watch_mailbox(&self, waker: &Waker) {
+        if self.refuse_if_frozen(|act| act.more_readers(waker, calls_of)) {
+            // More calls may have arrived. Check again after this thread's other tasks.
+            waker.wake_by_ref();
+        }
+    }
+
     fn fenced(&self) -> bool {
         self.host.meter.fenced_outputs.add(1);
         false
@@ -114,24 +123,20 @@ impl<G: Runnable> Activation<G> {
 
 /// Awaits `work` and looks after waiting messages. Whenever `work` is pending, this calls `return_to_mailbox` so that
 /// other tasks can reach the run's batch, and refuses calls if the session is frozen.
-pub(crate) async fn watching_mailbox<G: Runnable, T>(
+#[inline(always)]
+pub(crate) fn watching_mailbox<G: Runnable, T>(
     act: &Activation<G>,
-    mut work: Pin<&mut (impl Future<Output = T> + Send)>,
+    mut work: impl Future<Output = T> + Send + Unpin,
     mut return_to_mailbox: impl FnMut() + Send,
-) -> T {
-    poll_fn(|cx| {
-        let done = work.as_mut().poll(cx);
+) -> impl Future<Output = T> + Send {
+    poll_fn(move |cx| {
+        let done = Pin::new(&mut work).poll(cx);
         if done.is_pending() {
             return_to_mailbox();
-            // A new message wakes the run.
-            if act.refuse_if_frozen(|act| act.more_readers(cx.waker(), calls_of)) {
-                // More calls may have arrived. Check again after this thread's other tasks.
-                cx.waker().wake_by_ref();
-            }
+            act.watch_mailbox(cx.waker());
         }
         done
     })
-    .await
 }
 
 impl<G: Runnable> Fence for Activation<G> {

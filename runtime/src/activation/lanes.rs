@@ -9,20 +9,13 @@ use parking_lot::MutexGuard;
 
 use super::{
     Activation, Batch, Inner, Runnable,
+    burst::BURST,
     cold::System,
     flags::Flag,
     host::Host,
     phase::{Event, Phase},
 };
 use crate::calling::message::{FirstPoll, Message, calls_of};
-
-/// A run that a tell has started waits for the sender's thread, which is fastest for a few messages. When so many wait,
-/// another thread may take the run, and works them off while the sender goes on.
-const BURST: usize = 32;
-/// A tell that finds the lock taken during a burst spins once for each waiting message, at most so often: some tens of
-/// microseconds. Meanwhile the other sender pushes many messages with the cache lines on its own core. Senders that take
-/// turns pass the lines to and fro, which is slower for both.
-const BACK_OFF: usize = 1024;
 
 /// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken<G: Runnable> {
@@ -56,7 +49,7 @@ impl<G: Runnable> Activation<G> {
         poll: FirstPoll<'_>,
     ) -> Result<(), NotTaken<G>> {
         let grain = {
-            let mut inner = self.inner.try_lock().unwrap_or_else(|| self.lock_later(message.header.one_way));
+            let mut inner = self.inner.lock();
             match inner.phase {
                 Phase::Gone => {
                     drop(inner);
@@ -99,18 +92,8 @@ impl<G: Runnable> Activation<G> {
         Ok(())
     }
 
-    /// Waits for the lock, which another thread has.
-    #[cold]
-    fn lock_later(&self, is_tell: bool) -> MutexGuard<'_, Inner<G>> {
-        let mut inner = self.inner.lock();
-        let spins = inner.queued().min(BACK_OFF);
-        if is_tell && spins >= BURST {
-            MutexGuard::unlocked(&mut inner, || (0..spins).for_each(|_| std::hint::spin_loop()));
-        }
-        inner
-    }
-
     /// Takes the grain if the activation is idle: for a new run, or to end it.
+    #[inline]
     pub(crate) fn take_idle(&self, event: Event) -> Option<Box<G>> {
         self.inner.lock().take_idle(event)
     }

@@ -4,10 +4,12 @@
 //! A deep mailbox keeps its messages in chunks. One vector would copy them all under the lock whenever it grows, and hold
 //! their memory until the last has run. The tests compare it with one plain queue.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem::MaybeUninit};
 
 /// The messages of a chunk. A mailbox with the default limit needs only one.
 const CHUNK: usize = 1024;
+/// See [`Mailbox::claim_ahead`].
+const AHEAD: usize = 32;
 
 /// Messages in the order of their arrival. A new or taken mailbox holds no memory.
 #[derive(Debug)]
@@ -27,11 +29,30 @@ impl<T> Mailbox<T> {
         if self.len() >= limit {
             return Err(message);
         }
+        self.append(message);
+        Ok(())
+    }
+
+    /// As `push`, for a caller that has checked the limit.
+    #[inline(always)]
+    pub(crate) fn append(&mut self, message: T) {
         if self.newest.len() == CHUNK {
             self.begin_chunk();
         }
         self.newest.push(message);
-        Ok(())
+    }
+
+    /// Writes to the places of the next messages, once in [`AHEAD`] messages. A reader that keeps up on another core
+    /// has their cache lines. Fetched together they cost one wait, and otherwise one for each message.
+    #[inline]
+    pub(crate) fn claim_ahead(&mut self) {
+        if self.newest.len().is_multiple_of(AHEAD) && self.older.is_empty() {
+            self.newest
+                .spare_capacity_mut()
+                .iter_mut()
+                .take(AHEAD)
+                .for_each(|place| *place = MaybeUninit::zeroed());
+        }
     }
 
     /// Whether nothing waits.

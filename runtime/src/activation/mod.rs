@@ -3,12 +3,14 @@
 //! An idle activation is this object and the boxed grain: no task, no channel, no buffer. `turns` runs it, and
 //! `lifecycle` starts and ends it.
 //!
-//! - Messages: `lanes` queues them in a `mailbox`, `refuse` answers those that will not run.
+//! - Messages: `lanes` and `burst` queue them in a `mailbox`, `refuse` answers those that will not run.
 //! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
 //! - What an idle one lacks: `cold` holds it, `off_turn` runs timers and spawned work, `panics` answers panics.
-//! - Per grain type: `host`, with its `options`, `catalog`, state `slots`, `orders`, `trouble` and `failures`.
+//! - Per grain type: `host`, with its `options`, `catalog` (of `table`s), state `slots`, `orders`, `trouble` and
+//!   `failures`.
 
 pub(crate) mod activity;
+pub(crate) mod burst;
 pub(crate) mod catalog;
 pub(crate) mod cold;
 pub(crate) mod failures;
@@ -26,6 +28,7 @@ pub mod phase;
 pub(crate) mod refuse;
 pub(crate) mod report;
 pub(crate) mod slots;
+mod table;
 pub(crate) mod trouble;
 
 use std::{
@@ -235,6 +238,7 @@ impl<G: Runnable> Inner<G> {
         }
         waker
     }
+    #[inline]
     fn take_idle(&mut self, event: Event) -> Option<Box<G>> {
         if self.phase != Phase::Idle {
             return None;

@@ -64,11 +64,11 @@ impl<G: Runnable> Activation<G> {
             args,
             request: header.request,
             deadline: header.deadline,
-            chain: header.chain,
+            chain: header.trail.chain().clone(),
             sender: Some(Sender { session: session.id(), epoch: None }),
             grant: None,
             one_way: true,
-            context: header.context.unwrap_or_default(),
+            context: header.trail.context().cloned().unwrap_or_default(),
         };
         deps.send_away(envelope, pause)
     }

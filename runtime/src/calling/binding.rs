@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use millet_core::{ErrorKind, GrainType, Key};
+use millet_core::{BootTime, ErrorKind, GrainType, Key};
 
 use super::message::{Blocker, FirstPoll, Message};
 use crate::{Hosted, deps::Deps, stripe::stripe};
@@ -37,6 +37,10 @@ pub(crate) trait Deliver<S: Hosted>: Send + Sync {
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<S>>;
+    /// As `deliver`, for a local call whose caller has just read the clock.
+    fn ask(&self, key: &Key, message: Message<S>, now: BootTime) -> Result<(), Undelivered<S>>;
+    /// As `deliver`, for a local tell.
+    fn tell(&self, key: &Key, message: Message<S>) -> Result<(), Undelivered<S>>;
     fn blocker(&self, key: &Key) -> Option<Blocker>;
 }
 

@@ -14,17 +14,41 @@ use crate::{
 /// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;
 
+/// The chain and the context of a message. They lie behind one pointer, because most messages have neither.
+#[derive(Clone, Default)]
+pub(crate) struct Trail(Option<Arc<(Chain, Option<Context>)>>);
+
+impl Trail {
+    /// `context` is `None` where it is empty.
+    #[inline]
+    pub(crate) fn new(chain: Chain, context: Option<Context>) -> Self {
+        Self((chain.0.is_some() || context.is_some()).then(|| Arc::new((chain, context))))
+    }
+
+    #[inline]
+    pub(crate) fn chain(&self) -> &Chain {
+        self.0.as_ref().map_or(&Chain(None), |trail| &trail.0)
+    }
+
+    #[inline]
+    pub(crate) fn context(&self) -> Option<&Context> {
+        self.0.as_ref()?.1.as_ref()
+    }
+
+    /// The context, in a copy that no other message shares.
+    pub(crate) fn context_mut(&mut self) -> Option<&mut Vec<(String, String)>> {
+        Arc::make_mut(self.0.as_mut()?).1.as_mut().map(Arc::make_mut)
+    }
+}
+
 /// The metadata of a message.
-#[derive(Clone)]
 pub(crate) struct Header {
     /// When the message was sent on this node, or arrived from the wire.
     pub(crate) sent: BootTime,
     /// No turn starts at or after this.
     pub(crate) deadline: BootTime,
     pub(crate) request: RequestId,
-    pub(crate) chain: Chain,
-    /// `None` where it is empty.
-    pub(crate) context: Option<Context>,
+    pub(crate) trail: Trail,
     /// Nobody waits for a reply.
     pub(crate) one_way: bool,
     /// The directory delivered it: a connection task waits for the reply, not the caller.
@@ -45,8 +69,7 @@ impl Header {
             sent: now,
             deadline: now.after(limits::DEFAULT_DEADLINE),
             request,
-            chain: Chain(None),
-            context: None,
+            trail: Trail::default(),
             one_way: true,
             is_routed: false,
             waited: Waited::default(),
@@ -59,13 +82,19 @@ pub(crate) struct Message<S: Hosted> {
     pub(crate) header: Header,
     pub(crate) msg: S::Msg,
     /// Answers a message that will not run.
-    pub(crate) bounce: fn(S::Msg, PlatformError),
+    pub(crate) bounce: fn(Self, PlatformError),
 }
 
 impl<S: Hosted> Message<S> {
+    /// A message whose sender does not take it back if it will not run.
+    #[inline]
+    pub(crate) fn new(header: Header, msg: S::Msg) -> Self {
+        Self { header, msg, bounce: |message, error| S::reject(message.msg, error) }
+    }
+
     /// Answers with an error. If the caller has gone, this drops the arguments and catches a panic of their `Drop`.
     pub(crate) fn reject(self, error: PlatformError) {
-        let Err(panic) = caught_now(|| (self.bounce)(self.msg, error)) else { return };
+        let Err(panic) = caught_now(|| (self.bounce)(self, error)) else { return };
         let why = format!("dropping its arguments panicked: {}", panic_message(&*panic.payload));
         tracing::error!(why, "a refused call");
         for orphan in panic.orphans {
@@ -146,10 +175,10 @@ mod tests {
     use super::*;
     use millet_core::Frame;
 
-    /// It is in every message that waits, and moves with it: 64 bytes are one cache line.
+    /// It is in every message that waits, and moves with it.
     #[test]
-    fn what_rides_along_fits_a_cache_line() {
-        assert_eq!(size_of::<Header>(), 64);
+    fn a_header_takes_six_words() {
+        assert_eq!(size_of::<Header>(), 48);
     }
 
     fn grain(n: u64) -> GrainId {

@@ -6,11 +6,11 @@ use std::sync::{
 };
 
 use millet_core::{
-    BootTime, BoxFuture, Chain, Epoch, ErrorKind, GrainId, RequestId, Sender, SessionId, hash::grain_hash,
+    BootTime, BoxFuture, Epoch, ErrorKind, GrainId, RequestId, Sender, SessionId, hash::grain_hash,
 };
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::message::Context;
+use super::message::Trail;
 use crate::checks::LeaseStatus;
 
 /// The error for a call that meets a frozen session.
@@ -29,9 +29,8 @@ pub(crate) struct Origin {
     pub(crate) grain: GrainId,
     pub(crate) deadline: BootTime,
     pub(crate) request: RequestId,
-    /// The grain itself is its last frame.
-    pub(crate) chain: Chain,
-    pub(crate) context: Option<Context>,
+    /// The grain itself is the last frame of its chain.
+    pub(crate) trail: Trail,
     pub(crate) session: SessionId,
     pub(crate) epoch: Epoch,
     pub(crate) fence: Weak<dyn Fence>,

@@ -5,14 +5,14 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
     PlatformError, Service, envelope::no_context, limits,
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
-    binding::{Activate, Binding, NotDelivered},
-    message::{Context, FirstPoll, Header, Message, check_chain},
+    binding::{Binding, NotDelivered},
+    message::{Context, Header, Message, Trail, check_chain},
     origin::{Origin, frozen},
     reply::Answer,
     wait::{Heard, hear, too_late, unanswered},
@@ -73,8 +73,7 @@ impl<S: Hosted> GrainRef<S> {
                 grain: o.grain.clone(),
                 deadline: BootTime::NEVER,
                 request: self.binding.deps.fresh_request(),
-                chain: millet_core::Chain(None),
-                context: o.context.clone(),
+                trail: Trail::new(Chain(None), o.trail.context().cloned()),
                 session: o.session,
                 epoch: o.epoch,
                 fence: o.fence.clone(),
@@ -112,61 +111,68 @@ impl<S: Hosted> GrainRef<S> {
     ) -> Result<M::Res, CallError<M::Error>> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let header = self.header::<M>(to, now, false).map_err(|kind| to.refused(kind))?;
-        let now =
-            if self.leaves_now() { now } else { Box::pin(self.until_it_leaves(header.deadline)).await? };
-        match self.call_here::<M>(to, args, header, now) {
-            Ok(answer) => {
+        let called = {
+            let header = self.header::<M>(to, now, false)?;
+            match self.leaves_now() {
+                true => self.send::<M>(to, args, header, now),
+                false => Called::Waits(Box::pin(self.send_when_valid::<M>(to, args, header))),
+            }
+        };
+        match called {
+            Called::Ended(answer) => {
                 // A call that is answered on its caller's stack never waits. A loop of such calls would starve its
                 // thread's other tasks, including timers and the session probe (R26). Yield only after delivery, or a
                 // later tell could overtake the call.
                 tokio::task::coop::consume_budget().await;
-                answer.map_err(|e| e.at(&to.id()))
+                answer
             }
-            Err(Unanswered::Elsewhere(args, header)) => {
-                let outcome = self.send_elsewhere::<M>(to, args, header)?.await;
-                M::decode_result(outcome).map_err(|e| e.at(&to.id()))
+            Called::Waits(answer) => answer.await,
+            Called::Away(outcome) => M::decode_result(outcome.await),
+        }
+        .map_err(|e| e.at(&to.id()))
+    }
+
+    /// Delivers a call. An idle grain that is active here runs on this stack until its turn first waits.
+    #[inline(always)]
+    fn send<'a, M: HostedMethod<Service = S>>(
+        &'a self,
+        to: Target<'a>,
+        args: M::Args,
+        header: Header,
+        now: BootTime,
+    ) -> Called<'a, M> {
+        let Some(host) = &self.binding.host else { return self.send_elsewhere(to, args, header) };
+        let deadline = header.deadline;
+        let (tx, mut rx) = oneshot::channel();
+        let message = Message { header, msg: M::into_msg(args, Reply::caller(tx)), bounce: bounce::<M> };
+        let back = match host.ask(to.key, message, now).map(|()| rx.try_recv()) {
+            Ok(Ok(Answer::Done(result))) => return Called::Ended(result),
+            Ok(Ok(Answer::Back(back))) => Ok(*back),
+            Ok(Err(TryRecvError::Empty)) => {
+                return Called::Waits(Box::pin(self.answered_later::<M>(to, rx, deadline, now)));
             }
-            // Boxed, so that the futures of all other calls stay small.
-            Err(Unanswered::Waits(answer, header, pushed)) => {
-                let answered = self.answered_later::<M>(to, answer, header, pushed);
-                Box::pin(answered).await.map_err(|e| e.at(&to.id()))
-            }
+            Ok(Err(TryRecvError::Closed)) => Err(unanswered().into()),
+            Err(back) => taken_back::<M>(*back),
+        };
+        match back {
+            Ok((args, header)) => self.send_elsewhere(to, args, header),
+            Err(error) => Called::Ended(Err(error.into())),
         }
     }
 
-    /// The fast path: an idle grain that is active here runs on this stack until its turn first waits.
-    #[inline]
-    fn call_here<M: HostedMethod<Service = S>>(
+    /// Sends the call of an activation whose session is frozen, once that is renewed.
+    async fn send_when_valid<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
         args: M::Args,
         header: Header,
-        now: BootTime,
-    ) -> Result<Ended<M>, Unanswered<M>> {
-        let Some(host) = &self.binding.host else { return Err(Unanswered::Elsewhere(args, header)) };
-        let (tx, mut rx) = oneshot::channel();
-        let message = Message {
-            header: header.clone(),
-            msg: M::into_msg(args, Reply::caller(tx)),
-            bounce: bounce::<M>,
-        };
-        let kind = match host.deliver(to.key, message, FirstPoll::Inline(now), Activate::IfPreferred) {
-            Ok(()) => match rx.try_recv() {
-                Ok(Answer::Done(result)) => return Ok(result),
-                Ok(Answer::Back(args)) => return Err(Unanswered::Elsewhere(args, header)),
-                Err(TryRecvError::Empty) => return Err(Unanswered::Waits(rx, header, now)),
-                Err(TryRecvError::Closed) => unanswered(),
-            },
-            Err(back) => match *back {
-                (NotDelivered::Refused(kind), _) => kind,
-                (NotDelivered::Elsewhere, message) => match M::from_msg(message.msg) {
-                    Ok((args, _reply)) => return Err(Unanswered::Elsewhere(args, header)),
-                    Err(_) => unanswered(),
-                },
-            },
-        };
-        Ok(Err(PlatformError::new(kind).into()))
+    ) -> Ended<M> {
+        if let Some(origin) = &self.origin
+            && !origin.leave(header.deadline).await
+        {
+            return Err(self.fenced().into());
+        }
+        self.send::<M>(to, args, header, self.binding.deps.clock.boottime()).ended().await
     }
 
     /// Waits for the answer of a grain that is here, or was when it was called.
@@ -174,10 +180,10 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         mut answer: oneshot::Receiver<Answer<M>>,
-        header: Header,
+        deadline: BootTime,
         pushed: BootTime,
-    ) -> Result<M::Res, CallError<M::Error>> {
-        let heard = match hear(&self.binding.deps, &mut answer, header.deadline).await {
+    ) -> Ended<M> {
+        let heard = match hear(&self.binding.deps, &mut answer, deadline).await {
             Heard::Answer(answer) => Ok(answer),
             Heard::Nothing => Err(unanswered()),
             Heard::Late => {
@@ -187,7 +193,7 @@ impl<S: Hosted> GrainRef<S> {
         };
         match heard {
             Ok(Answer::Done(result)) => result,
-            Ok(Answer::Back(args)) => M::decode_result(self.send_elsewhere::<M>(to, args, header)?.await),
+            Ok(Answer::Back(back)) => self.send_elsewhere::<M>(to, back.0, back.1).ended().await,
             Err(kind) => Err(PlatformError::new(kind).into()),
         }
     }
@@ -199,9 +205,11 @@ impl<S: Hosted> GrainRef<S> {
         to: Target<'_>,
         args: M::Args,
         header: Header,
-    ) -> Result<BoxFuture<'static, Outcome>, PlatformError> {
-        let envelope = self.envelope::<M>(to, &args, header).map_err(|kind| to.refused(kind))?;
-        Ok(self.binding.deps.owners.call(envelope))
+    ) -> Called<'static, M> {
+        match self.envelope::<M>(to, &args, &header) {
+            Ok(envelope) => Called::Away(self.binding.deps.owners.call(envelope)),
+            Err(kind) => Called::Ended(Err(to.refused(kind).into())),
+        }
     }
 
     /// Sends without waiting for a reply, at most once. `Ok` means that the tell was accepted here or is on its way. A
@@ -213,91 +221,86 @@ impl<S: Hosted> GrainRef<S> {
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let header = self.header::<M>(to, now, true).map_err(|kind| to.refused(kind))?;
-        match self.origin.as_ref().map_or(LeaseStatus::Valid, |o| o.lease_status()) {
-            LeaseStatus::Valid => {}
-            LeaseStatus::Frozen => return Err(to.refused(frozen())),
-            LeaseStatus::Ended => return Err(self.fenced()),
-        }
-        let (args, header) = match &self.binding.host {
-            None => (args, header),
-            Some(host) => {
-                let message = Message {
-                    header,
-                    msg: M::into_msg(args, Reply::nobody()),
-                    bounce: <S as Hosted>::reject,
-                };
-                match host.deliver(to.key, message, FirstPoll::Spawned, Activate::IfPreferred) {
-                    Ok(()) => return Ok(()),
-                    Err(back) => match *back {
-                        (NotDelivered::Refused(kind), _) => return Err(to.refused(kind)),
-                        (NotDelivered::Elsewhere, message) => match M::from_msg(message.msg) {
-                            Ok((args, _)) => (args, message.header),
-                            Err(_) => return Err(to.refused(unanswered())),
-                        },
-                    },
-                }
-            }
-        };
-        self.envelope::<M>(to, &args, header)
+        let header = self.header::<M>(to, now, true)?;
+        let Some(host) = &self.binding.host else { return self.tell_elsewhere::<M>(to, args, header) };
+        host.tell(to.key, Message::new(header, M::into_msg(args, Reply::nobody()))).or_else(|back| {
+            let (args, header) = taken_back::<M>(*back).map_err(|error| error.at(&to.id()))?;
+            self.tell_elsewhere::<M>(to, args, header)
+        })
+    }
+
+    /// Sends a tell through the directory.
+    #[inline(never)]
+    fn tell_elsewhere<M: HostedMethod<Service = S>>(
+        &self,
+        to: Target<'_>,
+        args: M::Args,
+        header: Header,
+    ) -> Result<(), PlatformError> {
+        self.envelope::<M>(to, &args, &header)
             .and_then(|envelope| self.binding.deps.send_away(envelope, Duration::ZERO))
             .map_err(|kind| to.refused(kind))
     }
 
-    /// Builds the header. Refuses a call without time, a call cycle and a context that is too large.
+    /// Builds the header. Refuses a call without time, a call cycle, a context that is too large, and a tell of an
+    /// activation whose lease is not valid (R12).
     #[inline(always)]
     fn header<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
         now: BootTime,
         one_way: bool,
-    ) -> Result<Header, ErrorKind> {
-        let own = now.after(self.limit);
-        let header = |deadline, request, chain, context| Header {
+    ) -> Result<Header, PlatformError> {
+        let trail = match self.origin.is_none() && self.context.is_empty() {
+            true => Trail::default(),
+            false => self.trail(to, M::INFO.shared, one_way).map_err(|kind| to.refused(kind))?,
+        };
+        // Nobody waits for a tell, so it has a deadline of its own.
+        let inherited = self.origin.as_ref().filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
+        let deadline = now.after(self.limit).min(inherited);
+        // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
+        if deadline <= now && !one_way {
+            return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
+        }
+        let request = match &self.origin {
+            Some(origin) => origin.next_request(),
+            None => self.binding.deps.fresh_request(),
+        };
+        match self.origin.as_ref().filter(|_| one_way).map(|origin| origin.lease_status()) {
+            None | Some(LeaseStatus::Valid) => {}
+            Some(LeaseStatus::Frozen) => return Err(to.refused(frozen())),
+            Some(LeaseStatus::Ended) => return Err(self.fenced()),
+        }
+        Ok(Header {
             sent: now,
             deadline,
             request,
-            chain,
-            context,
+            trail,
             one_way,
             is_routed: false,
             waited: Waited::default(),
+        })
+    }
+
+    /// What a message inherits, with this reference's context. A tell has no chain: it cannot close a cycle.
+    fn trail(&self, to: Target<'_>, shared: bool, one_way: bool) -> Result<Trail, ErrorKind> {
+        let inherited = self.origin.as_ref().map(|origin| &origin.trail);
+        let context = merged(inherited.and_then(Trail::context), &self.context)?;
+        let Some(inherited) = inherited.filter(|_| !one_way) else {
+            return Ok(Trail::new(Chain(None), context));
         };
-        // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
-        if self.limit.is_zero() && !one_way {
-            return Err(ErrorKind::DeadlineExceeded { blocker: None });
-        }
-        let Some(origin) = &self.origin else {
-            let context = merged(None, &self.context)?;
-            let request = self.binding.deps.fresh_request();
-            return Ok(header(own, request, millet_core::Chain(None), context));
-        };
-        let context = merged(origin.context.as_ref(), &self.context)?;
-        if one_way {
-            // Nobody waits for a tell, so it cannot close a cycle and has a deadline of its own.
-            let request = origin.next_request();
-            return Ok(header(own, request, millet_core::Chain(None), context));
-        }
-        check_chain(&origin.chain, (to.ty, to.key), M::INFO.shared)?;
-        let deadline = own.min(origin.deadline);
-        if deadline <= now {
-            return Err(ErrorKind::DeadlineExceeded { blocker: None });
-        }
-        Ok(header(deadline, origin.next_request(), origin.chain.clone(), context))
+        check_chain(inherited.chain(), (to.ty, to.key), shared)?;
+        Ok(if self.context.is_empty() {
+            inherited.clone()
+        } else {
+            Trail::new(inherited.chain().clone(), context)
+        })
     }
 
     /// A call made by an activation is an output of it: it leaves only under a valid lease.
     #[inline]
     fn leaves_now(&self) -> bool {
         self.origin.as_ref().is_none_or(|origin| origin.lease_status() == LeaseStatus::Valid)
-    }
-
-    /// Waits until the call may leave. Returns the time at that point.
-    async fn until_it_leaves(&self, until: BootTime) -> Result<BootTime, PlatformError> {
-        match &self.origin {
-            Some(origin) if !origin.leave(until).await => Err(self.fenced()),
-            Some(_) | None => Ok(self.binding.deps.clock.boottime()),
-        }
     }
 
     fn fenced(&self) -> PlatformError {
@@ -312,7 +315,7 @@ impl<S: Hosted> GrainRef<S> {
         &self,
         to: Target<'_>,
         args: &M::Args,
-        header: Header,
+        header: &Header,
     ) -> Result<Envelope, ErrorKind> {
         Ok(Envelope {
             target: to.id(),
@@ -320,11 +323,11 @@ impl<S: Hosted> GrainRef<S> {
             args: M::encode_args(args)?,
             request: header.request,
             deadline: header.deadline,
-            chain: header.chain,
+            chain: header.trail.chain().clone(),
             sender: self.origin.as_ref().map(|o| o.sender()),
             grant: None,
             one_way: header.one_way,
-            context: header.context.unwrap_or_else(no_context),
+            context: header.trail.context().cloned().unwrap_or_else(no_context),
         })
     }
 }
@@ -339,12 +342,34 @@ fn no_such_grain<S: Hosted>(binding: &Binding<S>, key: Key) -> PlatformError {
 /// How a call ended.
 type Ended<M> = Result<<M as Method>::Res, CallError<<M as Method>::Error>>;
 
-/// A call that was not answered on its caller's stack.
-enum Unanswered<M: HostedMethod> {
-    /// The call has been in the grain's mailbox since this time.
-    Waits(oneshot::Receiver<Answer<M>>, Header, BootTime),
-    /// The grain is not here: the directory must route the call.
-    Elsewhere(M::Args, Header),
+/// A call that has been made. What waits is boxed, so that the future of every call stays small.
+enum Called<'a, M: Method> {
+    /// It has ended on its caller's stack.
+    Ended(Ended<M>),
+    /// It waits on this node.
+    Waits(BoxFuture<'a, Ended<M>>),
+    /// The directory routes it.
+    Away(BoxFuture<'static, Outcome>),
+}
+
+impl<M: Method> Called<'_, M> {
+    async fn ended(self) -> Ended<M> {
+        match self {
+            Self::Ended(answer) => answer,
+            Self::Waits(answer) => answer.await,
+            Self::Away(outcome) => M::decode_result(outcome.await),
+        }
+    }
+}
+
+/// The parts of a message whose grain is elsewhere, or why it was refused.
+fn taken_back<M: HostedMethod>(
+    (why, message): (NotDelivered, Message<M::Service>),
+) -> Result<(M::Args, Header), PlatformError> {
+    if let NotDelivered::Refused(kind) = why {
+        return Err(kind.into());
+    }
+    M::from_msg(message.msg).map(|(args, _reply)| (args, message.header)).map_err(|_| unanswered().into())
 }
 
 /// The called grain, borrowed. Its `GrainId` is built only for an error or an envelope.
@@ -358,6 +383,7 @@ impl Target<'_> {
     fn id(self) -> GrainId {
         GrainId::new(self.ty.clone(), self.key.clone())
     }
+    #[cold]
     fn refused(self, kind: ErrorKind) -> PlatformError {
         PlatformError::new(kind).at(&self.id())
     }
@@ -384,12 +410,12 @@ fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<
 
 /// Answers a local caller's message that will not run. `Moved` and `Fenced` give the arguments back, so that the caller
 /// can resend them through the directory.
-pub(crate) fn bounce<M: HostedMethod>(msg: <M::Service as Hosted>::Msg, error: PlatformError) {
+fn bounce<M: HostedMethod>(Message { header, msg, .. }: Message<M::Service>, error: PlatformError) {
     if !error.kind().is_followed() {
         return <M::Service as Hosted>::reject(msg, error);
     }
     match M::from_msg(msg) {
-        Ok((args, reply)) => reply.give_back(args, error),
+        Ok((args, reply)) => reply.give_back(args, header, error),
         Err(msg) => <M::Service as Hosted>::reject(msg, error),
     }
 }

@@ -6,7 +6,7 @@ use millet_core::{CallError, Method, Outcome, PlatformError};
 use millet_directory::Answers;
 use tokio::sync::oneshot;
 
-use super::wait::unanswered;
+use super::{message::Header, wait::unanswered};
 use crate::{
     tasks::note_woken_task,
     unwind::{ORPHANS, TURNS},
@@ -88,7 +88,7 @@ pub(crate) enum Answer<M: Method> {
     /// The call has ended.
     Done(Result<M::Res, CallError<M::Error>>),
     /// The turn did not start: the caller resends the arguments through the directory.
-    Back(M::Args),
+    Back(Box<(M::Args, Header)>),
 }
 
 impl<M: Method> Reply<M> {
@@ -112,7 +112,10 @@ impl<M: Method> Reply<M> {
     #[inline]
     pub fn send(self, result: Result<M::Res, CallError<M::Error>>) {
         // What `take` leaves behind owns nothing.
-        ManuallyDrop::new(self).take().send(result);
+        let mut reply = ManuallyDrop::new(self);
+        if !reply.is_to_nobody() {
+            reply.take().send(result);
+        }
     }
 
     /// Whether the reply has no receiver.
@@ -121,9 +124,9 @@ impl<M: Method> Reply<M> {
         matches!(self.0, ReplyTo::Nobody)
     }
 
-    pub(super) fn give_back(mut self, args: M::Args, error: PlatformError) {
+    pub(super) fn give_back(mut self, args: M::Args, header: Header, error: PlatformError) {
         match self.take() {
-            ReplyTo::Caller(to) => drop(to.send(Answer::Back(args))),
+            ReplyTo::Caller(to) => drop(to.send(Answer::Back(Box::new((args, header))))),
             other => other.send(Err(error.into())),
         }
     }

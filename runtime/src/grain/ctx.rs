@@ -23,7 +23,7 @@ use crate::{
     Detached, Grain, GrainRef, Hosted, Many, Persistent, Reply, Routed, Storable, To,
     activation::{Activation, Lease, cold::System, flags::Flag},
     calling::{
-        message::Header,
+        message::{Header, Trail},
         origin::{Fence, Origin},
         routed,
     },
@@ -87,6 +87,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// Reuses this context for the activation's next exclusive turn.
+    #[inline]
     pub(crate) fn next(&mut self, header: Header) {
         self.header = header;
         self.shared = false;
@@ -143,7 +144,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Request context: small pairs that travel with the chain of calls.
     pub fn context(&self) -> &[(String, String)] {
-        self.header.context.as_ref().map_or(&[], |c| c.as_slice())
+        self.header.trail.context().map_or(&[], |c| c.as_slice())
     }
 
     /// Names the `n`-th outside effect of this turn (R14).
@@ -197,12 +198,12 @@ impl<G: Grain> Ctx<G> {
         self.origin.get_or_init(|| {
             let grain = self.grain();
             let fence: Arc<dyn Fence> = self.act.clone();
+            let chain = self.header.trail.chain().with(Frame { grain: grain.clone(), shared: self.shared });
             Arc::new(Origin {
-                chain: self.header.chain.with(Frame { grain: grain.clone(), shared: self.shared }),
+                trail: Trail::new(chain, self.header.trail.context().cloned()),
                 grain,
                 deadline: self.header.deadline,
                 request: self.header.request,
-                context: self.header.context.clone(),
                 session: self.session(),
                 epoch: self.epoch(),
                 fence: Arc::downgrade(&fence),

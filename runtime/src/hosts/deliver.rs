@@ -1,30 +1,36 @@
 //! Puts a message into its grain's mailbox. Makes the activation if there is none.
+//!
+//! `deliver` is the plain path. `ask` and `tell` do its most common cases with fewer moves and locked instructions, and
+//! leave all others to it.
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{ErrorKind, GrainId, Key};
+use millet_core::{BootTime, ErrorKind, GrainId, Key};
 
 use crate::{
     Grain, Placement,
-    activation::{Activation, host::Host, lanes::NotTaken},
+    activation::{Activation, host::Host, lanes::NotTaken, phase::Event},
     calling::{
         binding::{Activate, Deliver, NotDelivered, Undelivered},
         message::{Blocker, FirstPoll, Header, Message},
         origin::frozen,
     },
+    turns::run::start_call,
 };
 
 impl<G: Grain> Host<G> {
-    #[inline]
+    /// `found` is what the catalog had for `key` just before.
+    #[inline(never)]
     fn deliver_here(
         &self,
+        mut found: Option<Arc<Activation<G>>>,
         key: &Key,
         mut message: Message<G::Service>,
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<G::Service>> {
         loop {
-            let act = match self.catalog.find(key) {
+            let act = match found {
                 Some(act) => act,
                 None => match self.make(key, activate, &message.header) {
                     Ok(act) => act,
@@ -35,7 +41,7 @@ impl<G: Grain> Host<G> {
                 Ok(()) => return Ok(()),
                 Err(NotTaken::Gone(act, back)) => {
                     self.catalog.remove(&act);
-                    message = back;
+                    (found, message) = (self.catalog.find(key), back);
                 }
                 Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
                 Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
@@ -71,7 +77,7 @@ impl<G: Grain> Host<G> {
             });
         }
         let worker = match self.options.placement {
-            Placement::Pool(workers) => self.pick_worker(workers, &header.chain).map(Some),
+            Placement::Pool(workers) => self.pick_worker(workers, header.trail.chain()).map(Some),
             _ => self.may_activate(key).map(|()| None),
         };
         let worker = worker.map_err(NotDelivered::Refused)?;
@@ -92,8 +98,33 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<G::Service>> {
-        self.deliver_here(key, message, poll, activate)
+        self.deliver_here(self.catalog.find(key), key, message, poll, activate)
     }
+
+    fn ask(
+        &self,
+        key: &Key,
+        message: Message<G::Service>,
+        now: BootTime,
+    ) -> Result<(), Undelivered<G::Service>> {
+        let found = self.catalog.find(key);
+        match (found.as_ref().and_then(|act| act.take_idle(Event::Woken)), found) {
+            (Some(grain), Some(act)) => {
+                start_call(act, &*self.deps.spawner, grain, message, now);
+                Ok(())
+            }
+            (_, found) => {
+                self.deliver_here(found, key, message, FirstPoll::Inline(now), Activate::IfPreferred)
+            }
+        }
+    }
+
+    fn tell(&self, key: &Key, message: Message<G::Service>) -> Result<(), Undelivered<G::Service>> {
+        self.join_burst(key, message, |found, message| {
+            self.deliver_here(found, key, message, FirstPoll::Spawned, Activate::IfPreferred)
+        })
+    }
+
     fn blocker(&self, key: &Key) -> Option<Blocker> {
         self.catalog.find(key)?.blocker()
     }

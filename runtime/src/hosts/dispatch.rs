@@ -15,7 +15,7 @@ use crate::{
     activation::{Activation, host::Host},
     calling::{
         binding::{Activate, Deliver, NotDelivered},
-        message::{FirstPoll, Header, Message, check_chain},
+        message::{FirstPoll, Header, Message, Trail, check_chain},
         reply::WireReply,
         wait::{Heard, hear, too_late, unanswered},
     },
@@ -92,19 +92,10 @@ fn accept<G: Grain>(
             return Err((kind, WireReply::nobody()));
         }
     };
-    let context = (!context.is_empty()).then_some(context);
-    let header = Header {
-        sent,
-        deadline,
-        request,
-        chain,
-        context,
-        one_way,
-        is_routed: true,
-        waited: Waited::default(),
-    };
-    let message = Message { header, msg, bounce: <G::Service as Hosted>::reject };
-    host.deliver(&target.key, message, poll, Activate::Yes).map_err(|back| {
+    let trail = Trail::new(chain, (!context.is_empty()).then_some(context));
+    let header =
+        Header { sent, deadline, request, trail, one_way, is_routed: true, waited: Waited::default() };
+    host.deliver(&target.key, Message::new(header, msg), poll, Activate::Yes).map_err(|back| {
         let (why, message) = *back;
         let kind = match why {
             NotDelivered::Elsewhere => ErrorKind::Fenced,

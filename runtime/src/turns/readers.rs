@@ -125,8 +125,9 @@ fn take_readers<G: Grain>(
     waker: &Waker,
 ) -> Vec<Message<G::Service>> {
     let shared = |m: &Message<G::Service>| G::Service::info(&m.msg).shared;
-    let reentrant =
-        |m: &Message<G::Service>| shared(m) && is_reentrant(&m.header.chain, act.host.ty.as_str(), &act.key);
+    let reentrant = |m: &Message<G::Service>| {
+        shared(m) && is_reentrant(m.header.trail.chain(), act.host.ty.as_str(), &act.key)
+    };
     let all = all && !act.flags.has(Flag::System);
     act.more_readers(waker, |returned, queue| {
         let mut joining = Vec::new();

@@ -5,7 +5,7 @@
 
 use std::{
     cell::Cell,
-    pin::{Pin, pin},
+    pin::pin,
     sync::Arc,
     task::{Context, Waker},
 };
@@ -20,7 +20,7 @@ use super::{
     turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
 };
 use crate::{
-    Ctx, EndReason, Grain, Hosted,
+    Ctx, Dispatch, EndReason, Grain, Hosted,
     activation::{
         Activation, Batch, Runnable,
         fence::{watching_mailbox, why_lease_ended},
@@ -49,7 +49,7 @@ impl<G: Grain> Runnable for G {
     type Fire = Fire<G>;
 
     /// The first poll may happen here. What is not ready then goes to the spawner.
-    #[inline]
+    #[inline(never)]
     fn start_run(
         act: Arc<Activation<G>>,
         spawner: &dyn Spawner,
@@ -74,6 +74,22 @@ impl<G: Grain> Runnable for G {
                 Box::pin(run(act, g, None)).await;
             }
         })
+    }
+}
+
+/// As [`Runnable::start_run`] for the most common case, a local call of an idle grain.
+#[inline(always)]
+pub(crate) fn start_call<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    g: Box<G>,
+    message: Message<G::Service>,
+    now: BootTime,
+) {
+    if DEPTH.get() < limits::INLINE_DEPTH && !spawner.is_elsewhere() && may_run(&act, &message, now) {
+        poll_here(spawner, || first_turn(act, g, message, now));
+    } else {
+        G::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
     }
 }
 
@@ -103,27 +119,20 @@ fn start_here<G: Grain>(
     first: Option<Message<G::Service>>,
     poll: FirstPoll<'_>,
 ) {
-    let depth = DEPTH.get();
     let now = match poll {
-        FirstPoll::Inline(now) if depth < limits::INLINE_DEPTH => now,
+        FirstPoll::Inline(now) if DEPTH.get() < limits::INLINE_DEPTH => now,
         FirstPoll::Inline(_) | FirstPoll::Spawned => {
             note_woken_task();
             return spawner.spawn("grain-run", later(act, grain, first));
         }
         FirstPoll::With(others) => return others.add(later(act, grain, first)),
     };
-    DEPTH.set(depth + 1);
-    let rest = match (grain, first) {
+    match (grain, first) {
         (Some(g), Some(message)) if may_run(&act, &message, now) => {
-            polled(Box::pin(first_turn(act, g, message, now)))
+            poll_here(spawner, || first_turn(act, g, message, now));
         }
-        (Some(g), first) => polled(Box::pin(run(act, g, first))),
-        (None, first) => polled(Box::pin(first_run(act, first, Some(now)))),
-    };
-    DEPTH.set(depth);
-    if let Some(rest) = rest {
-        note_woken_task();
-        spawner.spawn("grain-run", rest);
+        (Some(g), first) => poll_here(spawner, || run(act, g, first)),
+        (None, first) => poll_here(spawner, || first_run(act, first, Some(now))),
     }
 }
 
@@ -148,11 +157,18 @@ fn later<G: Grain>(
     }
 }
 
-/// Polls a run for the first time. Returns it if it is pending.
-#[inline]
-fn polled(mut run: Pin<Box<impl Future<Output = ()> + Send + 'static>>) -> Option<BoxFuture<'static, ()>> {
+/// Gives a run its first poll on this stack, and spawns it if it is pending.
+#[inline(always)]
+fn poll_here<F: Future<Output = ()> + Send + 'static>(spawner: &dyn Spawner, run: impl FnOnce() -> F) {
+    // Allocated first, so that the future is built in its place and not copied there.
+    let mut run = Box::into_pin(Box::write(Box::new_uninit(), run()));
+    let depth = DEPTH.replace(DEPTH.get() + 1);
     let polled = run.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-    polled.is_pending().then_some(run as _)
+    DEPTH.set(depth);
+    if polled.is_pending() {
+        note_woken_task();
+        spawner.spawn("grain-run", run);
+    }
 }
 
 /// The turn of a message that finds its grain idle. Most end within the first poll, so this future holds one turn only
@@ -176,7 +192,9 @@ fn first_turn<G: Grain>(
             let turns = pin!(readers(ctx.activation(), &g, lead, &mut none));
             watching_mailbox(ctx.activation(), turns, || ()).await
         } else {
-            let turn = pin!(exclusive_turn(&ctx, &mut g, msg, span, info.name));
+            let span = span; // It ends with this turn, not with the run.
+            let method = pin!(G::Service::write(&mut *g, &ctx, msg));
+            let turn = exclusive_turn(&ctx, method, span.as_deref(), info.name);
             watching_mailbox(ctx.activation(), turn, || ()).await
         };
         let act = ctx.activation();
@@ -269,7 +287,8 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                 } else {
                     let span = traced::begin(act, &mut message.header, info.name);
                     ctx.next(message.header);
-                    let turn = pin!(exclusive_turn(&ctx, &mut g, message.msg, span, info.name));
+                    let method = pin!(G::Service::write(&mut *g, &ctx, message.msg));
+                    let turn = exclusive_turn(&ctx, method, span.as_deref(), info.name);
                     let act = ctx.activation();
                     watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
                 };

@@ -1,8 +1,6 @@
 //! Tracing spans of turns. A call whose request context has a sampled `traceparent` runs in its own span, which is the
 //! parent of the turn's calls. Most calls have no context, and pay only for that check.
 
-use std::sync::Arc;
-
 use millet_core::trace::{TRACEPARENT, TRACESTATE, TraceParent};
 use tracing::Span;
 
@@ -19,17 +17,17 @@ pub(crate) fn begin<G: Grain>(
     header: &mut Header,
     method: &'static str,
 ) -> Option<Box<Span>> {
-    if header.context.is_some() { below(act, header, method) } else { None }
+    if header.trail.context().is_some() { below(act, header, method) } else { None }
 }
 
 #[cold]
 fn below<G: Grain>(act: &Activation<G>, header: &mut Header, method: &'static str) -> Option<Box<Span>> {
-    let caller = TraceParent::of(header.context.as_ref()?).filter(TraceParent::is_sampled)?;
+    let caller = TraceParent::of(header.trail.context()?).filter(TraceParent::is_sampled)?;
     if !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return None;
     }
     let state =
-        header.context.as_ref()?.iter().find(|(name, _)| name == TRACESTATE).map(|(_, state)| &**state);
+        header.trail.context()?.iter().find(|(name, _)| name == TRACESTATE).map(|(_, state)| &**state);
     let own = caller.at(act.host.deps.entropy.next_u64().max(1));
     let span = tracing::info_span!(
         target: TARGET,
@@ -44,9 +42,8 @@ fn below<G: Grain>(act: &Activation<G>, header: &mut Header, method: &'static st
         trace_state = state,
     );
     header
-        .context
-        .as_mut()
-        .map(Arc::make_mut)?
+        .trail
+        .context_mut()?
         .iter_mut()
         .filter(|(name, _)| name == TRACEPARENT)
         .for_each(|(_, value)| *value = own.to_string());

@@ -1,6 +1,11 @@
 //! One turn: its entry check, the grain's method, and what a panic or a failed save makes of it.
 
-use std::{pin::pin, sync::Arc};
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::Poll,
+};
 
 use millet_core::{BootTime, ErrorKind};
 use tracing::{Instrument as _, Span};
@@ -69,23 +74,26 @@ pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<End
     }
 }
 
-/// Runs an exclusive turn; true if it panicked.
-pub(super) async fn exclusive_turn<G: Grain>(
+/// Runs the method of an exclusive turn; true if it panicked. Not an `async fn`, whose state would cost as much as a
+/// short method.
+#[inline(always)]
+pub(super) fn exclusive_turn<G: Grain>(
     ctx: &Ctx<G>,
-    g: &mut G,
-    msg: <G::Service as Hosted>::Msg,
-    span: Option<Box<Span>>,
+    mut method: Pin<&mut (impl Future<Output = ()> + Send)>,
+    span: Option<&Span>,
     name: &'static str,
-) -> bool {
-    let turn = Caught(pin!(G::Service::write(g, ctx, msg)));
-    let ended = match span {
-        _ if !turn_outlives_caller() => {
-            Box::pin(tokio::time::timeout(ctx.deadline_left(), turn)).await.unwrap_or(Ok(()))
+) -> impl Future<Output = bool> + Send + Unpin {
+    let mut cut_off = (!turn_outlives_caller()).then(|| Box::pin(tokio::time::sleep(ctx.deadline_left())));
+    poll_fn(move |cx| {
+        let entered = span.map(Span::enter);
+        let polled = Pin::new(&mut Caught(method.as_mut())).poll(cx);
+        drop(entered);
+        match (polled, &mut cut_off) {
+            (Poll::Ready(ended), _) => Poll::Ready(has_panicked(ctx, ended, name)),
+            (Poll::Pending, Some(cut_off)) => cut_off.as_mut().poll(cx).map(|()| false),
+            (Poll::Pending, None) => Poll::Pending,
         }
-        None => turn.await,
-        Some(span) => Box::pin(turn.instrument(*span)).await,
-    };
-    has_panicked(ctx, ended, name)
+    })
 }
 
 /// Whether a message that finds its grain idle may start at once. `now` was read just before.

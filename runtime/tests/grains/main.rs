@@ -1,6 +1,7 @@
 //! A runtime alone, with grains as users write them and a directory that tests have in their hands. One program:
 //! each would have all of it in it, and building takes longer than running.
 
+mod bursts;
 mod chaos;
 mod common;
 mod elsewhere;
