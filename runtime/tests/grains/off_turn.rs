@@ -10,11 +10,11 @@ use std::{
 
 use millet_core::ErrorKind;
 use millet_directory::Residents;
-use millet_runtime::{Create, Ctx, Grain, GrainOptions};
+use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions};
 use millet_testkit::until_async;
 use tokio::sync::Notify;
 
-use crate::common::{Bench, Kind, LONG, Probe, ProbeRef, Service, States, boxed, kind};
+use crate::common::{Bench, Kind, LONG, Probe, ProbeRef, Service, States, boxed, grain, kind};
 
 struct A;
 impl Kind for A {
@@ -110,8 +110,8 @@ async fn work_under_way_keeps_the_activation() {
         .expect("runs");
     // Another grain comes and goes in the meantime.
     bench.get::<Short>(2).get().await.expect("runs");
-    until_async("the other is collected", async || bench.hooks.ends.lock().len() == 1, LONG).await;
-    assert_eq!(bench.runtime.activations(), 1);
+    until_async("the other is collected", async || bench.runtime.activations() < 2, LONG).await;
+    assert_eq!(*bench.hooks.ends.lock(), [(grain::<Short>(2), EndReason::Idle)]);
     go.notify_one();
     until_async("collected in the end", async || bench.runtime.activations() == 0, LONG).await;
     assert_eq!(bench.get::<Short>(1).get().await, Ok(9));
