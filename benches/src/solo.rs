@@ -8,7 +8,7 @@ use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Grant, Outcome, SessionId, SessionLease,
     ShardId,
 };
-use millet_directory::{Claim, Owners};
+use millet_directory::{Claim, Owners, owners::ShardClaim};
 use millet_runtime::{Grain, Runtime, RuntimeBuilder, RuntimeDeps};
 use millet_testkit::{SeededEntropy, TestClock, TokioSpawner};
 
@@ -31,6 +31,10 @@ impl Owners for Everything {
 
     fn claim_now(&self, _grain: &GrainId) -> Option<Claim> {
         Some(self.claim())
+    }
+
+    fn claim_if_here(&self, grain: &GrainId, _: BootTime) -> ShardClaim {
+        self.claim_now(grain).map_or(ShardClaim::NotHere, ShardClaim::Here)
     }
 
     fn give_up(&self, _grain: &GrainId, _claim: &Claim) {}

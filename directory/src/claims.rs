@@ -25,7 +25,7 @@ use crate::{
     leases::AcquireId,
     locate::{Target, no_session},
     node_call::NodeCall,
-    owners::{Claim, HandedTo, Owner, Owners},
+    owners::{Claim, HandedTo, Owner, Owners, ShardClaim},
     placement::{BACKOFF_MAX, Filter, Host, Placement},
     shards::{ShardKey, Stage},
     view::Liveness,
@@ -121,6 +121,22 @@ impl Owners for Directory {
     fn prefers_here_at(&self, grain: &GrainId, now: BootTime) -> bool {
         let Some(mine) = self.session_at(now) else { return false };
         matches!(self.locate_in(&self.glance(), mine, grain, &[]), Target::Here { .. })
+    }
+
+    fn claim_if_here(&self, grain: &GrainId, now: BootTime) -> ShardClaim {
+        // The session first: the view is then as new as what renewed it (R17).
+        let session = self.glance_at_session();
+        let Some(session) = session.as_ref().filter(|s| s.valid_at(now)) else { return ShardClaim::NotHere };
+        let view = self.glance();
+        let row = view.type_row(&grain.ty).filter(|row| row.keys == grain.key.kind());
+        let Some(Ownership::Sharded { shards }) = row.map(|row| row.ownership) else {
+            return ShardClaim::Undecided;
+        };
+        let shard = hash::shard_of(hash::grain_hash(grain), shards.max(1));
+        let Target::Here { grant: Some(grant) } = self.locate_shard(&view, session.id(), grain, shard) else {
+            return ShardClaim::NotHere;
+        };
+        ShardClaim::Here(Claim { session: session.clone(), grant, shard: Some(shard), previous: None })
     }
 
     fn decline<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, ErrorKind> {

@@ -214,6 +214,11 @@ impl Directory {
         self.session.load_full()
     }
 
+    /// As `session`, for a short look: it leaves alone the reference count, which all threads share.
+    pub(crate) fn glance_at_session(&self) -> impl Deref<Target = Option<Arc<SessionLease>>> {
+        self.session.load()
+    }
+
     /// The id of the current session, unless it is dead; whether it is valid depends on the time.
     pub fn living_session(&self) -> Option<SessionId> {
         self.session.load().as_ref().filter(|s| !s.is_dead()).map(|s| s.id())

@@ -110,7 +110,8 @@ impl Directory {
         Ok(row)
     }
 
-    fn locate_shard<'v>(
+    #[inline]
+    pub(crate) fn locate_shard<'v>(
         &self,
         view: &'v View,
         mine: SessionId,

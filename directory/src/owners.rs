@@ -24,6 +24,17 @@ pub struct Claim {
     pub previous: Option<Grant>,
 }
 
+/// The answer of [`Owners::claim_if_here`].
+#[derive(Clone, Debug)]
+pub enum ShardClaim {
+    /// The grain's shard is open on this node.
+    Here(Claim),
+    /// The call must go through [`Owners::call`].
+    NotHere,
+    /// Ask [`Owners::prefers_here`], and claim afterwards.
+    Undecided,
+}
+
 /// Who holds a grain, for people who ask.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Owner {
@@ -102,6 +113,12 @@ pub trait Owners: Send + Sync + 'static {
     /// As `prefers_here`, for a caller that has just read the clock.
     fn prefers_here_at(&self, grain: &GrainId, _now: BootTime) -> bool {
         self.prefers_here(grain)
+    }
+
+    /// `prefers_here_at` and `claim_at` in one step, for a sharded grain. The runtime holds a lock meanwhile, so this must
+    /// neither call [`Residents`] nor wait for code that does.
+    fn claim_if_here(&self, _grain: &GrainId, _now: BootTime) -> ShardClaim {
+        ShardClaim::Undecided
     }
 
     /// Instead of `claim`, for a leased grain that this node has no room for: gives its lease back if the node holds it

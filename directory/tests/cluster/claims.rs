@@ -11,12 +11,12 @@ use millet_core::{
     Clock as _, Epoch, ErrorKind, Grant, NodeId, SessionLease, ShardId,
     store::{StateStore as _, StoreError, Token},
 };
-use millet_directory::{HandedTo, KeeperEvent, Meta as _, Owners as _};
+use millet_directory::{Claim, HandedTo, KeeperEvent, Meta as _, Owners as _, owners::ShardClaim};
 use millet_testkit::until_async;
 
 use crate::{
     SOON,
-    world::{TTL, World, gm, hashed, pass, player},
+    world::{TTL, World, gm, hashed, pass, player, rank},
 };
 
 /// Node 1 hears that its session is ready, and the view names its shards already: they are opening.
@@ -44,6 +44,35 @@ async fn r2_no_grain_of_a_shard_is_claimed_before_the_store_has_opened_it() {
     let mut claim = pin!(node.directory.claim(&grain));
     assert!(futures::poll!(&mut claim).is_pending());
     claim.await.expect("opened by now");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_in_one_step_is_the_claim_of_two_steps() {
+    let world = World::new(2).await;
+    let here = world.node(1).directory.clone();
+    let parts = |claim: Claim| (claim.session.id(), claim.grant, claim.shard);
+    let claimed_of_64 = |now| {
+        let claims = (0..64).map(rank).filter_map(|grain| {
+            let one = match here.claim_if_here(&grain, now) {
+                ShardClaim::Here(claim) => Some(parts(claim)),
+                ShardClaim::NotHere => None,
+                ShardClaim::Undecided => panic!("{grain} is sharded"),
+            };
+            assert_eq!(
+                one,
+                here.claim_at(&grain, now).filter(|_| here.prefers_here_at(&grain, now)).map(parts)
+            );
+            one
+        });
+        claims.count()
+    };
+    let is_shared = async || (1..64).contains(&claimed_of_64(world.clock.boottime()));
+    until_async("node 1 has some shards", is_shared, Duration::from_secs(30)).await;
+    let now = world.clock.boottime();
+    assert!(matches!(here.claim_if_here(&player(1), now), ShardClaim::Undecided));
+    assert_eq!(claimed_of_64(now.after(TTL)), 0, "frozen by then");
+    reopen_shards(&world);
+    assert_eq!(claimed_of_64(now), 0, "not open yet");
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,9 +7,13 @@ use std::sync::{
 
 use millet_core::Key;
 use parking_lot::{Mutex, MutexGuard};
+use prefetch_index::prefetch_index;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Activation, Runnable, table};
+use super::{
+    Activation, Runnable,
+    table::{self, Address},
+};
 
 /// The number of parts, each with its own lock. A sweep visits a few at a time.
 pub(crate) const PARTS: usize = 256;
@@ -42,6 +46,7 @@ impl<G: Runnable> Part<G> {
 /// A key whose part is locked.
 pub(crate) struct Locked<'a, G: Runnable> {
     table: MutexGuard<'a, Table<G>>,
+    address: &'a Address,
     hash: u32,
     key: &'a Key,
     /// Another thread had the lock.
@@ -59,6 +64,7 @@ impl<G: Runnable> Locked<'_, G> {
     fn insert(&mut self, act: Activation<G>) -> Arc<Activation<G>> {
         let act = Arc::new(act);
         self.table.insert(self.hash, act.clone());
+        self.address.follow(&self.table);
         act
     }
 
@@ -71,7 +77,9 @@ impl<G: Runnable> Locked<'_, G> {
 pub(crate) struct Catalog<G: Runnable> {
     seed: u64,
     closed: AtomicBool,
-    parts: Box<[Part<G>]>,
+    parts: Box<[Part<G>; PARTS]>,
+    /// Of each part's table. They seldom change, so every core keeps them in its cache.
+    addresses: Box<[Address; PARTS]>,
 }
 
 impl<G: Runnable> Catalog<G> {
@@ -80,27 +88,38 @@ impl<G: Runnable> Catalog<G> {
         Self {
             seed,
             closed: AtomicBool::new(false),
-            parts: (0..PARTS).map(|_| Part(Mutex::default())).collect(),
+            parts: Box::new(std::array::from_fn(|_| Part(Mutex::default()))),
+            addresses: Box::new(std::array::from_fn(|_| Address::default())),
         }
     }
 
-    #[inline]
-    fn hash(&self, key: &Key) -> u64 {
-        match key {
+    /// The part of a key, and its hash for that part's table.
+    #[inline(always)]
+    fn locate(&self, key: &Key) -> (usize, u32) {
+        let hash = match key {
             Key::Int(n) => folded(n ^ self.seed),
             Key::Text(text) => text_hash(text, self.seed),
-        }
+        };
+        #[expect(clippy::cast_possible_truncation, reason = "the low half")]
+        ((hash >> 40) as usize % PARTS, hash as u32)
     }
 
-    /// Locks the part of a key. The high half of the hash picks the part, and the low half serves its table.
+    /// Starts to fetch what a look-up of the key would wait for: the lock from another core, and the bucket from memory.
+    #[inline]
+    pub(crate) fn prefetch(&self, key: &Key) {
+        let (part, hash) = self.locate(key);
+        prefetch_index(self.parts.as_slice(), part);
+        self.addresses[part].prefetch(hash);
+    }
+
+    /// Locks the part of a key.
     #[inline(always)]
     pub(crate) fn lock<'a>(&'a self, key: &'a Key) -> Locked<'a, G> {
-        let hash = self.hash(key);
-        let part = &self.parts[(hash >> 40) as usize % PARTS];
+        let (at, hash) = self.locate(key);
+        let part = &self.parts[at];
         let (table, has_waited) =
             part.0.try_lock().map_or_else(|| (part.lock(), true), |table| (table, false));
-        #[expect(clippy::cast_possible_truncation, reason = "the low half")]
-        Locked { table, hash: hash as u32, key, has_waited }
+        Locked { table, address: &self.addresses[at], hash, key, has_waited }
     }
 
     #[inline(always)]
@@ -124,6 +143,16 @@ impl<G: Runnable> Catalog<G> {
         if let Some(found) = entry.get() {
             return Some(found.clone());
         }
+        self.add(&mut entry, make)
+    }
+
+    /// Adds the activation of a key that has none. `None` after `clear`.
+    #[inline]
+    pub(crate) fn add(
+        &self,
+        entry: &mut Locked<'_, G>,
+        make: impl FnOnce() -> Activation<G>,
+    ) -> Option<Arc<Activation<G>>> {
         (!self.closed.load(Ordering::Acquire)).then(|| entry.insert(make()))
     }
 
@@ -163,7 +192,7 @@ impl<G: Runnable> Catalog<G> {
     /// would run beside turns that have not ended.
     pub(crate) fn clear(&self) {
         self.closed.store(true, Ordering::Release);
-        for part in &self.parts {
+        for part in self.parts.iter() {
             let all = std::mem::take(&mut *part.lock());
             drop(all);
         }

@@ -33,6 +33,7 @@ pub(crate) struct Host<G: Runnable> {
     pub(crate) catalog: Catalog<G>,
     pub(crate) meter: Meter,
     numbers: AtomicU32,
+    has_empty_activate: AtomicBool,
     pub(crate) slots: Mutex<Vec<(String, Arc<Slot>)>>,
     pub(crate) troubles: Mutex<Troubles>,
     pub(crate) troubled: AtomicUsize,
@@ -59,6 +60,7 @@ impl<G: Runnable> Host<G> {
             catalog,
             meter: Meter::new(<G::Service as Service>::METHODS),
             numbers: AtomicU32::new(0),
+            has_empty_activate: AtomicBool::new(false),
             slots: Mutex::default(),
             troubles: Mutex::default(),
             troubled: AtomicUsize::new(0),
@@ -84,6 +86,18 @@ impl<G: Runnable> Host<G> {
     pub(crate) fn next_number(&self) -> Option<u32> {
         let n = self.numbers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_add(1)).ok()?;
         n.checked_add(1)
+    }
+
+    /// Whether the type is known to keep the default of [`crate::Grain::activate`], which says so when it runs.
+    pub(crate) fn has_empty_activate(&self) -> bool {
+        self.has_empty_activate.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_empty_activate(&self) {
+        // A store would take the cache line from every other core.
+        if !self.has_empty_activate() {
+            self.has_empty_activate.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Activates a grain without a message, unless it is active.

@@ -164,6 +164,16 @@ impl<G: Runnable> Activation<G> {
         next
     }
 
+    /// An activation that has its lease from the start. Its run holds the first message.
+    #[inline]
+    pub(crate) fn claimed(key: Key, host: Arc<Host<G>>, lease: Lease) -> Self {
+        let mut next = Self { lease: lease.into(), ..Self::new(key, host) };
+        next.inner.get_mut().go(Event::Called);
+        next.inner.get_mut().go(Event::Claimed);
+        next.note_taken(1);
+        next
+    }
+
     /// The next activation of the same grain, with what waited for the last one.
     pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
         let next = Self::called(of.key.clone(), of.host.clone());

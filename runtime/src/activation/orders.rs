@@ -107,13 +107,18 @@ impl Orders {
         Ok(Accepted { number, heard })
     }
 
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.load(Ordering::Acquire) == 0
+    }
+
     /// Every activation calls this, so it takes no lock while there are no orders.
     pub(crate) fn take(&self, key: &Key) -> Option<Order> {
         self.take_if(key, |_| true)
     }
 
     pub(crate) fn take_if(&self, key: &Key, is_meant: impl FnOnce(&Order) -> bool) -> Option<Order> {
-        if self.waiting.load(Ordering::Acquire) == 0 {
+        if self.is_empty() {
             return None;
         }
         let mut orders = self.by_key.lock();

@@ -4,6 +4,12 @@
 //! and reads every activation's key when it grows. Here a search and the insert after it mostly share one line, and
 //! growing follows no pointer. The tests compare it with a plain set.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use prefetch_index::prefetch_index;
+
+/// The size and the alignment of a bucket of pointers.
+const LINE: usize = 64;
 const SLOTS: usize = 5;
 /// The table doubles when it has so many values for each bucket.
 const LOAD: usize = 4;
@@ -153,6 +159,37 @@ impl<T> Table<T> {
     }
 }
 
+/// Where the buckets of a table lie, for threads that do not hold its lock. It may be out of date, because it only serves
+/// a prefetch. The address's low bits hold the logarithm of the number of buckets.
+#[derive(Default)]
+pub(super) struct Address(AtomicUsize);
+
+impl Address {
+    #[inline]
+    pub(super) fn follow<T>(&self, table: &Table<T>) {
+        let now = table.buckets.as_ptr().addr() | table.buckets.len().max(1).ilog2() as usize;
+        // A store would take the cache line from every other core.
+        if self.0.load(Ordering::Relaxed) != now {
+            self.0.store(now, Ordering::Relaxed);
+        }
+    }
+
+    /// The address of the first bucket that a search for this hash reads.
+    #[inline]
+    fn of(&self, hash: u32) -> usize {
+        let packed = self.0.load(Ordering::Relaxed);
+        let (first, count) = (packed - packed % LINE, 1 << (packed % LINE));
+        first + (hash as usize & (count - 1)) * LINE
+    }
+
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u32) {
+        // The index of a prefetch may lie outside of its slice.
+        let base: &[u8] = &[];
+        prefetch_index(base, self.of(hash).wrapping_sub(base.as_ptr().addr()));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::{collections::BTreeSet, sync::Arc};
@@ -161,32 +198,43 @@ mod tests {
 
     #[test]
     fn a_bucket_of_pointers_is_one_cache_line() {
-        assert_eq!(size_of::<Bucket<Arc<u8>>>(), 64);
+        assert_eq!(size_of::<Bucket<Arc<u8>>>(), LINE);
+    }
+
+    #[test]
+    fn an_address_names_the_first_bucket_of_a_search_while_the_table_grows() {
+        let (mut table, address) = (Table::default(), Address::default());
+        for hash in (0..100).map(|n| n * 7919) {
+            table.insert(hash, Arc::new(0));
+            address.follow(&table);
+            let first = table.probe(hash).next().map(|at| (&raw const table.buckets[at]).addr());
+            assert_eq!(Some(address.of(hash)), first);
+        }
     }
 
     proptest::proptest! {
-           /// R12: a grain that the catalog lost would be activated twice. Few hashes make long chains that wrap around.
-           #[test]
-           fn it_holds_what_a_plain_set_holds_however_hashes_collide(
-               hashes in proptest::collection::vec(proptest::prop_oneof![0..2_u32, 0_u32..], 1..40),
-               keys in proptest::collection::vec(0..120_usize, 0..300),
-           ) {
-               let hash = |key: usize| hashes[key % hashes.len()];
-               let (mut table, mut plain) = (Table::default(), BTreeSet::new());
-               for key in keys {
-                   let removed = table.remove(hash(key), |k| *k == key);
-                   assert_eq!(removed, plain.take(&key));
-                   if removed.is_none() {
-                       table.insert(hash(key), key);
-                       plain.insert(key);
-                   }
-                   assert_eq!(table.find(hash(key), |k| *k == key), plain.get(&key));
-                   assert_eq!(table.len(), plain.len());
-    assert!(table.buckets.iter().all(|b| b.passed == 0 || b.values.iter().all(Option::is_some)));
-               }
-               assert_eq!(table.iter().copied().collect::<BTreeSet<_>>(), plain);
-               assert!(plain.into_iter().all(|key| table.remove(hash(key), |k| *k == key).is_some()));
-               assert!(table.buckets.iter().all(|bucket| bucket.passed == 0));
-           }
-       }
+        /// R12: a grain that the catalog lost would be activated twice. Few hashes make long chains that wrap around.
+        #[test]
+        fn it_holds_what_a_plain_set_holds_however_hashes_collide(
+            hashes in proptest::collection::vec(proptest::prop_oneof![0..2_u32, 0_u32..], 1..40),
+            keys in proptest::collection::vec(0..120_usize, 0..300),
+        ) {
+            let hash = |key: usize| hashes[key % hashes.len()];
+            let (mut table, mut plain) = (Table::default(), BTreeSet::new());
+            for key in keys {
+                let removed = table.remove(hash(key), |k| *k == key);
+                assert_eq!(removed, plain.take(&key));
+                if removed.is_none() {
+                    table.insert(hash(key), key);
+                    plain.insert(key);
+                }
+                assert_eq!(table.find(hash(key), |k| *k == key), plain.get(&key));
+                assert_eq!(table.len(), plain.len());
+                assert!(table.buckets.iter().all(|b| b.passed == 0 || b.values.iter().all(Option::is_some)));
+            }
+            assert_eq!(table.iter().copied().collect::<BTreeSet<_>>(), plain);
+            assert!(plain.into_iter().all(|key| table.remove(hash(key), |k| *k == key).is_some()));
+            assert!(table.buckets.iter().all(|bucket| bucket.passed == 0));
+        }
+    }
 }

@@ -37,6 +37,8 @@ pub(crate) trait Deliver<S: Hosted>: Send + Sync {
         poll: FirstPoll<'_>,
         activate: Activate,
     ) -> Result<(), Undelivered<S>>;
+    /// Announces a delivery, so that its cache misses overlap with the making of the message.
+    fn prefetch(&self, key: &Key);
     /// As `deliver`, for a local call whose caller has just read the clock.
     fn ask(&self, key: &Key, message: Message<S>, now: BootTime) -> Result<(), Undelivered<S>>;
     /// As `deliver`, for a local tell.

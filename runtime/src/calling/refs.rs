@@ -110,6 +110,9 @@ impl<S: Hosted> GrainRef<S> {
         args: M::Args,
     ) -> Result<M::Res, CallError<M::Error>> {
         let to = self.target()?;
+        if let Some(host) = &self.binding.host {
+            host.prefetch(to.key);
+        }
         let now = self.binding.deps.clock.boottime();
         let called = {
             let header = self.header::<M>(to, now, false)?;

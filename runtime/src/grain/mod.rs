@@ -58,7 +58,8 @@ pub trait Grain: Sized + Send + Sync + 'static {
 
     /// Runs once after the state is loaded, before the first turn. An error goes to every waiting
     /// caller as `ActivateFailed`, and the next try waits (1 s, doubling up to 30 s).
-    fn activate(&mut self, _ctx: &Ctx<Self>) -> impl Future<Output = Result<(), String>> + Send {
+    fn activate(&mut self, ctx: &Ctx<Self>) -> impl Future<Output = Result<(), String>> + Send {
+        ctx.activation().host.note_empty_activate();
         async { Ok(()) }
     }
 

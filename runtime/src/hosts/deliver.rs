@@ -21,7 +21,7 @@ use crate::{
 impl<G: Grain> Host<G> {
     /// `found` is what the catalog had for `key` just before.
     #[inline(never)]
-    fn deliver_here(
+    pub(super) fn deliver_here(
         &self,
         mut found: Option<Arc<Activation<G>>>,
         key: &Key,
@@ -101,22 +101,24 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         self.deliver_here(self.catalog.find(key), key, message, poll, activate)
     }
 
+    fn prefetch(&self, key: &Key) {
+        self.catalog.prefetch(key);
+    }
+
     fn ask(
         &self,
         key: &Key,
         message: Message<G::Service>,
         now: BootTime,
     ) -> Result<(), Undelivered<G::Service>> {
-        let found = self.catalog.find(key);
-        match (found.as_ref().and_then(|act| act.take_idle(Event::Woken)), found) {
-            (Some(grain), Some(act)) => {
-                start_call(act, &*self.deps.spawner, grain, message, now);
-                Ok(())
-            }
-            (_, found) => {
-                self.deliver_here(found, key, message, FirstPoll::Inline(now), Activate::IfPreferred)
-            }
-        }
+        let entry = self.catalog.lock(key);
+        let Some(act) = entry.get().cloned() else { return self.first_call(entry, key, message, now) };
+        drop(entry);
+        let Some(grain) = act.take_idle(Event::Woken) else {
+            return self.deliver_here(Some(act), key, message, FirstPoll::Inline(now), Activate::IfPreferred);
+        };
+        start_call(act, &*self.deps.spawner, grain, message, now);
+        Ok(())
     }
 
     fn tell(&self, key: &Key, message: Message<G::Service>) -> Result<(), Undelivered<G::Service>> {

@@ -1,11 +1,12 @@
 //! One grain type on this node, as the runtime sees it without knowing the Rust type.
 //!
-//! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` puts messages into
-//! mailboxes, and `sweep` ends idle activations. `pool` picks workers. `inspected` and `ordered` serve operators, and
-//! `placed` serves placement.
+//! This file ends activations whose lease has ended. `dispatch` decodes envelopes, `deliver` and `first_call` hand
+//! messages to activations, and `sweep` ends idle ones. `pool` picks workers. `inspected` and `ordered` serve operators,
+//! and `placed` serves placement.
 
 pub(crate) mod deliver;
 pub(crate) mod dispatch;
+mod first_call;
 pub(crate) mod inspected;
 pub(crate) mod ordered;
 pub(crate) mod placed;

@@ -20,18 +20,34 @@ use crate::{
     unwind::{Caught, caught_now, panic_message},
 };
 
-/// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check. `now` was
-/// read just before, and serves the claim.
+/// A grain whose states are not loaded yet.
+pub(crate) struct Created<G> {
+    pub(crate) grain: Box<G>,
+    pub(crate) slots: Vec<Arc<Slot>>,
+}
+
+/// How far an activation is when its run starts.
+pub(crate) enum Progress<G> {
+    /// Nothing is done. A clock read made just before, if there is one, serves the claim.
+    Unclaimed(Option<BootTime>),
+    /// It has its lease, and [`create_checked`] has returned this.
+    Created(Result<Created<G>, String>),
+}
+
+/// Claims, creates, loads and activates. Returns the grain, and the time for the first entry check.
 pub(crate) async fn activate<G: Grain>(
     act: &Arc<Activation<G>>,
-    now: BootTime,
+    progress: Progress<G>,
 ) -> Result<(Box<G>, BootTime), ErrorKind> {
-    let host = &act.host;
-    let made = claim_and_create(act, now).await;
-    let (mut g, visited, previous) = made.inspect_err(|why| host.orders.refuse(&act.key, why))?;
+    let refuse_order = |why: &ErrorKind| act.host.orders.refuse(&act.key, why);
+    let (previous, created) = match progress {
+        Progress::Unclaimed(now) => (claim(act, now).await.inspect_err(refuse_order)?, create_checked(act)),
+        Progress::Created(created) => (None, created),
+    };
+    let Created { grain: mut g, slots } = created.map_err(failed).inspect_err(refuse_order)?;
     edit::carry_out(act, &mut *g).await?;
-    if !visited.is_empty() {
-        Box::pin(loading::load(act, &mut *g, &visited)).await?;
+    if !slots.is_empty() {
+        Box::pin(loading::load(act, &mut *g, &slots)).await?;
     }
     let timers = if G::MIGRATES { Box::pin(arrive(act, &mut g, previous)).await? } else { None };
     let began = run_activate(act, &mut g).await?;
@@ -42,6 +58,13 @@ pub(crate) async fn activate<G: Grain>(
     if act.lease_status_at(began) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
     }
+    Ok((g, finish(act, began)))
+}
+
+/// The last step of an activation. Returns the time for the first entry check.
+#[inline]
+pub(crate) fn finish<G: Grain>(act: &Activation<G>, began: BootTime) -> BootTime {
+    let host = &act.host;
     // Or it would look idle since the runtime's start.
     act.touch(began);
     act.note_done();
@@ -50,7 +73,7 @@ pub(crate) async fn activate<G: Grain>(
     // Not earlier: a caller that timed out during activation was told that nothing ran.
     let now = host.deps.clock.boottime();
     act.touch(now);
-    Ok((g, now))
+    now
 }
 
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
@@ -82,12 +105,10 @@ async fn find_place<G: Grain>(host: &Host<G>, room: &Arc<Room>, id: &GrainId) ->
     Err(if host.options.has_leases() { host.deps.owners.decline(id).await } else { full })
 }
 
-/// Claims the lease and creates the grain. Loads no state. Also returns the grant that a move has replaced.
-async fn claim_and_create<G: Grain>(
-    act: &Activation<G>,
-    now: BootTime,
-) -> Result<(Box<G>, Vec<Arc<Slot>>, Option<Grant>), ErrorKind> {
+/// Claims the lease. Returns the grant that a move has replaced.
+async fn claim<G: Grain>(act: &Activation<G>, now: Option<BootTime>) -> Result<Option<Grant>, ErrorKind> {
     let host = &act.host;
+    let now = now.unwrap_or_else(|| host.deps.clock.boottime());
     let id = act.id();
     let place = match host.room() {
         Some(room) => Some(Box::pin(find_place(host, room, &id)).await?),
@@ -113,14 +134,20 @@ async fn claim_and_create<G: Grain>(
     place.into_iter().for_each(Place::keep);
     act.lease.get_or_init(|| Lease::new(session, grant, shard, number));
     act.go(Event::Claimed);
+    Ok(previous)
+}
 
-    let (mut g, declared) = create(&act.key, &**host).map_err(failed)?;
-    let visited = saving::slots(&mut *g);
-    check_slots(&declared, &visited).map_err(failed)?;
-    Ok((g, visited, previous))
+/// Creates the grain of an activation that has its lease.
+#[inline]
+pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>, String> {
+    let (mut grain, declared) = create(&act.key, &act.host)?;
+    let slots = saving::slots(&mut *grain);
+    check_slots(&declared, &slots)?;
+    Ok(Created { grain, slots })
 }
 
 /// Creates a grain with its declared states, none of them loaded.
+#[inline]
 pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec<Arc<Slot>>), String> {
     let made = caught_now(|| {
         let mut c = Create::new(key, host);
@@ -134,6 +161,7 @@ pub(crate) fn create<G: Grain>(key: &Key, host: &Host<G>) -> Result<(Box<G>, Vec
 }
 
 /// Every declared state must be visited, or it would be neither loaded nor saved.
+#[inline]
 fn check_slots(declared: &[Arc<Slot>], visited: &[Arc<Slot>]) -> Result<(), String> {
     match declared.iter().find(|d| !visited.iter().any(|v| Arc::ptr_eq(d, v))) {
         None => Ok(()),

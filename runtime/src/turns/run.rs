@@ -29,7 +29,10 @@ use crate::{
     },
     calling::message::{FirstPoll, Header, Message},
     grain::ctx::{Fire, Work},
-    lifecycle::{end, start},
+    lifecycle::{
+        end,
+        start::{self, Created, Progress},
+    },
     tasks::{note_woken_task, yield_once},
     time::slab::SlabKey,
 };
@@ -86,11 +89,32 @@ pub(crate) fn start_call<G: Grain>(
     message: Message<G::Service>,
     now: BootTime,
 ) {
-    if DEPTH.get() < limits::INLINE_DEPTH && !spawner.is_elsewhere() && may_run(&act, &message, now) {
-        poll_here(spawner, || first_turn(act, g, message, now));
+    if may_poll_here(spawner) && may_run(&act, &message, now) {
+        poll_here(
+            spawner,
+            #[inline(always)]
+            || first_turn(act, g, message, now),
+        );
     } else {
         G::start_run(act, spawner, Some(g), Some(message), FirstPoll::Inline(now));
     }
+}
+
+/// Whether a run may have its first poll on this stack, as it is.
+#[inline(always)]
+pub(crate) fn may_poll_here(spawner: &dyn Spawner) -> bool {
+    DEPTH.get() < limits::INLINE_DEPTH && !spawner.is_elsewhere()
+}
+
+/// Starts the run of an activation that has come as far as `create`. The caller has asked [`may_poll_here`].
+#[inline(never)]
+pub(crate) fn start_created<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    created: Result<Created<G>, String>,
+    message: Message<G::Service>,
+) {
+    poll_here(spawner, || first_run(act, Some(message), Progress::Created(created)));
 }
 
 /// Starts a run from a foreign thread. Enters the node's tokio runtime, so that the turn's timers do not end with the
@@ -132,7 +156,7 @@ fn start_here<G: Grain>(
             poll_here(spawner, || first_turn(act, g, message, now));
         }
         (Some(g), first) => poll_here(spawner, || run(act, g, first)),
-        (None, first) => poll_here(spawner, || first_run(act, first, Some(now))),
+        (None, first) => poll_here(spawner, || first_run(act, first, Progress::Unclaimed(Some(now)))),
     }
 }
 
@@ -153,7 +177,7 @@ fn later<G: Grain>(
             Box::pin(run(act, g, Some(message))).await;
         }),
         (Some(g), first) => Box::pin(run(act, g, first)),
-        (None, first) => Box::pin(first_run(act, first, None)),
+        (None, first) => Box::pin(first_run(act, first, Progress::Unclaimed(None))),
     }
 }
 
@@ -217,15 +241,15 @@ fn run<G: Grain>(
     turns(ctx, g, Batch::<G>::from_iter(first), None)
 }
 
-/// Activates the grain, and runs until both lanes are empty. `now` is a clock read made just before, if there is one.
+/// Activates the grain, and runs until both lanes are empty.
 async fn first_run<G: Grain>(
     act: Arc<Activation<G>>,
     mut first: Option<Message<G::Service>>,
-    now: Option<BootTime>,
+    progress: Progress<G>,
 ) {
-    let now = now.unwrap_or_else(|| act.host.deps.clock.boottime());
     let mut return_to_mailbox = || act.return_to_mailbox(&mut first.take().into_iter().collect());
-    let activated = watching_mailbox(&act, pin!(start::activate(&act, now)), &mut return_to_mailbox).await;
+    let activated =
+        watching_mailbox(&act, pin!(start::activate(&act, progress)), &mut return_to_mailbox).await;
     if activated.is_err() {
         return_to_mailbox();
     }

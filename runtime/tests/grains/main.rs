@@ -5,6 +5,7 @@ mod bursts;
 mod chaos;
 mod common;
 mod elsewhere;
+mod first_calls;
 mod frames;
 mod freeze;
 mod inspect;

@@ -23,7 +23,7 @@ use tokio::{sync::Notify, task::JoinHandle};
 
 pub use owners::{FakeOwners, TTL};
 pub use probe::{
-    Add, Do, Get, Heard, Hooks, Kind, Look, Probe, ProbeRef, Relay, Service, States, boxed, kind,
+    Add, Do, Get, Heard, Hooks, Kind, Look, Msg, Probe, ProbeRef, Relay, Service, States, boxed, kind,
 };
 pub use store::FlakyStore;
 
@@ -55,6 +55,20 @@ impl Clock for LiveClock {
     }
     fn wall_ms(&self) -> u64 {
         1_793_500_000_000
+    }
+}
+
+/// Code that a test has run once, in the middle of a synchronous step.
+#[derive(Default)]
+pub struct Interlude(parking_lot::Mutex<Option<Box<dyn FnOnce() + Send>>>);
+
+impl Interlude {
+    pub fn set(&self, code: impl FnOnce() + Send + 'static) {
+        *self.0.lock() = Some(Box::new(code));
+    }
+    pub fn run(&self) {
+        let code = self.0.lock().take();
+        code.into_iter().for_each(|code| code());
     }
 }
 

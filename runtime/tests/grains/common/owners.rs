@@ -14,12 +14,12 @@ use millet_core::{
     BootTime, BoxFuture, CallError, Clock, Envelope, ErrorKind, GrainId, Grant, NodeId, Outcome, SessionId,
     SessionLease, ShardId, limits,
 };
-use millet_directory::{Claim, HandedTo, Holder, Owners, Residents};
+use millet_directory::{Claim, HandedTo, Holder, Owners, Residents, owners::ShardClaim};
 use millet_runtime::Runtime;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::LiveClock;
+use super::{Interlude, LiveClock};
 
 pub const TTL: Duration = Duration::from_secs(50);
 
@@ -36,6 +36,10 @@ pub struct FakeOwners {
     pub refuse: Mutex<HashMap<GrainId, ErrorKind>>,
     /// Names of types that are sharded here: every grain is in shard 0 under this grant.
     pub sharded: Mutex<HashMap<String, Grant>>,
+    /// Runs when the claim of a sharded grain is granted.
+    pub after_claim: Interlude,
+    /// Sharded grains take the plain path.
+    pub is_undecided: AtomicBool,
     pub prefers_here: AtomicBool,
     here: Mutex<Weak<Runtime>>,
     /// Where calls go that are not for here.
@@ -62,6 +66,8 @@ impl FakeOwners {
             claims: AtomicU64::new(0),
             refuse: Mutex::default(),
             sharded: Mutex::default(),
+            after_claim: Interlude::default(),
+            is_undecided: AtomicBool::new(false),
             prefers_here: AtomicBool::new(true),
             here: Mutex::default(),
             elsewhere: Mutex::default(),
@@ -138,7 +144,17 @@ impl Owners for FakeOwners {
     }
     fn claim_now(&self, grain: &GrainId) -> Option<Claim> {
         let grant = *self.sharded.lock().get(grain.ty.as_str())?;
+        self.after_claim.run();
         Some(Claim { session: self.session(), grant, shard: Some(ShardId(0)), previous: None })
+    }
+    fn claim_if_here(&self, grain: &GrainId, _: BootTime) -> ShardClaim {
+        if self.is_undecided.load(Ordering::SeqCst) {
+            ShardClaim::Undecided
+        } else if self.prefers_here(grain) {
+            self.claim_now(grain).map_or(ShardClaim::Undecided, ShardClaim::Here)
+        } else {
+            ShardClaim::NotHere
+        }
     }
     fn own_session(&self) -> Option<Arc<SessionLease>> {
         Some(self.session())

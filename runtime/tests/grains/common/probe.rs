@@ -42,6 +42,7 @@ pub struct States {
 /// What the tests see of all grains.
 #[derive(Default)]
 pub struct Hooks {
+    pub in_create: super::Interlude,
     /// What `activate` answers.
     pub fail_activate: Mutex<Option<String>>,
     pub activations: AtomicU64,
