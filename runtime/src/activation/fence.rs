@@ -13,7 +13,7 @@ use millet_core::{
     control::{Point, reached},
 };
 
-use super::{Activation, Runnable, flags::Flag};
+use super::{Activation, Runnable, flags::Flag, phase::Event};
 use crate::{
     EndReason,
     calling::{
@@ -35,6 +35,19 @@ impl<G: Runnable> Activation<G> {
         let Some(lease) = self.lease.get() else { return LeaseStatus::Ended };
         LeaseStatus::of(&lease.session, self.flags.has(Flag::Revoked), now, || {
             self.host.deps.owners.own_session()
+        })
+    }
+
+    /// Ends the phase `Loading` if the lease is valid. Returns the time for the first entry check.
+    #[inline]
+    pub(crate) fn activate_if_valid(&self) -> Option<BootTime> {
+        let mut inner = self.inner.lock();
+        // Not before the lock: a caller that has timed out and seen `Loading` was told that nothing ran.
+        let now = self.host.deps.clock.boottime();
+        (self.lease_status_at(now) == LeaseStatus::Valid).then(|| {
+            self.touch(now);
+            inner.go(Event::Activated);
+            now
         })
     }
 

@@ -112,6 +112,8 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         now: BootTime,
     ) -> Result<(), Undelivered<G::Service>> {
         let entry = self.catalog.lock(key);
+        // The wait may have outlasted the deadline or the lease (R12).
+        let now = if entry.has_waited { self.deps.clock.boottime() } else { now };
         let Some(act) = entry.get().cloned() else { return self.first_call(entry, key, message, now) };
         drop(entry);
         let Some(grain) = act.take_idle(Event::Woken) else {

@@ -41,13 +41,15 @@ impl<G: Grain> Host<G> {
             return self.deliver_here(None, key, message, FirstPoll::Inline(now), Activate::IfPreferred);
         };
         let spawner = &*self.deps.spawner;
-        match start::create_checked(&act) {
-            Ok(Created { grain, slots }) if slots.is_empty() && self.needs_only_create() => {
-                let now = start::finish(&act, now);
+        let created = start::create_checked(&act);
+        let is_ready = created.as_ref().is_ok_and(|created| self.is_ready(created));
+        match (created, is_ready.then(|| act.activate_if_valid()).flatten()) {
+            (Ok(Created { grain, .. }), Some(now)) => {
+                self.activated(key);
                 act.note_taken(0);
                 start_call(act, spawner, grain, message, now);
             }
-            created => start_created(act, spawner, created, message),
+            (created, _) => start_created(act, spawner, created, message),
         }
         Ok(())
     }
@@ -71,8 +73,8 @@ impl<G: Grain> Host<G> {
         self.catalog.add(entry, || Activation::claimed(key.clone(), me, lease))
     }
 
-    /// Whether [`start::activate`] has nothing to do for a created grain without states.
-    fn needs_only_create(&self) -> bool {
-        !G::MIGRATES && self.has_empty_activate() && self.orders.is_empty()
+    /// Whether [`start::activate`] has nothing to do for this grain.
+    fn is_ready(&self, created: &Created<G>) -> bool {
+        created.slots.is_empty() && !G::MIGRATES && self.has_empty_activate() && self.orders.is_empty()
     }
 }

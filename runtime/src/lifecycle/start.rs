@@ -39,7 +39,8 @@ pub(crate) async fn activate<G: Grain>(
     act: &Arc<Activation<G>>,
     progress: Progress<G>,
 ) -> Result<(Box<G>, BootTime), ErrorKind> {
-    let refuse_order = |why: &ErrorKind| act.host.orders.refuse(&act.key, why);
+    let host = &act.host;
+    let refuse_order = |why: &ErrorKind| host.orders.refuse(&act.key, why);
     let (previous, created) = match progress {
         Progress::Unclaimed(now) => (claim(act, now).await.inspect_err(refuse_order)?, create_checked(act)),
         Progress::Created(created) => (None, created),
@@ -58,13 +59,6 @@ pub(crate) async fn activate<G: Grain>(
     if act.lease_status_at(began) == LeaseStatus::Ended {
         return Err(ErrorKind::Fenced);
     }
-    Ok((g, finish(act, began)))
-}
-
-/// The last step of an activation. Returns the time for the first entry check.
-#[inline]
-pub(crate) fn finish<G: Grain>(act: &Activation<G>, began: BootTime) -> BootTime {
-    let host = &act.host;
     // Or it would look idle since the runtime's start.
     act.touch(began);
     act.note_done();
@@ -73,7 +67,7 @@ pub(crate) fn finish<G: Grain>(act: &Activation<G>, began: BootTime) -> BootTime
     // Not earlier: a caller that timed out during activation was told that nothing ran.
     let now = host.deps.clock.boottime();
     act.touch(now);
-    now
+    Ok((g, now))
 }
 
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
@@ -141,9 +135,19 @@ async fn claim<G: Grain>(act: &Activation<G>, now: Option<BootTime>) -> Result<O
 #[inline]
 pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>, String> {
     let (mut grain, declared) = create(&act.key, &act.host)?;
-    let slots = saving::slots(&mut *grain);
-    check_slots(&declared, &slots)?;
-    Ok(Created { grain, slots })
+    let checked = caught_now(|| {
+        let slots = saving::slots(&mut *grain);
+        check_slots(&declared, &slots).map(|()| slots)
+    });
+    match checked
+        .unwrap_or_else(|panic| Err(format!("`persist` panicked: {}", panic_message(&*panic.payload))))
+    {
+        Ok(slots) => Ok(Created { grain, slots }),
+        Err(why) => {
+            drop_caught(act, grain);
+            Err(why)
+        }
+    }
 }
 
 /// Creates a grain with its declared states, none of them loaded.

@@ -11,7 +11,7 @@ use millet_directory::Residents;
 use millet_runtime::{Create, Ctx, Dispatch, Grain, GrainOptions, Persist, Persistent};
 use millet_testkit::until_async;
 
-use crate::common::{Bench, Hooks, Kind, LONG, Msg, Service, grain, kind};
+use crate::common::{Bench, Hooks, Kind, LONG, Msg, Service, TTL, grain, kind};
 
 const GRANT: Grant = Grant { generation: 1, index: 50 };
 /// The only key of [`Bare`] that has a state.
@@ -19,6 +19,7 @@ const SAVED: u64 = 9;
 
 /// A counter without `activate`.
 struct Bare {
+    hooks: Arc<Hooks>,
     plain: i64,
     saved: Option<Persistent<i64>>,
 }
@@ -36,10 +37,12 @@ impl Grain for Bare {
         <Self as Kind>::options()
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        c.resource::<Arc<Hooks>>().in_create.run();
-        Self { plain: 0, saved: (*c.key() == Key::Int(SAVED)).then(|| c.state("sum")) }
+        let hooks = Arc::clone(&*c.resource::<Arc<Hooks>>());
+        hooks.in_create.run();
+        Self { hooks, plain: 0, saved: (*c.key() == Key::Int(SAVED)).then(|| c.state("sum")) }
     }
     fn persist(&mut self, p: &mut Persist<'_>) {
+        self.hooks.in_persist.run();
         self.saved.iter_mut().for_each(|saved| p.visit(saved));
     }
 }
@@ -78,6 +81,16 @@ fn in_create(bench: &Arc<Bench>, step: impl FnOnce(&Bench) + Send + 'static) {
 
 async fn close_shard(bench: &Bench) -> bool {
     bench.runtime.close_shard(&grain::<Bare>(0).ty, ShardId(0), GRANT, bench.owners.now().after(LONG)).await
+}
+
+#[tokio::test]
+async fn the_short_path_reads_the_clock_once_less() {
+    let [plain, short] = both_paths().await.map(|bench| {
+        bench.clock.reads.store(0, Ordering::Relaxed);
+        assert_eq!(bench.get::<Bare>(1).add(1).now_or_never(), Some(Ok(1)));
+        bench.clock.reads.load(Ordering::Relaxed)
+    });
+    assert_eq!(short + 1, plain);
 }
 
 #[tokio::test]
@@ -123,10 +136,34 @@ async fn a_create_that_panics_fails_the_call_and_the_next_try_waits() {
 }
 
 #[tokio::test]
+async fn a_persist_that_panics_fails_the_activation() {
+    for bench in both_paths().await {
+        bench.hooks.in_persist.set(|| panic!("no luck"));
+        let why = "`persist` panicked: no luck".into();
+        assert_eq!(kind(bench.get::<Bare>(1).add(1).await), ErrorKind::ActivateFailed { why });
+        assert_eq!(bench.runtime.activations(), 1);
+    }
+}
+
+#[tokio::test]
+async fn r4_a_freeze_during_create_refuses_the_call_and_keeps_tells() {
+    for bench in both_paths().await {
+        in_create(&bench, |bench| {
+            bench.get::<Bare>(1).with_deadline(2 * TTL).tell_add(10).expect("taken");
+            bench.owners.freeze();
+        });
+        let refused = kind(bench.get::<Bare>(1).with_deadline(2 * TTL).add(1).await);
+        assert!(matches!(refused, ErrorKind::Unavailable { .. }), "{refused}");
+        bench.owners.thaw();
+        assert_eq!(bench.get::<Bare>(1).add(0).await, Ok(10));
+    }
+}
+
+#[tokio::test]
 async fn r12_no_turn_starts_if_create_outlasts_the_session_the_shard_or_the_deadline() {
     let faults: [fn(&Bench); 4] = [
         |bench| bench.runtime.session_ended(bench.owners.die()),
-        |bench| bench.owners.freeze(),
+        |bench| _ = bench.owners.die(),
         |bench| assert_eq!(close_shard(bench).now_or_never(), None),
         |bench| bench.clock.skip(2 * LONG),
     ];
@@ -145,10 +182,14 @@ async fn r8_a_shard_that_closes_just_after_a_claim_ends_that_activation() {
     for bench in both_paths().await {
         let same = bench.clone();
         bench.owners.after_claim.set(move || {
-            let (done, searched) = mpsc::channel();
-            tokio::task::spawn_blocking(move || done.send(close_shard(&same).now_or_never()));
+            let (step, steps) = mpsc::channel();
+            tokio::task::spawn_blocking(move || {
+                step.send(()).expect("heard");
+                close_shard(&same).now_or_never();
+            });
+            steps.recv().expect("it has started");
             // Its chance to search the catalog before the activation is there. The short path holds it up instead.
-            let _ = searched.recv_timeout(Duration::from_millis(100));
+            let _ = steps.recv_timeout(Duration::from_millis(100));
         });
         let _ran_or_sent_on = bench.get::<Bare>(1).add(1).await;
         until_async("both have ended", async || bench.runtime.activations() == 0, LONG).await;

@@ -34,11 +34,16 @@ pub const LONG: Duration = Duration::from_secs(10);
 pub struct LiveClock {
     start: Instant,
     skipped_ns: AtomicU64,
+    pub reads: AtomicU64,
 }
 
 impl LiveClock {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { start: Instant::now(), skipped_ns: AtomicU64::new(1_000_000_000_000) })
+        Arc::new(Self {
+            start: Instant::now(),
+            skipped_ns: AtomicU64::new(1_000_000_000_000),
+            reads: AtomicU64::new(0),
+        })
     }
     pub fn skip(&self, d: Duration) {
         self.skipped_ns.fetch_add(u64::try_from(d.as_nanos()).expect("short"), Ordering::SeqCst);
@@ -47,6 +52,7 @@ impl LiveClock {
 
 impl Clock for LiveClock {
     fn boottime(&self) -> BootTime {
+        self.reads.fetch_add(1, Ordering::Relaxed);
         let ran = u64::try_from(self.start.elapsed().as_nanos()).expect("short");
         BootTime(self.skipped_ns.load(Ordering::SeqCst) + ran)
     }

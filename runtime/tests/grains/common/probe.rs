@@ -18,6 +18,8 @@ use millet_runtime::{
 };
 use parking_lot::Mutex;
 
+use super::Interlude;
+
 /// What differs between the grain types of the tests.
 pub trait Kind: Sized + Send + Sync + 'static {
     const NAME: &'static str;
@@ -42,7 +44,8 @@ pub struct States {
 /// What the tests see of all grains.
 #[derive(Default)]
 pub struct Hooks {
-    pub in_create: super::Interlude,
+    pub in_create: Interlude,
+    pub in_persist: Interlude,
     /// What `activate` answers.
     pub fail_activate: Mutex<Option<String>>,
     pub activations: AtomicU64,
