@@ -64,7 +64,7 @@ async fn messages_of_one_sender_reach_one_target_in_order() {
     for (n, outcome) in futures::future::join_all(calls).await.into_iter().enumerate() {
         assert_eq!(outcome, Ok(Bytes::from((n as u64).to_be_bytes().to_vec())));
     }
-    let seen = b.echo.seen.lock();
+    let seen = std::mem::take(&mut *b.echo.seen.lock());
     for key in 0..3u64 {
         let of_key = seen.iter().filter(|(e, _)| e.target.key == Key::Int(key));
         let order: Vec<u64> =
@@ -79,7 +79,8 @@ async fn messages_of_one_sender_reach_one_target_in_order() {
     let [_, read] = b.transport.counters().traffic().map(|(_, _, received)| received);
     let count =
         |traffic: &Traffic| (traffic.frames.load(Ordering::SeqCst), traffic.bytes.load(Ordering::SeqCst));
-    assert_eq!(count(calls), count(read));
+    // A ping of the lane may still be on its way.
+    until_async("all that was written is read", async || count(calls) == count(read), LIMIT).await;
     assert!(count(calls).0 < 1_000 && count(calls).1 > 2_000 * 8, "{:?}", count(calls));
     assert!(count(control).0 >= 2, "a hello and a ping at least");
 }
