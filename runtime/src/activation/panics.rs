@@ -5,14 +5,37 @@ use millet_core::{ErrorKind, PlatformError};
 
 use super::{Activation, Runnable};
 use crate::{
+    EndReason,
     checks::LeaseStatus,
-    unwind::{Panic, caught_now, panic_message},
+    unwind::{Panic, caught, caught_now, panic_message},
 };
 
 /// Drops a user's value and catches a panic of its `Drop`. True if it panicked.
 pub(crate) fn drop_caught<G: Runnable, T>(act: &Activation<G>, left: T) -> bool {
-    let panicked = caught_now(|| drop(left)).map_err(|panic| answer_panic(act, panic, "drop"));
-    panicked.is_err()
+    run_caught(act, "drop", || drop(left)).is_none()
+}
+
+/// Runs a user's code outside a turn. `None` if it panicked.
+pub(crate) fn run_caught<G: Runnable, T>(
+    act: &Activation<G>,
+    what: &'static str,
+    code: impl FnOnce() -> T,
+) -> Option<T> {
+    caught_now(code).map_err(|panic| answer_panic(act, panic, what)).ok()
+}
+
+/// Awaits a save outside a turn, where nothing else would catch a panic of `persist`. An error ends the activation.
+pub(crate) async fn save_caught<G: Runnable>(
+    act: &Activation<G>,
+    save: impl Future<Output = Result<(), ErrorKind>>,
+) -> Result<(), EndReason> {
+    match caught(save).await {
+        Ok(saved) => saved.map_err(|_| EndReason::SaveFailed),
+        Err(panic) => {
+            answer_panic(act, panic, "persist");
+            Err(EndReason::Panicked)
+        }
+    }
 }
 
 /// Logs a panic and answers the callers it left behind: after the exit check, like any other output.

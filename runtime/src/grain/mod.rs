@@ -20,6 +20,8 @@ use crate::{
 
 /// Runs messages on a grain. Generated as `impl<G: PlayerGrain> Dispatch<G> for Player`, which the
 /// orphan rule allows because the marker type is local.
+///
+/// By hand, write both methods as `async fn`: only a panic of the returned future is caught.
 pub trait Dispatch<G: Grain>: Hosted {
     /// An exclusive turn. Generated: `let r = g.add_gold(ctx, args).await; ctx.complete(g, reply, r).await`.
     fn write(g: &mut G, ctx: &Ctx<G>, msg: Self::Msg) -> impl Future<Output = ()> + Send;

@@ -15,7 +15,7 @@ use crate::{
         cold::{Destination, Leftovers},
         fence::{watching_mailbox, why_lease_ended},
         flags::Flag,
-        panics::{answer_panic, drop_caught},
+        panics::{answer_panic, drop_caught, run_caught, save_caught},
         phase::Event,
     },
     calling::message::{FirstPoll, Header},
@@ -164,14 +164,15 @@ async fn deactivate_and_save<G: Grain>(
     }
     let deps = &act.host.deps;
     let ctx = Ctx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
-    if let Err(panic) = caught(g.deactivate(&ctx, reason)).await {
+    // Called inside the block: it may panic before it returns its future.
+    if let Err(panic) = caught(async { g.deactivate(&ctx, reason).await }).await {
         answer_panic(act, panic, "deactivate");
         return EndReason::Panicked;
     }
-    if act.flags.has(Flag::SaveFailed) || saving::flush(act, g).await.is_err() {
+    if act.flags.has(Flag::SaveFailed) {
         return EndReason::SaveFailed;
     }
-    reason
+    save_caught(act, saving::flush(act, g)).await.err().unwrap_or(reason)
 }
 
 /// Timers stop, spawned work is aborted and has ended when this returns (R8).
@@ -185,7 +186,7 @@ async fn wait_for_work<G: Grain>(act: &Activation<G>) {
 
 /// R28: what was not saved is dropped, counted and logged.
 pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndReason) -> u64 {
-    let dirty = saving::dirty_count(g);
+    let dirty = run_caught(act, "persist", || saving::dirty_count(g)).unwrap_or(0);
     if dirty > 0 {
         act.host.deps.counters.dirty_dropped.add(dirty);
         tracing::warn!(grain = %act.id(), states = dirty, %reason, "changed states dropped unsaved");

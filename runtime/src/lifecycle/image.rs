@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Grain, PackedMemory,
-    activation::{Activation, cold::TimerCall, off_turn::PackedTimer},
+    activation::{Activation, cold::TimerCall, off_turn::PackedTimer, panics::run_caught},
     grain::method_timer,
     state::saving::visit,
     unwind::{caught_now, panic_message},
@@ -57,7 +57,7 @@ pub(super) async fn send<G: Grain>(act: &Activation<G>, g: &mut G, timers: Vec<P
         Ok(to) => {
             act.redirect(to);
             // They are not dropped: the image has them.
-            visit(g, |state| state.saved(state.version()));
+            run_caught(act, "persist", || visit(g, |state| state.saved(state.version())));
         }
         Err(why) => lost(act, &why),
     }

@@ -17,7 +17,7 @@ use crate::{
     checks::LeaseStatus,
     grain::create::CannotCreate,
     state::{edit, loading, saving},
-    unwind::{Caught, caught_now, panic_message},
+    unwind::{Caught, Panic, caught_now, panic_message},
 };
 
 /// A grain whose states are not loaded yet.
@@ -46,19 +46,14 @@ pub(crate) async fn activate<G: Grain>(
         Progress::Created(created) => (None, created),
     };
     let Created { grain: mut g, slots } = created.map_err(failed).inspect_err(refuse_order)?;
-    edit::carry_out(act, &mut *g).await?;
-    if !slots.is_empty() {
-        Box::pin(loading::load(act, &mut *g, &slots)).await?;
-    }
-    let timers = if G::MIGRATES { Box::pin(arrive(act, &mut g, previous)).await? } else { None };
-    let began = run_activate(act, &mut g).await?;
-    if let Some(timers) = timers.filter(|_| G::MIGRATES) {
-        image::restore_timers(act, timers);
-    }
-    // Whether a lease has ended does not depend on the time.
-    if act.lease_status_at(began) == LeaseStatus::Ended {
-        return Err(ErrorKind::Fenced);
-    }
+    let prepared = Caught(pin!(prepare(act, &mut g, &slots, previous))).await;
+    let began = match prepared.unwrap_or_else(|panic| Err(failed(panicked("persist", &panic)))) {
+        Ok(began) => began,
+        Err(kind) => {
+            drop_caught(act, g);
+            return Err(kind);
+        }
+    };
     // Or it would look idle since the runtime's start.
     act.touch(began);
     act.note_done();
@@ -68,6 +63,26 @@ pub(crate) async fn activate<G: Grain>(
     let now = host.deps.clock.boottime();
     act.touch(now);
     Ok((g, now))
+}
+
+/// Loads the states and runs `activate`. Returns when that began. A panic of `persist` is left to the caller.
+async fn prepare<G: Grain>(
+    act: &Arc<Activation<G>>,
+    g: &mut Box<G>,
+    slots: &[Arc<Slot>],
+    previous: Option<Grant>,
+) -> Result<BootTime, ErrorKind> {
+    edit::carry_out(act, &mut **g).await?;
+    if !slots.is_empty() {
+        Box::pin(loading::load(act, &mut **g, slots)).await?;
+    }
+    let timers = if G::MIGRATES { Box::pin(arrive(act, g, previous)).await? } else { None };
+    let began = run_activate(act, g).await?;
+    if let Some(timers) = timers.filter(|_| G::MIGRATES) {
+        image::restore_timers(act, timers);
+    }
+    // Whether a lease has ended does not depend on the time.
+    if act.lease_status_at(began) == LeaseStatus::Ended { Err(ErrorKind::Fenced) } else { Ok(began) }
 }
 
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
@@ -139,9 +154,7 @@ pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>
         let slots = saving::slots(&mut *grain);
         check_slots(&declared, &slots).map(|()| slots)
     });
-    match checked
-        .unwrap_or_else(|panic| Err(format!("`persist` panicked: {}", panic_message(&*panic.payload))))
-    {
+    match checked.unwrap_or_else(|panic| Err(panicked("persist", &panic))) {
         Ok(slots) => Ok(Created { grain, slots }),
         Err(why) => {
             drop_caught(act, grain);
@@ -188,13 +201,9 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
     }
     act.note_since(now);
     let ctx = Ctx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
-    match Caught(pin!(g.activate(&ctx))).await {
-        Ok(Ok(())) => {}
-        Ok(Err(why)) => return Err(failed(why)),
-        Err(panic) => {
-            return Err(failed(format!("`activate` panicked: {}", panic_message(&*panic.payload))));
-        }
-    }
+    // Called inside the block: it may panic before it returns its future.
+    let ran = Caught(pin!(async { g.activate(&ctx).await })).await;
+    ran.unwrap_or_else(|panic| Err(panicked("activate", &panic))).map_err(failed)?;
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
@@ -202,6 +211,10 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
         Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
     }
     Ok(now)
+}
+
+fn panicked(hook: &str, panic: &Panic) -> String {
+    format!("`{hook}` panicked: {}", panic_message(&*panic.payload))
 }
 
 fn failed(why: String) -> ErrorKind {

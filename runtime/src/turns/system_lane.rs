@@ -11,7 +11,7 @@ use crate::{
         cold::System,
         fence::why_lease_ended,
         flags::Flag,
-        panics::{answer_panic, drop_caught},
+        panics::{answer_panic, drop_caught, run_caught, save_caught},
     },
     calling::message::Header,
     checks::LeaseStatus,
@@ -80,7 +80,7 @@ async fn system_item<G: Grain>(
         System::Flush => {
             act.flush_fired();
             may_start(act).await?;
-            saving::flush(act, g).await.map_err(|_| EndReason::SaveFailed)
+            Box::pin(save_caught(act, saving::flush(act, g))).await
         }
         System::WorkPanicked(panic) => {
             answer_panic(act, panic, "(spawned work)");
@@ -127,10 +127,10 @@ async fn background_turn<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
-    if !saving::is_dirty(g) {
+    if !run_caught(act, "persist", || saving::is_dirty(g)).ok_or(EndReason::Panicked)? {
         return Ok(());
     }
-    Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|_| EndReason::SaveFailed)
+    Box::pin(save_caught(act, saving::settle(act, g, ctx.deadline()))).await
 }
 
 /// No turn starts in a frozen session. Returns the time at which one may.
