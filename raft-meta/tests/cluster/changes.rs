@@ -18,7 +18,7 @@ use millet_core::{
 };
 use millet_proto::wire;
 use millet_raft_meta::client::{ClientOptions, StateClient};
-use millet_testkit::{TokioSpawner, until_async};
+use millet_testkit::{TokioSpawner, until_async, until_some};
 use tokio::task::JoinHandle;
 use tonic::Code;
 
@@ -222,13 +222,14 @@ async fn a_newcomer_catches_up_by_snapshot_while_nodes_write_and_can_lead() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removal_that_breaks_the_quorum_is_refused_with_the_arithmetic() {
     let mut cluster = Cluster::of(3, Settings { cluster: Some("realm".into()), ..Settings::default() }).await;
-    let refused = cluster.remove(0, 3, "").await.unwrap_err();
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("3 voters, 3 answer, 2 must: it bears the loss of 1"), "{refused}");
-    assert!(cluster.remove(0, 3, "wrong").await.is_err(), "another name");
-    assert!(cluster.remove(0, 9, "realm").await.unwrap_err().message().contains("no member 9"));
+    // The leader: another member may be taken for silent, and may go unconfirmed then.
     let leader = cluster.leader().await;
     let (gone, left) = (cluster.id_of(leader), (leader + 1) % 3);
+    let refused = cluster.remove(0, gone, "").await.unwrap_err();
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert!(refused.message().contains("3 voters, 3 answer, 2 must: it bears the loss of 1"), "{refused}");
+    assert!(cluster.remove(0, gone, "wrong").await.is_err(), "another name");
+    assert!(cluster.remove(0, 9, "realm").await.unwrap_err().message().contains("no member 9"));
     let removed = cluster.remove(left, gone, "realm").await.unwrap();
     assert_eq!((removed.member, removed.done), (gone, true), "also the leader itself");
     let voters = cluster.voters(left).await;
@@ -249,8 +250,10 @@ async fn a_removal_that_breaks_the_quorum_is_refused_with_the_arithmetic() {
     let other = (0..3).find(|n| *n != leader && *n != left).unwrap();
     cluster.kill(other).await;
     // No quorum: nothing can be committed, and it says so.
+    let (member, confirm) = (other as u64 + 1, "realm".into());
+    let ask = wire::RemoveMemberRequest { member, confirm, ..Default::default() };
     let asked = async || {
-        let refused = cluster.remove(left, other as u64 + 1, "realm").await;
+        let refused = cluster.admin(left).remove(ask.clone()).await;
         refused.is_err_and(|e| e.code() == Code::Unavailable)
     };
     until_async("a removal without quorum is unavailable", asked, LIMIT).await;
@@ -332,20 +335,17 @@ async fn a_plan_says_what_a_change_would_do_and_does_nothing() {
     let mut cluster = Cluster::of(3, Settings::default()).await;
     let by = cluster.fresh().await;
     let addr = cluster.addrs[by].clone();
-    let plan = async |through: usize, write| {
-        let ask = wire::PlanRequest { write: Some(write) };
-        cluster.admin(through).plan(ask).await.map(|plan| plan.into_inner().steps)
-    };
+    let plan = async |through, write| cluster.plan(through, write).await;
     let leader = cluster.leader().await;
+    let leads = cluster.id_of(leader);
     for through in [leader, (leader + 1) % 3] {
         let add = wire::AddMemberRequest { addr: addr.clone(), ..Default::default() };
         // A member whose disk is slow for a moment does not count while it is.
         let all_answer = async || {
             let steps = plan(through, Write::Add(add.clone())).await.unwrap();
-            steps.iter().filter(|s| s.contains("3 answer, 2 must")).count() == 2
+            (steps.iter().filter(|s| s.contains("3 answer, 2 must")).count() == 2).then_some(steps)
         };
-        until_async("all members answer", all_answer, LIMIT).await;
-        let steps = plan(through, Write::Add(add)).await.unwrap();
+        let steps = until_some("all members answer", all_answer, LIMIT).await;
         assert_eq!(steps[0], format!("member 4 at {addr} copies everything; only then it votes"));
         let bears = "has 3 voters, 3 answer, 2 must: it bears the loss of 1; with member 4 it has 4, 4 answer, 3 must";
         assert_eq!(steps.iter().filter(|s| s.contains(bears)).count(), 2, "{steps:?}");
@@ -353,7 +353,7 @@ async fn a_plan_says_what_a_change_would_do_and_does_nothing() {
         let nobody = wire::ReplaceMemberRequest { member: 3, ..Default::default() };
         let refused = plan(through, Write::Replace(nobody)).await.unwrap_err();
         assert!(refused.message().contains("host:port"), "{refused}");
-        let remove = wire::RemoveMemberRequest { member: 3, ..Default::default() };
+        let remove = wire::RemoveMemberRequest { member: leads, ..Default::default() };
         let refused = plan(through, Write::Remove(remove)).await.unwrap_err();
         assert_eq!(refused.code(), Code::FailedPrecondition);
         assert!(refused.message().contains("it bears the loss of 0; to do it nevertheless"), "{refused}");
@@ -361,7 +361,6 @@ async fn a_plan_says_what_a_change_would_do_and_does_nothing() {
         let refused = plan(through, Write::Transfer(transfer)).await.unwrap_err();
         assert!(refused.message().contains("there is no member 9"), "{refused}");
     }
-    let leads = leader as u64 + 1;
     let to = leads % 3 + 1;
     let transfer = wire::TransferLeadershipRequest { group: Some(0), to, ..Default::default() };
     let steps = plan(leader, Write::Transfer(transfer)).await.unwrap();

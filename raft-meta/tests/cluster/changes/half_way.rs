@@ -43,7 +43,7 @@ async fn spread(cluster: &Cluster) -> [usize; 3] {
         let at = |n: usize| usize::try_from(groups[n].leader - 1).unwrap();
         (at(0) != at(1)).then(|| [at(0), at(1), 3 - at(0) - at(1)])
     };
-    millet_testkit::until_some("two members lead", apart, LIMIT).await
+    until_some("two members lead", apart, LIMIT).await
 }
 
 /// Does a step as a coordinator does that dies right behind it, at a group's leader.
@@ -200,9 +200,19 @@ async fn refused_half_way() -> bool {
 }
 
 /// R34: the coordinator dies exactly between the two groups' changes: `meta` has its new voters, `state` its
-/// old ones. The next leader completes it.
+/// old ones. The next leader completes it. Some attempts, as the crash may miss that moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r34_a_crash_between_the_two_groups_changes_is_completed_by_the_next_leader() {
+    for _ in 0..10 {
+        if crashed_half_way().await {
+            return;
+        }
+    }
+    panic!("the crash never came between the two changes");
+}
+
+/// Whether the crash came between the two changes; the replacement must end whenever it came.
+async fn crashed_half_way() -> bool {
     let mut cluster = Cluster::of(3, Settings::default()).await;
     let session = lasting(cluster.keeper(), 1).await;
     let store = cluster.state();
@@ -224,16 +234,17 @@ async fn r34_a_crash_between_the_two_groups_changes_is_completed_by_the_next_lea
     // Its own group is led by `other`, which knows who votes in it; the next leader of `meta` takes at least
     // an election.
     let at_the_crash = seen(&cluster, other).await.expect("it answers");
-    assert_eq!(votes(&at_the_crash, 4), [true, false], "the crash came too late: {at_the_crash:?}");
-    assert_eq!(votes(&at_the_crash, gone as u64 + 1), [false, true]);
+    let in_time = [4, gone as u64 + 1].map(|id| votes(&at_the_crash, id)) == [[true, false], [false, true]];
     let done = asked.await.unwrap().unwrap();
     assert_eq!((done.member, done.done), (4, true));
     let mut voters = vec![coordinator as u64 + 1, other as u64 + 1, 4];
     voters.sort_unstable();
     assert_eq!(cluster.voters(by).await, [voters.clone(), voters]);
-    assert_eq!(cluster.groups(by).await.change, None);
+    let ended = async || cluster.groups(by).await.change.is_none();
+    until_async("the newcomer has applied the end", ended, LIMIT).await;
     assert!(writer.check(&client(&cluster, &[other, by]), session).await > 0);
     cluster.end().await;
+    in_time
 }
 
 /// A member that was away while it was taken out asks for votes when it comes back. Nobody remembers to tell
@@ -262,7 +273,7 @@ async fn r34_a_removed_member_that_comes_back_learns_that_it_is_out() {
         let started = millet_raft_meta::Member::start(options.clone()).await;
         started.err().map(|e| e.to_string()).filter(|e| !e.contains("locked"))
     };
-    let why = millet_testkit::until_some("it is refused", refused, LIMIT).await;
+    let why = until_some("it is refused", refused, LIMIT).await;
     assert!(why.contains("has left it for good"), "{why}");
     cluster.end().await;
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use millet_proto::wire::{self, members_client::MembersClient};
-use tonic::{Status, transport::Channel};
+use tonic::{Code, Response, Status, transport::Channel};
 
 use super::{Cluster, LIMIT, Node, dial};
 use millet_testkit::until_some;
@@ -41,7 +41,7 @@ impl Cluster {
             limit_ms: 60_000,
             ..Default::default()
         };
-        self.change(async || self.admin(through).add(ask.clone()).await).await
+        self.decided(async || self.admin(through).add(ask.clone()).await).await
     }
 
     pub async fn replace(
@@ -53,7 +53,7 @@ impl Cluster {
         let (cluster, addr) = (self.id.clone(), self.addrs[by].clone());
         let ask =
             wire::ReplaceMemberRequest { cluster, member, addr, limit_ms: 60_000, ..Default::default() };
-        self.change(async || self.admin(through).replace(ask.clone()).await).await
+        self.decided(async || self.admin(through).replace(ask.clone()).await).await
     }
 
     pub async fn remove(
@@ -65,14 +65,22 @@ impl Cluster {
         let (cluster, confirm) = (self.id.clone(), confirm.to_owned());
         let ask =
             wire::RemoveMemberRequest { cluster, member, confirm, limit_ms: 60_000, ..Default::default() };
-        self.change(async || self.admin(through).remove(ask.clone()).await).await
+        self.decided(async || self.admin(through).remove(ask.clone()).await).await
     }
 
-    /// Asks for a change, and again while a member that runs is taken for silent, as it may be on a busy machine.
-    async fn change(
+    /// The steps that a write would take.
+    pub async fn plan(
         &self,
-        ask: impl AsyncFn() -> Result<tonic::Response<wire::MemberChanged>, Status>,
-    ) -> Result<wire::MemberChanged, Status> {
+        through: usize,
+        write: wire::plan_request::Write,
+    ) -> Result<Vec<String>, Status> {
+        let ask = wire::PlanRequest { write: Some(write) };
+        self.decided(async || self.admin(through).plan(ask.clone()).await).await.map(|plan| plan.steps)
+    }
+
+    /// Asks, and again during an election or while a member that runs is taken for silent: on a busy machine
+    /// both happen at any time.
+    async fn decided<T>(&self, ask: impl AsyncFn() -> Result<Response<T>, Status>) -> Result<T, Status> {
         let runs = |id: &str| {
             let mut running = (0..self.nodes.len()).filter(|n| self.nodes[*n].is_some());
             running.any(|n| self.member(n).membership().is_some_and(|m| m.member.to_string() == id.trim()))
@@ -81,8 +89,13 @@ impl Cluster {
             let silent = refusal.message().split_once("(silent: ").and_then(|(_, rest)| rest.split_once(')'));
             silent.is_some_and(|(ids, _)| ids.split(',').any(runs))
         };
-        let decided = async || Some(ask().await).filter(|answer| !answer.as_ref().is_err_and(is_slow));
-        until_some("the members that run are heard", decided, LIMIT).await.map(tonic::Response::into_inner)
+        let is_election = |refusal: &Status| {
+            let says = |words| refusal.message().contains(words);
+            refusal.code() == Code::Unavailable && (says("no leader") || says("does not lead"))
+        };
+        let passes = |refusal: &Status| is_slow(refusal) || is_election(refusal);
+        let decided = async || Some(ask().await).filter(|answer| !answer.as_ref().is_err_and(passes));
+        until_some("a leader hears the members that run", decided, LIMIT).await.map(Response::into_inner)
     }
 
     /// How the groups stand, once both have leaders that answer.

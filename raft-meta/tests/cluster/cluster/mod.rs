@@ -173,6 +173,10 @@ impl Cluster {
         }
         let addrs: Vec<_> = nodes.iter().flatten().map(|n| n.addr.clone()).collect();
         let id = nodes[0].as_ref().unwrap().member.init(&addrs).await.unwrap().cluster;
+        // `init` waits for the member that was asked; another one may not have heard of a leader yet.
+        for node in nodes.iter().flatten() {
+            node.member.ready(LIMIT).await.unwrap();
+        }
         Self { nodes, dirs, addrs, id, settings }
     }
 
