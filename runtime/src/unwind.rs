@@ -28,6 +28,13 @@ pub(crate) struct Panic {
     pub(crate) orphans: Vec<Orphan>,
 }
 
+impl Panic {
+    /// Says that it happened in this hook of a grain.
+    pub(crate) fn in_hook(&self, hook: &str) -> String {
+        format!("`{hook}` panicked: {}", panic_message(&*self.payload))
+    }
+}
+
 /// Runs user code: a panic becomes a value.
 pub(crate) async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panic> {
     Caught(pin!(work)).await

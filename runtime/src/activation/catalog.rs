@@ -14,6 +14,7 @@ use super::{
     Activation, Runnable,
     table::{self, Address},
 };
+use crate::unwind::caught_now;
 
 /// The number of parts, each with its own lock. A sweep visits a few at a time.
 pub(crate) const PARTS: usize = 256;
@@ -193,8 +194,11 @@ impl<G: Runnable> Catalog<G> {
     pub(crate) fn clear(&self) {
         self.closed.store(true, Ordering::Release);
         for part in self.parts.iter() {
-            let all = std::mem::take(&mut *part.lock());
-            drop(all);
+            let all: Vec<_> = std::mem::take(&mut *part.lock()).iter().cloned().collect();
+            // One by one: the `Drop` of each grain may panic.
+            for panic in all.into_iter().filter_map(|act| caught_now(|| drop(act)).err()) {
+                tracing::error!(why = panic.in_hook("drop"), "a grain panicked while its runtime stopped");
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::{
         edit::{fits, named},
         saving,
     },
+    unwind::caught_now,
 };
 
 /// A state as its store has it.
@@ -41,23 +42,27 @@ pub(crate) trait Ordered {
 }
 
 impl<G: Grain> Host<G> {
-    /// Creates a grain without activating it, to learn its states.
-    fn sample(&self, key: &Key) -> Result<Box<G>, String> {
-        start::create(key, self).map(|(g, _)| g)
+    /// Creates a grain without activating it, for a `look` at its states.
+    fn sample<T>(&self, key: &Key, look: impl FnOnce(&mut G) -> T) -> Result<T, String> {
+        let (mut g, _) = start::create(key, self)?;
+        let seen = caught_now(|| look(&mut g)).map_err(|panic| panic.in_hook("persist"));
+        if let Err(panic) = caught_now(|| drop(g)) {
+            tracing::warn!(ty = %self.ty, why = panic.in_hook("drop"), "a grain that was never activated panicked");
+        }
+        seen
     }
 }
 
 impl<G: Grain> Ordered for Host<G> {
     fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>> {
         Box::pin(async move {
-            let mut g = self.sample(key)?;
             let grain = GrainId::new(self.ty.clone(), key.clone());
             let mut all = Vec::new();
-            for slot in saving::slots(&mut *g) {
+            for slot in self.sample(key, saving::slots)? {
                 let name = slot.name;
                 let stored = saving::answered(slot.store.look(&grain, name)).await;
                 let stored = stored.map_err(|e| format!("state {name:?}: {e}"))?;
-                let problem = fits(&mut *g, name, stored.value.as_ref()).err();
+                let problem = self.sample(key, |g| fits(g, name, stored.value.as_ref()))?.err();
                 all.push(StoredState { name, version: stored.version, value: stored.value, problem });
             }
             Ok(all)
@@ -65,14 +70,15 @@ impl<G: Grain> Ordered for Host<G> {
     }
 
     fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
-        let unmade = |why| NotWritten::Refused(ErrorKind::ActivateFailed { why });
-        let mut g = self.sample(key).map_err(unmade)?;
-        named(&saving::slots(&mut *g), &write.state)?;
-        if write.unread {
-            Ok(())
-        } else {
-            fits(&mut *g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)
-        }
+        let checked = self.sample(key, |g| {
+            named(&saving::slots(g), &write.state)?;
+            if write.unread {
+                Ok(())
+            } else {
+                fits(g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)
+            }
+        });
+        checked.map_err(|why| NotWritten::Refused(ErrorKind::ActivateFailed { why }))?
     }
 
     fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten> {

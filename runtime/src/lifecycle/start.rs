@@ -17,7 +17,7 @@ use crate::{
     checks::LeaseStatus,
     grain::create::CannotCreate,
     state::{edit, loading, saving},
-    unwind::{Caught, Panic, caught_now, panic_message},
+    unwind::{Caught, caught_now, panic_message},
 };
 
 /// A grain whose states are not loaded yet.
@@ -47,7 +47,7 @@ pub(crate) async fn activate<G: Grain>(
     };
     let Created { grain: mut g, slots } = created.map_err(failed).inspect_err(refuse_order)?;
     let prepared = Caught(pin!(prepare(act, &mut g, &slots, previous))).await;
-    let began = match prepared.unwrap_or_else(|panic| Err(failed(panicked("persist", &panic)))) {
+    let began = match prepared.unwrap_or_else(|panic| Err(failed(panic.in_hook("persist")))) {
         Ok(began) => began,
         Err(kind) => {
             drop_caught(act, g);
@@ -72,7 +72,7 @@ async fn prepare<G: Grain>(
     slots: &[Arc<Slot>],
     previous: Option<Grant>,
 ) -> Result<BootTime, ErrorKind> {
-    edit::carry_out(act, &mut **g).await?;
+    edit::carry_out(act, &mut **g, slots).await?;
     if !slots.is_empty() {
         Box::pin(loading::load(act, &mut **g, slots)).await?;
     }
@@ -154,7 +154,7 @@ pub(crate) fn create_checked<G: Grain>(act: &Activation<G>) -> Result<Created<G>
         let slots = saving::slots(&mut *grain);
         check_slots(&declared, &slots).map(|()| slots)
     });
-    match checked.unwrap_or_else(|panic| Err(panicked("persist", &panic))) {
+    match checked.unwrap_or_else(|panic| Err(panic.in_hook("persist"))) {
         Ok(slots) => Ok(Created { grain, slots }),
         Err(why) => {
             drop_caught(act, grain);
@@ -203,7 +203,7 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
     let ctx = Ctx::new(act.clone(), Header::background(now, deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
     let ran = Caught(pin!(async { g.activate(&ctx).await })).await;
-    ran.unwrap_or_else(|panic| Err(panicked("activate", &panic))).map_err(failed)?;
+    ran.unwrap_or_else(|panic| Err(panic.in_hook("activate"))).map_err(failed)?;
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
@@ -211,10 +211,6 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
         Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
     }
     Ok(now)
-}
-
-fn panicked(hook: &str, panic: &Panic) -> String {
-    format!("`{hook}` panicked: {}", panic_message(&*panic.payload))
 }
 
 fn failed(why: String) -> ErrorKind {

@@ -1,6 +1,6 @@
 //! Carries out an operator's write to a stored state.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{ErrorKind, store::Version};
@@ -9,19 +9,26 @@ use super::{
     Stateful, loading,
     saving::{self, panic_as_error, visit},
 };
-use crate::activation::{
-    Activation,
-    orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
-    slots::Slot,
+use crate::{
+    activation::{
+        Activation,
+        orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
+        slots::Slot,
+    },
+    unwind::caught_now,
 };
 
 /// The extra time for an order that has started when its time limit passes.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 
 /// Carries out a waiting order, before the grain loads its states.
-pub(crate) async fn carry_out<G: Stateful>(act: &Activation<G>, g: &mut G) -> Result<(), ErrorKind> {
+pub(crate) async fn carry_out<G: Stateful>(
+    act: &Activation<G>,
+    g: &mut G,
+    slots: &[Arc<Slot>],
+) -> Result<(), ErrorKind> {
     let Some(Order { write, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
-    let outcome = Box::pin(written(act, g, &write)).await;
+    let outcome = Box::pin(written(act, g, slots, &write)).await;
     let lost = match &outcome {
         // A save with an unknown outcome ends the activation (R3).
         Err(NotWritten::Unknown(why)) => Some(why.clone()),
@@ -31,9 +38,13 @@ pub(crate) async fn carry_out<G: Stateful>(act: &Activation<G>, g: &mut G) -> Re
     lost.map_or(Ok(()), |why| Err(ErrorKind::Unavailable { what: why }))
 }
 
-async fn written<G: Stateful>(act: &Activation<G>, g: &mut G, write: &StateWrite) -> Outcome {
-    let slots = saving::slots(g);
-    let slot = named(&slots, &write.state)?;
+async fn written<G: Stateful>(
+    act: &Activation<G>,
+    g: &mut G,
+    slots: &[Arc<Slot>],
+    write: &StateWrite,
+) -> Outcome {
+    let slot = named(slots, &write.state)?;
     let until = act.host.deps.clock.boottime().after(GRACE);
     let stored = loading::open(act, slot, until).await.map_err(|e| match e {
         ErrorKind::ActivateFailed { why } => NotWritten::Refused(ErrorKind::Unavailable { what: why }),
@@ -43,7 +54,11 @@ async fn written<G: Stateful>(act: &Activation<G>, g: &mut G, write: &StateWrite
         return Err(NotWritten::Version { stored: stored.version, wanted });
     }
     if !write.unread {
-        fits(g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)?;
+        caught_now(|| fits(g, &write.state, write.value.as_ref()))
+            .map_err(|panic| {
+                NotWritten::Refused(ErrorKind::ActivateFailed { why: panic.in_hook("persist") })
+            })?
+            .map_err(NotWritten::Unfit)?;
     }
     match saving::write(act, slot, stored.version, write.value.clone(), until).await {
         Ok(version) => {
@@ -55,7 +70,7 @@ async fn written<G: Stateful>(act: &Activation<G>, g: &mut G, write: &StateWrite
     }
 }
 
-pub(crate) fn named<'a>(slots: &'a [std::sync::Arc<Slot>], state: &str) -> Result<&'a Slot, NotWritten> {
+pub(crate) fn named<'a>(slots: &'a [Arc<Slot>], state: &str) -> Result<&'a Slot, NotWritten> {
     let slot = slots.iter().find(|slot| slot.name == state);
     slot.map(|slot| &**slot).ok_or_else(|| {
         let known: Vec<_> = slots.iter().map(|slot| slot.name).collect();

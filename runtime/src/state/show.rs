@@ -42,7 +42,7 @@ pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
     let shown = match (seen, act.lease_status()) {
         (Ok(shown), LeaseStatus::Valid) => shown,
         (Err(_), LeaseStatus::Valid) => {
-            Shown::note("a state cannot be written as JSON: its Serialize panics")
+            Shown::note("a state cannot be written as JSON: its Serialize panics, or `persist`")
         }
         (_, LeaseStatus::Frozen) => Shown::note("states are not shown: this node's session is frozen"),
         (_, LeaseStatus::Ended) => Shown::note("states are not shown: the right to run the grain has ended"),

@@ -11,7 +11,7 @@ use std::{
 
 use millet_core::ErrorKind;
 use millet_directory::Residents;
-use millet_runtime::{Create, Ctx, Dispatch, EndReason, Grain, Persist, Persistent};
+use millet_runtime::{Create, Ctx, Dispatch, EndReason, Grain, NotWritten, Persist, Persistent, StateWrite};
 use millet_testkit::until_async;
 
 use crate::common::{Bench, Kind, LONG, Msg, Service, grain, kind};
@@ -74,7 +74,10 @@ impl Dispatch<Brittle> for Service<Brittle> {
     async fn write(g: &mut Brittle, ctx: &Ctx<Brittle>, msg: Msg<Brittle>) {
         let Msg::Add(n, reply) = msg else { unreachable!("it only adds") };
         *g.at_once += n;
-        ctx.timer(Duration::ZERO, None, |g, _| Box::pin(async move { *g.later += 1 }));
+        ctx.timer(Duration::ZERO, None, |g, _| {
+            g.fuse.step();
+            Box::pin(async move { *g.later += 1 })
+        });
         let sum = *g.at_once;
         ctx.complete(g, reply, Ok(sum)).await;
     }
@@ -95,12 +98,12 @@ const SAVES: u64 = 3;
 async fn lives(steps: i64) -> bool {
     let (bench, fuse) = with_fuse(steps);
     let added = bench.get::<Brittle>(1).with_deadline(LONG).add(1).await;
-    let is_acknowledged = added.is_ok();
-    if !is_acknowledged {
-        let why = kind(added);
-        let is_told = matches!(why, ErrorKind::ActivateFailed { .. } | ErrorKind::Panicked { .. });
-        assert!(is_told, "after {steps} steps: {why}");
-    }
+    let stored = match added.is_err().then(|| kind(added)) {
+        None => 1..=1,
+        Some(ErrorKind::ActivateFailed { .. }) => 0..=0,
+        Some(ErrorKind::Panicked { .. }) => 0..=1,
+        Some(other) => panic!("after {steps} steps: {other}"),
+    };
     let flushed = async || fuse.has_blown() || bench.runtime.stats().saves == SAVES;
     until_async("it has flushed", flushed, LONG).await;
     if !fuse.has_blown() {
@@ -112,12 +115,13 @@ async fn lives(steps: i64) -> bool {
         LONG,
     )
     .await;
+    assert_eq!(bench.owners.grant_of(&grain::<Brittle>(1)), None, "after {steps} steps");
 
     let has_lasted = !fuse.has_blown();
     fuse.0.store(i64::MAX, SeqCst);
     bench.clock.skip(Duration::from_secs(2));
     let sum = bench.get::<Brittle>(1).add(0).await.expect("it is active again");
-    assert!(sum == 1 || !is_acknowledged, "after {steps} steps an acknowledged write is lost");
+    assert!(stored.contains(&sum), "after {steps} steps the store has {sum}");
     has_lasted
 }
 
@@ -131,14 +135,41 @@ async fn a_panic_at_any_step_of_a_life_ends_the_activation() {
     panic!("no fuse was long enough");
 }
 
-#[tokio::test]
-async fn grains_that_panic_when_their_session_ends_do_not_keep_others_from_ending() {
+/// Four idle grains whose next step panics.
+async fn about_to_panic() -> (Bench, Arc<Fuse>) {
     let (bench, fuse) = with_fuse(i64::MAX);
     for key in 0..4 {
         assert_eq!(bench.get::<Brittle>(key).add(1).await, Ok(1));
     }
     until_async("all are idle", async || bench.runtime.stats().saves == 4 * SAVES, LONG).await;
     fuse.0.store(0, SeqCst);
+    (bench, fuse)
+}
+
+#[tokio::test]
+async fn grains_that_panic_when_their_session_ends_do_not_keep_others_from_ending() {
+    let (bench, _) = about_to_panic().await;
     bench.runtime.session_ended(bench.owners.die());
     until_async("all have ended", async || bench.runtime.activations() == 0, LONG).await;
+}
+
+#[tokio::test]
+async fn a_runtime_that_stops_drops_every_grain_although_they_panic() {
+    let (bench, fuse) = about_to_panic().await;
+    drop(bench);
+    assert_eq!(fuse.0.load(SeqCst), -4);
+}
+
+#[tokio::test]
+async fn an_operator_is_told_of_a_persist_that_panics() {
+    let (bench, fuse) = with_fuse(1);
+    let id = grain::<Brittle>(1);
+    let why = bench.runtime.stored_states(&id).await.expect_err("only `create` passes");
+    assert!(why.starts_with("`persist` panicked"), "{why}");
+    let refused = NotWritten::Refused(ErrorKind::ActivateFailed { why });
+    let write = StateWrite { state: "later".into(), value: None, if_version: None, unread: false };
+    fuse.0.store(1, SeqCst);
+    assert_eq!(bench.runtime.check_state(&id, &write).as_ref(), Err(&refused));
+    fuse.0.store(2, SeqCst);
+    assert_eq!(bench.runtime.write_state(&id, write, LONG).await, Err(refused));
 }
