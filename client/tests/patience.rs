@@ -31,7 +31,10 @@ async fn call(client: &Client, limit: Duration) -> Result<String, millet_core::C
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_that_come_too_late_cost_no_other_call_its_connection() {
     let (listener, address) = listen().await;
-    let caller = Client::connect([address]).expect("an address");
+    // This node answers no pings.
+    let mut options = Options::default();
+    options.keepalive = 3 * LONG;
+    let caller = Client::with([address], &options).expect("an address");
     let (all_gone, told) = oneshot::channel();
     let node = tokio::spawn(async move {
         let (mut read, mut write) = client(&listener).await.into_split();

@@ -221,7 +221,7 @@ async fn a_newcomer_catches_up_by_snapshot_while_nodes_write_and_can_lead() {
 /// needs the cluster's name. Who has left never takes part again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removal_that_breaks_the_quorum_is_refused_with_the_arithmetic() {
-    let mut cluster = Cluster::of(3, Settings { cluster: Some("realm".into()), ..Settings::default() }).await;
+    let mut cluster = Cluster::of(3, Settings { cluster: Some("realm".into()), ..Settings::steady() }).await;
     // The leader: another member may be taken for silent, and may go unconfirmed then.
     let leader = cluster.leader().await;
     let (gone, left) = (cluster.id_of(leader), (leader + 1) % 3);
@@ -332,7 +332,7 @@ async fn who_is_not_fresh_or_not_there_is_not_let_in() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plan_says_what_a_change_would_do_and_does_nothing() {
     use wire::plan_request::Write;
-    let mut cluster = Cluster::of(3, Settings::default()).await;
+    let mut cluster = Cluster::of(3, Settings::steady()).await;
     let by = cluster.fresh().await;
     let addr = cluster.addrs[by].clone();
     let plan = async |through, write| cluster.plan(through, write).await;

@@ -233,8 +233,9 @@ async fn crashed_half_way() -> bool {
     cluster.kill(coordinator).await;
     // Its own group is led by `other`, which knows who votes in it; the next leader of `meta` takes at least
     // an election.
-    let at_the_crash = seen(&cluster, other).await.expect("it answers");
-    let in_time = [4, gone as u64 + 1].map(|id| votes(&at_the_crash, id)) == [[true, false], [false, true]];
+    let is_between =
+        |status| votes(&status, 4) == [true, false] && votes(&status, gone as u64 + 1) == [false, true];
+    let in_time = seen(&cluster, other).await.is_some_and(is_between);
     let done = asked.await.unwrap().unwrap();
     assert_eq!((done.member, done.done), (4, true));
     let mut voters = vec![coordinator as u64 + 1, other as u64 + 1, 4];

@@ -92,6 +92,19 @@ impl Default for Settings {
     }
 }
 
+impl Settings {
+    /// For tests that count on who leads: a stall of a busy machine starts no election.
+    pub fn steady() -> Self {
+        let Timing { tick, heartbeat, election_min, election_max, quorum_probe } = Timing::default();
+        let [election_min, election_max, quorum_probe] =
+            [election_min, election_max, quorum_probe].map(|t| 5 * t);
+        Self {
+            timing: Timing { tick, heartbeat, election_min, election_max, quorum_probe },
+            ..Self::default()
+        }
+    }
+}
+
 pub async fn bind(addr: &str) -> TcpListener {
     let addr: SocketAddr = addr.parse().unwrap();
     until_some("the address is free", async || TcpListener::bind(addr).await.ok(), LIMIT).await
