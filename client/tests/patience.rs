@@ -35,7 +35,7 @@ async fn answers_that_come_too_late_cost_no_other_call_its_connection() {
     let mut options = Options::default();
     options.keepalive = 3 * LONG;
     let caller = Client::with([address], &options).expect("an address");
-    let (all_gone, told) = oneshot::channel();
+    let (all_answered, mut told) = oneshot::channel();
     let node = tokio::spawn(async move {
         let (mut read, mut write) = client(&listener).await.into_split();
         let (to, mut frames) = mpsc::channel(100_000);
@@ -46,18 +46,15 @@ async fn answers_that_come_too_late_cost_no_other_call_its_connection() {
         };
         let answering = async move {
             let mut given_up = Vec::new();
-            tokio::select! {
-                gone = told => gone.expect("told"),
-                () = async { while let Some((kind, stream)) = frames.recv().await {
-                    if kind == RESET {
-                        given_up.push(stream);
-                    }
-                }} => panic!("the client went away"),
+            while given_up.len() < 2_000 {
+                if let (RESET, stream) = frames.recv().await.expect("the client stays") {
+                    given_up.push(stream);
+                }
             }
-            assert!(given_up.len() > 1_500, "{}", given_up.len());
             for stream in given_up {
                 write.write_all(&answer(stream)).await.expect("taken");
             }
+            all_answered.send(()).expect("the caller waits");
             // Whoever asks now is answered on the same connection.
             while let Some((kind, stream)) = frames.recv().await {
                 if kind == HEADERS {
@@ -67,17 +64,21 @@ async fn answers_that_come_too_late_cost_no_other_call_its_connection() {
         };
         tokio::join!(reading, answering);
     });
-    for _ in 0..4 {
+    // On a busy machine some calls are given up before they are sent.
+    let give_up_calls = async || {
         let mut calls = JoinSet::new();
         for _ in 0..500 {
             let caller = caller.clone();
             calls.spawn(async move { call(&caller, Duration::from_millis(500)).await });
         }
-        while let Some(late) = calls.join_next().await {
-            late.expect("no panic").expect_err("no answer");
+        calls.join_all().await;
+    };
+    let enough = async {
+        while told.try_recv().is_err() {
+            give_up_calls().await;
         }
-    }
-    all_gone.send(()).expect("the node waits");
+    };
+    timeout(3 * LONG, enough).await.expect("the node has answered too late");
     assert_eq!(call(&caller, LONG).await.as_deref(), Ok("{}"));
     drop(caller);
     node.await.expect("no panic");
@@ -88,7 +89,8 @@ async fn answers_that_come_too_late_cost_no_other_call_its_connection() {
 async fn a_connection_without_calls_is_not_pinged_and_a_silent_node_is_noticed() {
     let (listener, address) = listen().await;
     let mut options = Options::default();
-    options.keepalive = Duration::from_millis(20);
+    // Longer than the first call takes, which may be pinged.
+    options.keepalive = Duration::from_secs(1);
     let caller = Client::with([address], &options).expect("an address");
     let mut io = {
         let node = async {
@@ -106,7 +108,7 @@ async fn a_connection_without_calls_is_not_pinged_and_a_silent_node_is_noticed()
         io
     };
     let pinged = async { while next(&mut io).await.expect("open").0 != PING {} };
-    assert!(timeout(options.keepalive * 30, pinged).await.is_err(), "a ping without a call");
+    assert!(timeout(options.keepalive * 3, pinged).await.is_err(), "a ping without a call");
     // From here on the node says nothing, not even to pings.
     let silent = async { while next(&mut io).await.is_some() {} };
     let (lost, ()) = tokio::join!(call(&caller, LONG), silent);
