@@ -1,4 +1,5 @@
 // The SDK in Chromium, against real nodes: what a tab goes through.
+/* global window, me -- in the functions that run in the page */
 
 import { deepEqual, equal } from "node:assert/strict";
 import { once } from "node:events";

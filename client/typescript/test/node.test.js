@@ -138,7 +138,7 @@ describe("in Node", { concurrency: 6 }, () => {
     me.room("flood").on("gap", () => notes.push("gap"));
     await player.join({ room: "flood" });
     net.down();
-    for (const _ of numbers(20)) await writer.player.publish({ room: "flood", text: "x".repeat(60_000) });
+    for (let n = 0; n < 20; n++) await writer.player.publish({ room: "flood", text: "x".repeat(60_000) });
     net.up();
     await until(() => gaps.length);
     await player.publish({ room: "flood", text: "after" });
