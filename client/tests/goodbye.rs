@@ -1,13 +1,11 @@
 //! What a connection that a leaving node ends means for the calls on it, against the real HTTP/2 client:
 //! `never_sent` rests on the errors that h2 gives, and an upgrade of it must not change them silently.
 
-mod node;
-
 use std::time::Duration;
 
+use crate::node::{HEADERS, answer, client, frame};
 use millet_client::Client;
 use millet_core::Ran;
-use node::{HEADERS, answer, client, frame};
 use tokio::{io::AsyncWriteExt as _, net::TcpListener, sync::oneshot};
 
 /// GOAWAY: stream 1 was taken, no error.

@@ -1,12 +1,10 @@
 //! What a client bears, and what it spares others: answers that come too late, and pings that nobody asked for.
 
-mod node;
-
 use std::time::Duration;
 
+use crate::node::{HEADERS, PING, RESET, answer, client, next};
 use millet_client::{Client, Options};
 use millet_core::Ran;
-use node::{HEADERS, PING, RESET, answer, client, next};
 use tokio::{
     io::AsyncWriteExt as _,
     net::TcpListener,

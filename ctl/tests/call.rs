@@ -1,11 +1,9 @@
 //! `milletctl grain call` as a process against a node of this process: results on standard output, errors of
 //! three lines on standard error, and an exit code that says whether anything ran.
 
-mod support;
-
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
-use support::{closed, ctl, program, purse, refused};
+use crate::support::{closed, ctl, program, purse, refused};
 
 /// One node for the whole road: a result, a refusal, a wrong name, an unknown outcome.
 #[tokio::test(flavor = "multi_thread")]

@@ -1,11 +1,10 @@
 //! What goes on until it is ended: events that are followed across a stream that breaks, and reads that are
 //! repeated. Both end by ctrl-c with the exit code for it.
 
-mod support;
-
 use std::time::Duration;
 
-use support::{fake, program};
+use crate::support;
+use crate::support::{fake, program};
 use tokio::{
     io::{AsyncBufReadExt as _, BufReader, Lines},
     net::{TcpListener, TcpStream},

@@ -1,12 +1,11 @@
 //! `milletctl meta` as a process against metadata nodes of this process: join, refusals with the arithmetic,
 //! transfer, backup, and exit codes.
 
-mod support;
-
 use std::{path::Path, process::Output};
 
-use millet::{Node, config::Config};
-use support::{closed, refused};
+use crate::support;
+use crate::support::{closed, refused};
+use millet::Node;
 
 async fn ctl(admin: &str, args: &[&str]) -> Output {
     support::ctl(&[&["meta", "--admin", admin], args].concat()).await
@@ -30,7 +29,7 @@ fn out(output: &Output) -> String {
 
 /// A metadata-only node. Without `members` it makes its own cluster.
 async fn node(dir: &Path, members: &[String]) -> (Node, String, String) {
-    let mut config = Config::default();
+    let mut config = crate::steady::steady();
     config.cluster.id = "realm".into();
     config.node.roles = vec!["meta".into()];
     config.node.data_dir = dir.display().to_string();

@@ -2,21 +2,21 @@
 
 #[path = "../../server/tests/cluster/player.rs"]
 mod player;
-mod support;
 
+use crate::support;
+use crate::support::{purse::Purse, refused};
 use millet::{
     Node,
     config::{Config, SecuritySettings},
 };
 use serde_json::Value;
-use support::{purse::Purse, refused};
 
 async fn node(dir: &std::path::Path) -> (Node, String, String) {
     secured(dir, SecuritySettings::default()).await
 }
 
 fn settings(dir: &std::path::Path) -> Config {
-    let mut config = Config::default();
+    let mut config = crate::steady::steady();
     config.cluster.id = "realm".into();
     config.node.name = "n1".into();
     config.node.data_dir = dir.display().to_string();

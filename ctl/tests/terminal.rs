@@ -1,8 +1,6 @@
 //! `milletctl top` on a terminal of its own: it draws, `q` and ctrl-c end it, and the terminal is given back as
 //! it was.
 
-mod support;
-
 use std::{
     fs::File,
     io::{Read as _, Write as _},
@@ -10,13 +8,13 @@ use std::{
     time::Instant,
 };
 
+use crate::support::{fake, program};
 use rustix::{
     fs::{Mode, OFlags, open},
     process::{Pid, Signal, kill_process},
     pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
     termios::{LocalModes, tcgetattr},
 };
-use support::{fake, program};
 use tokio::process::Child;
 
 /// The other side of a terminal.

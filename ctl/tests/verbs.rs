@@ -1,13 +1,11 @@
 //! Every verb in its output forms, as transcripts in `tests/golden`: what was typed, what came on standard
 //! output, on standard error (`! `), and the exit code. The answers are canned (`support/fake`), so that a
-//! transcript changes only if the tool does. `MILLET_GOLDEN=write cargo test -p millet-ctl --test verbs`
+//! transcript changes only if the tool does. `cargo xtask bless`
 //! writes them anew: read the difference before you land it. `main.rs` checks that no verb lacks one.
-
-mod support;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use support::{closed, fake, program, purse, typed::VERBS};
+use crate::support::{closed, fake, program, purse, typed::VERBS};
 
 /// The command in every form.
 const FORMS: char = '*';
@@ -107,13 +105,13 @@ fn forms(typed: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_verb_prints_what_its_transcript_shows() {
+async fn every_verb_prints_its_golden_transcript() {
     let dir = tempfile::tempdir().expect("a folder");
     let data = tempfile::tempdir().expect("a folder");
     let (node, api) = purse::node(data.path()).await;
     let stage = Stage { admin: fake::start().await, api, closed: closed(), dir };
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
-    let writes = std::env::var("MILLET_GOLDEN").is_ok_and(|v| v == "write");
+    let writes = millet_testkit::is_blessing();
     let mut differ = Vec::new();
     for (verb, typed) in VERBS {
         let home = tempfile::tempdir().expect("a folder");
@@ -131,7 +129,7 @@ async fn every_verb_prints_what_its_transcript_shows() {
             differ.push(format!("{verb}: {line:?}\n{shown}"));
         }
     }
-    assert!(differ.is_empty(), "see the head of verbs.rs for how to land a change\n{}", differ.join("\n"));
+    assert!(differ.is_empty(), "if that is meant, run `cargo xtask bless`\n{}", differ.join("\n"));
     let files = fs::read_dir(&folder).expect("tests/golden");
     let files: BTreeSet<String> =
         files.map(|f| f.expect("an entry").file_name().to_string_lossy().replace(".txt", "")).collect();

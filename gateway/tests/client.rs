@@ -1,12 +1,10 @@
 //! Millet's own client against the gateway over a real socket: typed errors survive, fail-over happens
 //! only when nothing was sent, JSON goes both ways.
 
-mod common;
-
 use std::time::Duration;
 
+use crate::common::{Gateway, text};
 use bytes::Bytes;
-use common::{Gateway, text};
 use millet_client::Client;
 use millet_core::{
     AppError, CallError, ErrorKind, GrainId, GrainType, KeyKind, Method, MethodId, MethodInfo, Outcome,

@@ -1,12 +1,11 @@
 //! Whatever a caller from outside sends to the dynamic service: headers, framing, protobuf, MessagePack,
 //! JSON. Every request is answered, none panics, and what reaches a grain is within the limits.
 
-mod common;
-
 use std::{sync::Arc, time::Instant};
 
+use crate::common;
+use crate::common::{Counting, DUEL, ECHO, Fake, RANK, TestClock};
 use bytes::Bytes;
-use common::{Counting, DUEL, ECHO, Fake, RANK, TestClock};
 use futures::FutureExt as _;
 use http::{HeaderValue, Request};
 use http_body_util::Full;

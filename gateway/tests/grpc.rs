@@ -1,12 +1,10 @@
 //! Plain gRPC against the dynamic service over a real socket: the table of bad inputs, deadlines,
 //! reflection, health.
 
-mod common;
-
 use std::{sync::atomic::Ordering, time::Duration};
 
+use crate::common::{Answer, Gateway, framed, raw};
 use bytes::Bytes;
-use common::{Answer, Gateway, framed, raw};
 use millet_core::{Key, MethodId, RequestId, limits};
 use tonic::Code;
 

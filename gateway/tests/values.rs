@@ -1,16 +1,14 @@
 //! Odd values as arguments and results, through JSON and in binary, for interfaces from Rust and from `.proto`:
 //! what a caller sends is what the grain reads, and what it answers is what the caller reads and can send again.
 
-mod common;
-
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, LazyLock},
     time::{Duration, Instant},
 };
 
+use crate::common::{Counting, ECHO, TestClock};
 use bytes::Bytes;
-use common::{Counting, ECHO, TestClock};
 use futures::FutureExt as _;
 use millet_client::codec;
 use millet_core::{BoxFuture, Call, Caller, KeyKind, MethodId, MethodInfo, Outcome, ServiceInfo};

@@ -1,5 +1,5 @@
 //! `generated/` is what the contracts in `proto/` compile to. It is checked in, so that no user builds a compiler for
-//! them. After a change of a contract: `MILLET_WRITE_WIRE=1 cargo test -p millet-proto --test generated`.
+//! them. After a change of a contract: `cargo xtask bless`.
 
 use std::{collections::BTreeMap, ffi::OsString, fmt::Write as _, fs, path::Path};
 
@@ -8,16 +8,16 @@ use protox::prost_reflect::DescriptorPool;
 use tonic_prost_build::manual;
 
 #[test]
-fn the_checked_in_code_is_what_the_contracts_compile_to() {
+fn the_golden_wire_code_is_what_the_contracts_compile_to() {
     let (kept, fresh) = (Path::new("generated"), tempfile::tempdir().expect("a folder"));
-    if std::env::var_os("MILLET_WRITE_WIRE").is_some() {
+    if millet_testkit::is_blessing() {
         generate(kept).expect("the contracts compile");
     }
     generate(fresh.path()).expect("the contracts compile");
     let (kept, fresh) = (files(kept), files(fresh.path()));
     assert!(kept.keys().eq(fresh.keys()), "{:?} are checked in, {:?} generated", kept.keys(), fresh.keys());
     for (name, bytes) in &fresh {
-        let again = "MILLET_WRITE_WIRE=1 cargo test -p millet-proto --test generated";
+        let again = "cargo xtask bless";
         assert!(kept[name] == *bytes, "generated/{} is out of date; write it again: {again}", name.display());
     }
 }

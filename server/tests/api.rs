@@ -1,7 +1,5 @@
 //! Callers from outside, on the API and admin listeners of a whole node.
 
-mod cluster;
-
 use std::{
     sync::{
         Arc,
@@ -10,8 +8,9 @@ use std::{
     time::Duration,
 };
 
+use crate::cluster;
+use crate::cluster::{BumperService, builder, settings};
 use bytes::Bytes;
-use cluster::{BumperService, builder, settings};
 use millet::{
     Node,
     client::Client,

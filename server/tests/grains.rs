@@ -1,8 +1,6 @@
 //! What callers see when a grain of their own node cannot take or run a message: an `activate` that
 //! panics, a full mailbox, a tell that is lost.
 
-mod values;
-
 use std::{
     sync::{
         Arc,

@@ -1,16 +1,13 @@
 //! Whole nodes in this process, on real sockets, threads, clocks and disks.
 
-mod cluster;
-#[path = "node/names.rs"]
 mod names;
-#[path = "node/released_api.rs"]
 mod released_api;
 
 use std::time::Instant;
 
-use cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder, settings};
+use crate::cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder, settings};
 use millet::config::Config;
-use millet_testkit::until_some;
+use millet_testkit::{until_ok, until_some};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_node_in_memory_answers_and_leaves() {
@@ -65,7 +62,7 @@ async fn a_call_from_any_node_reaches_the_one_activation() {
 /// Shows G3a.
 #[tokio::test(flavor = "multi_thread")]
 async fn g3_the_grains_of_a_node_that_dies_answer_elsewhere() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::with_default_timing().await;
     cluster.join().await;
     let victim = cluster.nodes.pop().expect("four nodes");
     let (_, session) = victim.get::<BumperService>(77).bump().await.expect("answered");
@@ -92,9 +89,9 @@ async fn a_node_that_made_the_cluster_starts_again_although_another_founder_is_e
     let empty = tempfile::tempdir().expect("a folder");
     for (n, dir) in [(2, &empty), (0, &dirs[0])] {
         nodes.remove(n).shutdown().await;
-        let launched = async || builder(settings(dir.path(), &members[n], &members)).launch().await.ok();
-        nodes.insert(n, until_some("its port is free", launched, LIMIT).await);
+        let launched = async || builder(settings(dir.path(), &members[n], &members)).launch().await;
+        nodes.insert(n, until_ok("its port is free", launched, LIMIT).await);
     }
     nodes[0].form_cluster().await.expect("it is made");
-    until_some("it serves", async || nodes[0].get::<BumperService>(1).bump().await.ok(), LIMIT).await;
+    until_ok("it serves", async || nodes[0].get::<BumperService>(1).bump().await, LIMIT).await;
 }

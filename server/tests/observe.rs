@@ -1,8 +1,6 @@
 //! What a node shows of itself over HTTP on its admin listener: health and metrics, scraped from whole nodes
 //! as Prometheus and kubelets do.
 
-mod cluster;
-
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -14,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use cluster::{BumperService, Cluster, CounterService, LIMIT, builder, free_ports, settings};
+use crate::cluster::{BumperService, Cluster, CounterService, LIMIT, builder, free_ports, settings};
 use millet::{
     Node,
     config::Config,
@@ -86,7 +84,7 @@ async fn scrape(node: &Node) -> BTreeMap<String, f64> {
 async fn a_node_is_alive_at_once_and_ready_and_started_with_its_session() {
     let dir = tempfile::tempdir().expect("a folder");
     // Of three members, and alone: no quorum, no session.
-    let members: [String; 3] = free_ports().await;
+    let members: [String; 3] = free_ports();
     let mut config = settings(dir.path(), &members[0], &members);
     config.node.admin_listen = "127.0.0.1:0".into();
     let waiting = builder(config).launch().await.expect("listens");
@@ -145,7 +143,7 @@ async fn the_numbers_follow_what_grains_do() {
     assert!(ran > 0.0, "a save takes time");
     // What stands behind it: session, Raft, log, process.
     assert!(at("millet_session_renewals_total") >= 1.0);
-    assert!((0.1..=4.0).contains(&at("millet_session_validity_seconds")));
+    assert!((0.1..=node.config().ttl().as_secs_f64()).contains(&at("millet_session_validity_seconds")));
     for group in ["meta", "state"] {
         let of = |name: &str| at(&format!("{name}{{group=\"{group}\"}}"));
         assert_eq!((of("millet_raft_is_leader"), of("millet_raft_has_leader")), (1.0, 1.0));

@@ -74,6 +74,9 @@ impl TraceService for Collector {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn spans_reach_the_collector_with_their_trace_and_their_parents() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let collector = Collector::default();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let endpoint = listener.local_addr().expect("bound").to_string();

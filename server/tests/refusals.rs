@@ -1,12 +1,10 @@
 //! What a node refuses, and how it says so: each error names the thing and the remedy.
 
-mod cluster;
-
 use std::time::Duration;
 
-use cluster::{BumperRef, BumperService, LIMIT, builder, free_ports, init, settings};
+use crate::cluster::{BumperRef, BumperService, LIMIT, builder, default_timing, free_ports, init, settings};
 use millet::{CallError, ErrorKind, Node, config::Config};
-use millet_testkit::until_some;
+use millet_testkit::{until_ok, until_some};
 
 /// A reference that waits no longer than 300 ms.
 fn impatient(node: &Node) -> BumperRef {
@@ -86,9 +84,9 @@ async fn contradicting_settings_are_refused_before_anything_starts() {
 /// Shows G4c, G7.
 #[tokio::test(flavor = "multi_thread")]
 async fn g7_without_quorum_calls_answer_unavailable_and_name_it_and_go_on_when_it_returns() {
-    let members: [String; 3] = free_ports().await;
+    let members: [String; 3] = free_ports();
     let dirs: Vec<_> = members.iter().map(|_| tempfile::tempdir().expect("a folder")).collect();
-    let start = |n: usize| builder(settings(dirs[n].path(), &members[n], &members)).start();
+    let start = |n: usize| builder(default_timing(settings(dirs[n].path(), &members[n], &members))).start();
     let (a, b, c, _) = tokio::join!(start(0), start(1), start(2), init(&members));
     let (a, b, c): (Node, Node, Node) = (a.expect("starts"), b.expect("starts"), c.expect("starts"));
     let first = a.get::<BumperService>(5).bump().await.expect("answered");
@@ -106,8 +104,8 @@ async fn g7_without_quorum_calls_answer_unavailable_and_name_it_and_go_on_when_i
     // The majority returns: the activation thaws with its memory, unless its session ended meanwhile.
     let (b, c) = tokio::join!(start(1), start(2));
     let (_b, _c) = (b.expect("starts"), c.expect("starts"));
-    let again = async || a.get::<BumperService>(5).bump().await.ok();
-    let (bumps, session) = until_some("the grain answers again", again, LIMIT).await;
+    let again = async || a.get::<BumperService>(5).bump().await;
+    let (bumps, session) = until_ok("the grain answers again", again, LIMIT).await;
     if session == first.1 {
         assert!(bumps > first.0, "thawed without its memory");
     }

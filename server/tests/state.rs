@@ -1,10 +1,8 @@
 //! Whole nodes with their state in the cluster's own store, and sharded grains.
 
-mod cluster;
-
 use std::sync::Arc;
 
-use cluster::{BoardService, Cluster, CounterService, LIMIT, builder, settings};
+use crate::cluster::{BoardService, Cluster, CounterService, LIMIT, builder, default_timing, settings};
 use millet::{
     Ran,
     config::Config,
@@ -15,17 +13,17 @@ use millet::{
     grain,
     prelude::*,
 };
-use millet_testkit::until_some;
+use millet_testkit::{until_ok, until_some};
 
 /// Shows G2b.
 #[tokio::test(flavor = "multi_thread")]
 async fn state_survives_every_node_being_stopped_and_started() {
     let dir = tempfile::tempdir().expect("a folder");
-    let config = settings(dir.path(), "127.0.0.1:0", &[]);
+    let config = default_timing(settings(dir.path(), "127.0.0.1:0", &[]));
     for round in 1..=3 {
         // A node that crashed in this process lets go of its directory a moment later.
-        let start = async || builder(config.clone()).start().await.ok();
-        let node = until_some("the directory is free", start, LIMIT).await;
+        let start = async || builder(config.clone()).start().await;
+        let node = until_ok("the directory is free", start, LIMIT).await;
         // After the crash the grain is held by the session that crashed until that ends: refused, not run.
         let add = async || match node.get::<CounterService>(1).add(1).await {
             Ok(total) => Some(total),

@@ -1,14 +1,12 @@
 //! A trace that begins outside: every turn that a call leads to, on whatever node, is a span of it.
 
-mod cluster;
-
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
 
+use crate::cluster::{Bumper, BumperService, LIMIT, settings};
 use bytes::Bytes;
-use cluster::{Bumper, BumperService, LIMIT, settings};
 use millet::{Node, grain, prelude::*, world::Dial, world::World};
 use millet_testkit::until_async;
 use tonic::Request;
@@ -107,6 +105,9 @@ async fn pass(node: &Node, method: &str, to: u64, traceparent: Option<&str>) -> 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_from_outside_carries_its_trace_from_grain_to_grain_and_node_to_node() {
     const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let turns = Turns::default();
     let subscriber = tracing_subscriber::registry().with(turns.clone());
     tracing::subscriber::set_global_default(subscriber).expect("the only one of this process");

@@ -5,6 +5,9 @@
 
 mod clock;
 mod entropy;
+mod golden;
+mod own_process;
+mod ports;
 pub mod sim_disk;
 mod skip;
 #[cfg(feature = "tokio")]
@@ -15,12 +18,15 @@ mod wait;
 
 pub use clock::TestClock;
 pub use entropy::SeededEntropy;
+pub use golden::{blessed_data_version, is_blessing};
 pub use millet_core::MemoryStore;
 pub use millet_process as process;
+pub use own_process::{ran_in_own_process, test_command, test_name};
+pub use ports::free_addresses;
 pub use sim_disk::{Cut, SimDisk};
 pub use skip::{skip, skip_unprivileged};
 #[cfg(feature = "tokio")]
 pub use spawn::{StdThreads, TokioSpawner};
-pub use wait::until;
+pub use wait::{SLOWDOWN, until};
 #[cfg(feature = "tokio")]
-pub use wait::{until_async, until_some};
+pub use wait::{until_async, until_ok, until_some};

@@ -6,6 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// How much slower than usual a machine may be while the tests still pass. A test that is not about a timeout, such as
+/// a session's or an election's, multiplies that timeout by this.
+pub const SLOWDOWN: u32 = 5;
+
 /// Pause between two looks at a condition: short, since tests wait for each of them.
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -55,6 +59,35 @@ pub async fn until_some<T>(what: &str, mut probe: impl AsyncFnMut() -> Option<T>
     }
 }
 
+/// Repeats `attempt` until it succeeds, and returns its value. For a request that a cluster may refuse while it starts
+/// or elects a leader.
+///
+/// # Panics
+/// If it does not within `limit`; the message names `what` and the last error.
+///
+/// Cancel safety: that of `attempt`.
+#[cfg(feature = "tokio")]
+pub async fn until_ok<T, E: std::fmt::Debug>(
+    what: &str,
+    mut attempt: impl AsyncFnMut() -> Result<T, E>,
+    limit: Duration,
+) -> T {
+    let mut last = "the first attempt has not ended".to_owned();
+    let wait = async {
+        loop {
+            match attempt().await {
+                Ok(value) => return value,
+                Err(error) => last = format!("the last error was {error:?}"),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    match tokio::time::timeout(limit, wait).await {
+        Ok(value) => value,
+        Err(_) => panic!("waited {limit:?} in vain until {what}; {last}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -71,6 +104,13 @@ mod tests {
             Duration::from_secs(5),
         );
         assert_eq!(looks, 3);
+    }
+
+    #[cfg(feature = "tokio")]
+    #[tokio::test]
+    #[should_panic(expected = "until it is made; the last error was \"no leader\"")]
+    async fn attempts_in_vain_name_the_last_error() {
+        until_ok("it is made", async || Err::<(), _>("no leader"), Duration::from_millis(10)).await;
     }
 
     #[test]

@@ -1,5 +1,4 @@
 //! A node by hand: HTTP/2 frames as no library would send them.
-#![allow(dead_code, missing_docs, reason = "each test file uses a part")]
 
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},

@@ -1,6 +1,5 @@
 //! What the tests of `milletctl` share: running it as a process, a grain to call, and (in `fake`) an admin
 //! listener with canned answers.
-#![allow(dead_code, reason = "each test file uses a part")]
 
 pub mod canned;
 pub mod fake;

@@ -1,6 +1,6 @@
 //! A grain to call, on a node of this process.
 
-use millet::{Node, config::Config, prelude::*};
+use millet::{Node, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// A purse that cannot be overdrawn.
@@ -47,7 +47,7 @@ impl Purse {
 
 /// A node that hosts it, and its API listener.
 pub async fn node(dir: &std::path::Path) -> (Node, String) {
-    let mut config = Config::default();
+    let mut config = crate::steady::steady();
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();

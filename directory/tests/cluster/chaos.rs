@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::world::{World, gm, hashed, pass, player, rank};
+use crate::cluster::world::{World, gm, hashed, pass, player, rank};
 use millet_core::Clock;
 use millet_testkit::{SeededEntropy, until_async};
 

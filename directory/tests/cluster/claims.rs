@@ -14,7 +14,7 @@ use millet_core::{
 use millet_directory::{Claim, HandedTo, KeeperEvent, Meta as _, Owners as _, owners::ShardClaim};
 use millet_testkit::until_async;
 
-use crate::{
+use crate::cluster::{
     SOON,
     world::{TTL, World, gm, hashed, pass, player, rank},
 };

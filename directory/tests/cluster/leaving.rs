@@ -5,7 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use millet_core::{Clock, ErrorKind};
 use millet_testkit::until_async;
 
-use crate::{
+use crate::cluster::{
     SOON, kind,
     world::{World, hashed, pass, player, rank},
 };

@@ -1,5 +1,4 @@
 //! A gateway on a real socket in front of a caller that answers by the key, and a raw gRPC client.
-#![allow(dead_code, missing_docs, reason = "each test file uses a part")]
 
 use std::{
     net::SocketAddr,

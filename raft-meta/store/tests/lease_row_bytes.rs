@@ -37,6 +37,9 @@ fn machine() -> (Machine, u64, u64) {
 
 #[test]
 fn a_lease_row_costs_at_most_70_bytes() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let (mut machine, mut index, ty) = machine();
     // History and watch rings are bounded and not part of a row: fill them first.
     let mut acquire = |machine: &mut Machine, rows: std::ops::Range<u64>| {

@@ -2,17 +2,16 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
-mod real;
-
 use std::{
     io::{self, Write},
     path::Path,
     process::{Command, Stdio},
 };
 
+use crate::real;
+use crate::real::{RealDisk, os};
 use millet_core::world::Disk;
 use millet_testkit::{SimDisk, process::Process};
-use real::{RealDisk, os};
 
 fn keeps_its_promises(disk: &dyn Disk, root: &Path) {
     let dir = root.join("a/b");
@@ -70,7 +69,7 @@ fn a_lock_names_its_process_and_ends_with_it() {
     let path = temp.path().join("lock");
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
-        .args(["--exact", "child_that_holds_a_lock_until_it_is_killed", "--nocapture"])
+        .args(["--exact", "real_disk::child_that_holds_a_lock_until_it_is_killed", "--nocapture"])
         .env("MILLET_TEST_LOCK", &path)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped());

@@ -21,12 +21,10 @@ use millet_raft_meta::{
     backup::{NewMember, Recovered, force_new_cluster, restore, verify},
     client::{Acquired, MetaError},
 };
-use millet_testkit::{SeededEntropy, StdThreads, until_async, until_some};
+use millet_testkit::{SeededEntropy, StdThreads, until_async, until_ok, until_some};
 
-use crate::{
-    cluster::{self, Cluster, LIMIT, Node, Settings, node_info, open, player, renew},
-    real::disk::RealDisk,
-};
+use crate::cluster::rig::{self, Cluster, LIMIT, Node, Settings, node_info, open, player, renew};
+use crate::real::disk::RealDisk;
 
 const TTL: Duration = Duration::from_secs(2);
 
@@ -60,10 +58,6 @@ fn new_member(dir: &Path, addr: &str, wall_ms: u64) -> NewMember {
         entropy: Arc::new(SeededEntropy::new(wall_ms)),
         clock: Arc::new(Wall(wall_ms)),
     }
-}
-
-async fn free_addr() -> String {
-    cluster::bind("127.0.0.1:0").await.local_addr().unwrap().to_string()
 }
 
 fn token(generation: u32, index: u64, session: SessionId) -> Token {
@@ -135,12 +129,12 @@ async fn r16_holds(
     assert!(made.cluster.starts_with("realm-") && made.cluster != old, "{made:?}");
     let (keeper, meta, store) = (new.keeper(), new.meta(), new.state());
     let ask = OpenSession { incarnation: 77, attempt: 1, node: node_info(77), ttl: TTL };
-    let opened = until_some("a session", async || keeper.open(ask.clone()).await.ok(), LIMIT).await;
+    let opened = until_ok("a session", async || keeper.open(ask.clone()).await, LIMIT).await;
     let reserved = opened.worker.unwrap().after_ms;
     assert!(reserved >= wall_ms + 60_000, "snowflakes of the lost part may lie up to there: {reserved}");
     assert!(opened.session > old_session, "session ids never come again");
     // One TTL of cluster time, the longest of the old cluster's and the default: nothing is granted.
-    let mut held = cluster::Held { session: opened.session, number: 0, heard: 0 };
+    let mut held = rig::Held { session: opened.session, number: 0, heard: 0 };
     assert_eq!(renew(&keeper, &mut held).await, Verdict::Renewed);
     let quiet = Instant::now();
     let first = meta.acquire(&player(1), held.session).await.unwrap();
@@ -219,7 +213,8 @@ async fn restored(engine: EngineKind) {
     for n in 0..3 {
         cluster.kill(n).await;
     }
-    let (dir, addr, wall_ms) = (tempfile::tempdir().unwrap(), free_addr().await, now_ms());
+    let (dir, addr, wall_ms) =
+        (tempfile::tempdir().unwrap(), millet_testkit::free_addresses(1).remove(0), now_ms());
     let made = restore(&file, &new_member(dir.path(), &addr, wall_ms)).unwrap();
     assert_eq!((made.old.as_str(), made.values), (cluster.id.as_str(), 49));
     assert!(has_level(dir.path()), "earlier builds would stumble over what it holds");
@@ -353,7 +348,7 @@ async fn forced(engine: EngineKind) {
         cluster.kill(n).await;
     }
     let (old, dir) = (cluster.dirs[2].path().to_owned(), tempfile::tempdir().unwrap());
-    let (addr, wall_ms) = (free_addr().await, now_ms());
+    let (addr, wall_ms) = (millet_testkit::free_addresses(1).remove(0), now_ms());
     let new = new_member(dir.path(), &addr, wall_ms);
     let force = |confirm: &str| force_new_cluster(&old, confirm, &new);
     // After a kill in the same process, locks go a moment later.

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use millet_raft_meta::{Member, MemberError, client::MetaClient};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::cluster::{Cluster, LIMIT, Node, Settings, dial, open, options};
+use crate::cluster::rig::{Cluster, LIMIT, Node, Settings, dial, open, options};
 
 fn folder() -> tempfile::TempDir {
     tempfile::tempdir().unwrap()

@@ -22,7 +22,7 @@ use millet_testkit::{TokioSpawner, until_async, until_some};
 use tokio::task::JoinHandle;
 use tonic::Code;
 
-use crate::cluster::{self, Cluster, LIMIT, Settings, lasting, player};
+use crate::cluster::rig::{self, Cluster, LIMIT, Settings, lasting, player};
 
 fn token(session: SessionId) -> Token {
     Token { epoch: Epoch { grant: Grant { generation: 1, index: 5 }, activation: 1 }, session }
@@ -95,7 +95,7 @@ impl Writer {
 fn client(cluster: &Cluster, of: &[usize]) -> StateClient {
     let members = of.iter().map(|n| cluster.addrs[*n].clone()).collect();
     let spawner = Arc::new(TokioSpawner::current());
-    StateClient::new(&ClientOptions { cluster: cluster.id.clone(), members, dial: cluster::dial(), spawner })
+    StateClient::new(&ClientOptions { cluster: cluster.id.clone(), members, dial: rig::dial(), spawner })
 }
 
 /// R34: a member is lost, a fresh one takes its place in both groups by one request, while nodes write; no
@@ -239,7 +239,7 @@ async fn a_removal_that_breaks_the_quorum_is_refused_with_the_arithmetic() {
     cluster.nodes[leader].take().unwrap().abandon().await;
     let dir = cluster.dirs[leader].path().to_owned();
     let started = async || {
-        let options = cluster::options(dir.clone(), &cluster.addrs[leader], &cluster.settings);
+        let options = rig::options(dir.clone(), &cluster.addrs[leader], &cluster.settings);
         match millet_raft_meta::Member::start(options).await {
             Err(e) if e.to_string().contains("has left it for good") => true,
             Err(_) => false,

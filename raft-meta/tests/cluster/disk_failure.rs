@@ -17,9 +17,9 @@ use tonic::{
     transport::{Server, server::TcpIncoming},
 };
 
-use crate::{
-    cluster,
-    cluster::{Settings, bind, open, options, player},
+use crate::cluster::{
+    rig,
+    rig::{Settings, bind, open, options, player},
 };
 
 /// A cluster of one on a simulated disk, and a session on it.
@@ -43,10 +43,10 @@ async fn alone(disk: &SimDisk, settings: Settings) -> Alone {
     );
     let cluster = member.init(std::slice::from_ref(&addr)).await.unwrap().cluster;
     let members = vec![addr];
-    let keeper = KeeperClient::new(&cluster, &members, cluster::dial());
+    let keeper = KeeperClient::new(&cluster, &members, rig::dial());
     let session = open(&keeper, 1, Duration::from_secs(60)).await.session;
     let spawner = Arc::new(TokioSpawner::current());
-    let meta = MetaClient::new(&ClientOptions { cluster, members, dial: cluster::dial(), spawner });
+    let meta = MetaClient::new(&ClientOptions { cluster, members, dial: rig::dial(), spawner });
     Alone { member, meta, session }
 }
 
@@ -58,7 +58,7 @@ async fn a_member_whose_disk_fails_says_so_and_answers_no_write() {
     disk.fail_sync_after(0);
     let refused = tokio::time::timeout(Duration::from_secs(3), meta.acquire(&player(2), session)).await;
     assert!(!matches!(refused, Ok(Ok(_))), "a write was answered though it is not durable: {refused:?}");
-    let why = tokio::time::timeout(cluster::LIMIT, member.failed()).await.unwrap();
+    let why = tokio::time::timeout(rig::LIMIT, member.failed()).await.unwrap();
     assert!(why.contains("/data/log"), "{why}");
     member.abandon().await;
 }
@@ -82,7 +82,7 @@ async fn a_member_whose_meta_group_cannot_write_its_snapshot_stops_and_says_so()
         }
     };
     let why = tokio::select! {
-        why = tokio::time::timeout(cluster::LIMIT, member.failed()) => why.expect("the member says that it has failed"),
+        why = tokio::time::timeout(rig::LIMIT, member.failed()) => why.expect("the member says that it has failed"),
         () = working => unreachable!("it goes on for ever"),
     };
     assert!(why.contains(blocked), "{why}");

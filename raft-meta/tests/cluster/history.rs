@@ -13,7 +13,7 @@ use millet_raft_meta::{
 };
 use millet_testkit::{until_async, until_some};
 
-use crate::cluster::{self, Cluster, Held, LIMIT, Settings, open, player, renew};
+use crate::cluster::rig::{self, Cluster, Held, LIMIT, Settings, open, player, renew};
 
 const TTL: Duration = Duration::from_secs(2);
 
@@ -26,7 +26,7 @@ async fn acquired(meta: &MetaClient, n: u64, session: SessionId) -> Grant {
 }
 
 fn steer(cluster: &Cluster, member: usize) -> SteerClient {
-    SteerClient::new(&cluster.id, &cluster.addrs[member..=member], cluster::dial())
+    SteerClient::new(&cluster.id, &cluster.addrs[member..=member], rig::dial())
 }
 
 /// Renews these until `done`.

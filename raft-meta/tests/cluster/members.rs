@@ -23,7 +23,7 @@ use millet_raft_meta::{
 use millet_testkit::{StdThreads, until_async, until_some};
 use tokio::sync::watch;
 
-use crate::cluster::{self, Cluster, LIMIT, Settings, lasting, open, player, renew};
+use crate::cluster::rig::{self, Cluster, LIMIT, Settings, lasting, open, player, renew};
 
 const TTL: Duration = Duration::from_secs(4);
 
@@ -348,9 +348,8 @@ async fn g4_a_member_that_rebuilds_its_state_stands_for_no_election() {
         cluster.kill(n).await;
     }
     let slow = Arc::new(Slow { gate: watch::Sender::new(false), dialled: Arc::default() });
-    let mut options =
-        cluster::options(cluster.dirs[0].path().to_owned(), &cluster.addrs[0], &cluster.settings);
-    let (dial, dialled) = (cluster::dial(), Arc::clone(&slow.dialled));
+    let mut options = rig::options(cluster.dirs[0].path().to_owned(), &cluster.addrs[0], &cluster.settings);
+    let (dial, dialled) = (rig::dial(), Arc::clone(&slow.dialled));
     options.threads = Arc::clone(&slow) as _;
     options.dial = Dial::new(move |addr| {
         dialled.fetch_add(1, Relaxed);

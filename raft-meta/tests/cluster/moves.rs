@@ -4,9 +4,9 @@ use std::{io::ErrorKind, path::Path, time::Duration};
 
 use millet_proto::wire::{RaftMessage, Start, raft_client::RaftClient};
 use millet_raft_meta::client::{ClientOptions, MetaClient};
-use millet_testkit::{until_async, until_some};
+use millet_testkit::{until_async, until_ok, until_some};
 
-use crate::cluster::{Cluster, LIMIT, Node, Settings, dial, open};
+use crate::cluster::rig::{Cluster, LIMIT, Node, Settings, dial, open};
 
 const TTL: Duration = Duration::from_secs(4);
 
@@ -60,7 +60,7 @@ async fn two_of_three_members_that_return_elsewhere_are_found_again() {
         cluster.settles(n).await;
     }
     // A client that knows one member finds the rest, also when that one is gone.
-    until_some("an answer", async || client.status().await.ok(), LIMIT).await;
+    until_ok("an answer", async || client.status().await, LIMIT).await;
     cluster.kill(0).await;
     let answered = async || client.status().await.is_ok_and(|s| s.groups[0].leader > 1);
     until_async("the others answer, and one of them leads", answered, LIMIT).await;

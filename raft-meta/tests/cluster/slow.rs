@@ -11,7 +11,7 @@ use tokio::{
     sync::mpsc,
 };
 
-use crate::cluster::{self, Cluster, LIMIT, Settings};
+use crate::cluster::rig::{self, Cluster, LIMIT, Settings};
 
 /// Passes on what comes, so much later.
 async fn pump(mut from: impl AsyncReadExt + Unpin, mut to: impl AsyncWriteExt + Unpin, delay: Duration) {
@@ -36,7 +36,7 @@ async fn pump(mut from: impl AsyncReadExt + Unpin, mut to: impl AsyncWriteExt + 
 /// Connections on which everything takes so much longer, each way.
 pub fn dial(delay: Duration) -> Dial {
     let (runtime, roads) = (Handle::current(), Mutex::new(BTreeMap::<String, String>::new()));
-    let near = cluster::dial();
+    let near = rig::dial();
     Dial::new(move |addr| {
         let mut roads = roads.lock().unwrap();
         let road = roads.entry(addr.to_owned()).or_insert_with(|| road(&runtime, addr.to_owned(), delay));

@@ -11,7 +11,7 @@ use millet_core::{
 use millet_raft_meta::{EngineKind, Timing};
 use millet_testkit::until_async;
 
-use crate::cluster::{Cluster, LIMIT, Settings, open, player};
+use crate::cluster::rig::{Cluster, LIMIT, Settings, open, player};
 
 /// Every rule of `StateStore`, through the client, three members, Raft and the engine.
 #[test]

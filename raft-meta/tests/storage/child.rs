@@ -16,13 +16,13 @@ use millet_raft_meta::{
 };
 use millet_testkit::{StdThreads, process::Process};
 
-use crate::{
+use crate::real::RealDisk;
+use crate::storage::{
     book::{Book, Event, Row, SIZES},
     disks::{FileSystemSync, Odd},
     engine_crash::{CACHE, apply, reached, rows, rows_after},
     log_crash::{payload, wait},
     member::{One, Setup, Started},
-    real::RealDisk,
 };
 
 /// What a child runs.
@@ -260,7 +260,7 @@ impl Lives {
         std::fs::write(&book, self.lines.join("\n")).unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
-            .args(["--exact", "child::child_that_writes_until_it_ends", "--nocapture"])
+            .args(["--exact", "storage::child::child_that_writes_until_it_ends", "--nocapture"])
             .env("MILLET_STORAGE_CHILD", self.subject.name())
             .env("MILLET_STORAGE_DIR", &self.dir)
             .env("MILLET_STORAGE_BOOK", &book)

@@ -13,13 +13,13 @@ use millet_core::{
 use millet_raft_meta::{EngineKind, engine, log::Wal};
 use millet_testkit::{StdThreads, until_async};
 
-use crate::{
+use crate::real::RealDisk;
+use crate::storage::{
     book::{Book, Event},
     flips::files_below,
     log_crash::{Groups, Step, carry_out, found, script, small},
     member::{LIMIT, One, Setup, Started, node},
     member_crash::on_runtime,
-    real::RealDisk,
 };
 
 /// What was told, in the folder beside `data`.
@@ -126,6 +126,9 @@ fn copy(name: &str, to: &Path) -> String {
 
 #[test]
 fn data_directories_of_every_version_open_with_exactly_what_was_written() {
+    if let Some(version) = millet_testkit::blessed_data_version() {
+        add_version(&version);
+    }
     let mut names: Vec<String> = std::fs::read_dir(home())
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
@@ -180,10 +183,12 @@ fn r24_an_older_cluster_takes_pins_once_its_members_know_them() {
     });
 }
 
-/// Not a check: writes the directories of today's formats when `MILLET_WRITE_GOLDEN` names their version.
-#[test]
-fn write_golden_data_directories_when_asked() {
-    let Ok(version) = std::env::var("MILLET_WRITE_GOLDEN") else { return };
+/// Adds the directories of today's formats.
+fn add_version(version: &str) {
+    assert!(
+        !home().join(format!("{version}-sled")).exists(),
+        "{version} is there and stays; name a new version"
+    );
     for (what, engine) in ENGINES {
         let temp = tempfile::tempdir().unwrap();
         let told = write_member(&temp.path().join("data"), engine);

@@ -17,14 +17,14 @@ use millet_raft_meta::{
 use millet_testkit::{Cut, SimDisk, until_async};
 use parking_lot::Mutex;
 
-use crate::{
+use crate::real::{self, RealDisk};
+use crate::storage::{
     book::Book,
     disks::Odd,
     engine_crash::{CACHE, mark, reached},
     flips::files_below,
     member::{LIMIT, One, Setup, Started},
     member_crash::on_runtime,
-    real::{self, RealDisk},
 };
 
 const ROWS: u64 = 40;

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use millet_raft_meta::EngineKind;
 
-use crate::{
+use crate::storage::{
     child::{Lives, Subject},
     disks::FileSystemSync,
     effort::rounds,

@@ -20,7 +20,7 @@ use millet_raft_meta::{
     Dial, EngineKind, Member, MemberError, MemberOptions, Timing,
     client::{Acquired, ClientOptions, KeeperClient, MetaClient, StateClient, SteerClient},
 };
-use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_async, until_some};
+use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_async, until_ok, until_some};
 use parking_lot::Mutex;
 use tokio::{net::TcpListener, task::JoinHandle};
 use tonic::{
@@ -28,7 +28,7 @@ use tonic::{
     transport::{Endpoint, Server, server::TcpIncoming},
 };
 
-use crate::book::{Book, Event, value};
+use crate::storage::book::{Book, Event, value};
 
 /// Eight members on two busy cores wait for each other too.
 pub const LIMIT: Duration = Duration::from_secs(120);
@@ -219,7 +219,7 @@ impl One {
         let ask =
             OpenSession { incarnation: u128::from(life) + 1, attempt: 1, node, ttl: Duration::from_secs(60) };
         let session =
-            until_some("a session", async || self.keeper.open(ask.clone()).await.ok(), LIMIT).await.session;
+            until_ok("a session", async || self.keeper.open(ask.clone()).await, LIMIT).await.session;
         let (mut number, mut heard) = (0, 0);
         let renewed = async || {
             number += 1;
@@ -251,8 +251,8 @@ impl One {
         let mut versions: Vec<u64> =
             (0..GRAINS).map(|g| from.rows.get(&g).map_or(0, |r| r.saved.0)).collect();
         for grain in 0..GRAINS {
-            let opened = async || self.state.open(&player(grain), "s", token).await.ok();
-            let stored = until_some("the grain is opened", opened, LIMIT).await;
+            let opened = async || self.state.open(&player(grain), "s", token).await;
+            let stored = until_ok("the grain is opened", opened, LIMIT).await;
             assert_eq!(stored.version, Version(versions[grain as usize]), "it was looked at before");
         }
         for (n, bytes) in sizes.iter().copied().enumerate() {
@@ -287,16 +287,16 @@ impl One {
     /// Everything that was answered is there, nothing else is.
     pub async fn check(&self, life: u64, book: &mut Book) -> Result<(), String> {
         for (grain, index) in std::mem::take(&mut book.granted) {
-            let looked = async || self.meta.lookup(&player(grain)).await.ok();
-            let held = until_some("a look-up", looked, LIMIT).await;
+            let looked = async || self.meta.lookup(&player(grain)).await;
+            let held = until_ok("a look-up", looked, LIMIT).await;
             if held.as_ref().map(|h| h.grant.index) != Some(index) {
                 return Err(format!("the lease of grain {grain} was granted at {index}, found {held:?}"));
             }
         }
         let token = token(life, SessionId(u64::MAX));
         for grain in 0..GRAINS {
-            let opened = async || self.state.open(&player(grain), "s", token).await.ok();
-            let stored: Stored = until_some("the grain is opened", opened, LIMIT).await;
+            let opened = async || self.state.open(&player(grain), "s", token).await;
+            let stored: Stored = until_ok("the grain is opened", opened, LIMIT).await;
             book.check(grain, &stored)?;
         }
         Ok(())

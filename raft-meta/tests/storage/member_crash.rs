@@ -14,7 +14,7 @@ use millet_raft_meta::EngineKind;
 use millet_testkit::{Cut, SimDisk, until_async};
 use parking_lot::Mutex;
 
-use crate::{
+use crate::storage::{
     book::Book,
     disks::Odd,
     effort::every,

@@ -17,12 +17,12 @@ use millet_raft_meta::{
 };
 use millet_testkit::{Cut, SeededEntropy, SimDisk};
 
-use crate::{
+use crate::real::{self, RealDisk};
+use crate::storage::{
     effort::rounds,
     engine_crash::{CACHE, apply, mark, reached},
     flips::{files_below, write_below},
     log_crash::payload,
-    real::{self, RealDisk},
 };
 
 /// Small rows: enough that trees have branches, some of them not written for a while, so that old segments

@@ -10,12 +10,12 @@ use millet_raft_meta::{
 };
 use parking_lot::Mutex;
 
-use crate::{
+use crate::real::{self, RealDisk};
+use crate::storage::{
     book::Book,
     log_crash::payload,
     member::{One, Setup, Started},
     member_crash::on_runtime,
-    real::{self, RealDisk},
 };
 
 const ENGINES: [EngineKind; 2] = [EngineKind::Sled, EngineKind::Redb];

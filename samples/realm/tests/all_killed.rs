@@ -1,16 +1,14 @@
 //! G2 on real processes, sockets and disks: every node is killed at once in the middle of its work; after
 //! a restart each acknowledged deed is there once, each unanswered one at most once.
 
-mod nodes;
-
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
 };
 
+use crate::nodes::{CALL, LIMIT, NODES, Nodes, ledger};
 use millet::{Ran, client::Client};
 use millet_testkit::{until, until_some};
-use nodes::{CALL, LIMIT, NODES, Nodes, free_ports, ledger};
 
 const PLAYERS: u64 = 12;
 
@@ -35,7 +33,7 @@ async fn play(client: Client, player: u64, deeds: Deeds) {
 #[tokio::test(flavor = "multi_thread")]
 async fn g2_no_acknowledged_deed_is_lost_when_every_node_is_killed_at_once() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ports = free_ports(2 * NODES);
+    let ports = millet_testkit::free_addresses(2 * NODES);
     let nodes = Nodes::start(dir.path(), &ports, true);
     let deeds = Deeds::default();
     let bots: Vec<_> = (0..PLAYERS)

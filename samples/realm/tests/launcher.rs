@@ -1,15 +1,12 @@
 //! Rule R18 on real processes: a launcher ends the session of a node that is proven dead, at once, and of no
 //! other. The sessions here live far longer than a test, so that an end is a close and no expiry.
 
-mod launched;
-mod nodes;
-
 use std::time::{Duration, Instant};
 
-use launched::{BUSY, Killed, Process, Stage, kill, words};
+use crate::launched::{BUSY, Killed, Process, Stage, kill, words};
+use crate::nodes::{CALL, LIMIT, ledger};
 use millet::client::Client;
 use millet_testkit::{skip_unprivileged, until, until_some};
-use nodes::{CALL, LIMIT, ledger};
 use rustix::process::Signal;
 
 /// Far above every limit here.
@@ -138,7 +135,7 @@ fn the_first_process_of_a_container_reaps_orphans() {
 #[test]
 fn the_first_process_of_a_container_ends_while_it_still_starts() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ports = nodes::free_ports(4);
+    let ports = millet_testkit::free_addresses(4);
     let (own, api, others) = (&ports[0], &ports[1], ports[2..].join(","));
     for init in [false, true] {
         let data = dir.path().join(init.to_string()).display().to_string();

@@ -1,15 +1,14 @@
 //! What nodes that are set up by their environment write into a log file, from their start to their orderly end.
 
-mod nodes;
-
 use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt as _};
 
-use nodes::{NODES, Nodes, free_ports};
+use crate::nodes;
+use crate::nodes::{NODES, Nodes};
 use rustix::process::{Pid, Signal, kill_process};
 
 #[test]
 fn logs_have_the_form_that_is_set_no_colours_and_no_error_for_a_stop() {
-    let (dir, peers) = (tempfile::tempdir().expect("a folder"), free_ports(NODES));
+    let (dir, peers) = (tempfile::tempdir().expect("a folder"), millet_testkit::free_addresses(NODES));
     let log = |i: usize| dir.path().join(format!("{i}.log"));
     let mut nodes = Nodes::of(|i, node| {
         // Somebody else's variable, in Latin-1.

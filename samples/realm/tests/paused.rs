@@ -1,13 +1,11 @@
 //! G1 on real processes: a node is stopped for longer than its session lives, its grain goes on elsewhere,
 //! and when the node wakes nothing that it still remembers leaves it.
 
-mod nodes;
-
 use std::sync::Arc;
 
+use crate::nodes::{CALL, LIMIT, NODES, Nodes, ledger};
 use millet::client::Client;
 use millet_testkit::until_some;
-use nodes::{CALL, LIMIT, NODES, Nodes, free_ports, ledger};
 use rustix::process::{Pid, Signal, kill_process};
 
 const HERO: u64 = 7;
@@ -23,7 +21,7 @@ async fn deed(client: &Client, deed: u64) -> Option<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn g1_a_node_that_slept_through_the_end_of_its_session_answers_nothing_old() {
     let dir = tempfile::tempdir().expect("a folder");
-    let ports = free_ports(2 * NODES);
+    let ports = millet_testkit::free_addresses(2 * NODES);
     let nodes = Nodes::start(dir.path(), &ports, true);
     let sleeper = Arc::new(Client::connect([&ports[NODES]]).expect("an address"));
     let other = Client::connect([&ports[NODES + 1]]).expect("an address");

@@ -1,18 +1,16 @@
 //! Data that released builds have written opens whole: data directories of both engines, and backups. What is in
 //! `released/` says how it was made.
 
-mod nodes;
-
 use std::{
     path::Path,
     process::{Command, Stdio},
     time::Duration,
 };
 
+use crate::nodes::{CALL, LIMIT};
 use millet::{client::Client, world::World};
 use millet_raft_meta::backup::{NewMember, restore};
-use millet_testkit::{process::Process, skip, until_some};
-use nodes::{CALL, LIMIT, free_ports};
+use millet_testkit::{process::Process, skip, until_ok};
 
 /// Builds whose data is in `released/`.
 const BUILDS: [&str; 1] = ["7b89c40"];
@@ -42,8 +40,8 @@ async fn answers(api: &str) -> Vec<serde_json::Value> {
     let players = ["1", "7", "13", "42", "59"].map(|key| ("realm.Player", key, "Ledger"));
     let guilds = ["1", "2", "3"].map(|key| ("realm.Org", key, "Treasury"));
     for (ty, key, method) in players.into_iter().chain(guilds) {
-        let ask = async || client.call_json(ty, key, method, "{}", CALL).await.ok();
-        let answer = until_some("the grain answers", ask, LIMIT).await;
+        let ask = async || client.call_json(ty, key, method, "{}", CALL).await;
+        let answer = until_ok("the grain answers", ask, LIMIT).await;
         all.push(plain(&answer));
     }
     all
@@ -71,7 +69,7 @@ async fn what_released_builds_have_written_opens_whole() {
             let wanted = std::fs::read_to_string(dir.path().join(format!("{engine}.answers")))
                 .expect("in the archive");
             let wanted: Vec<_> = wanted.lines().map(plain).collect();
-            let ports = free_ports(3);
+            let ports = millet_testkit::free_addresses(3);
             let node = Node::start(&dir.path().join(engine), engine, &ports[0]);
             assert_eq!(answers(&ports[0]).await, wanted, "{build}, {engine}");
             drop(node);

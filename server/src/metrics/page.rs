@@ -35,15 +35,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_of_metrics_is_what_the_list_says() {
+    fn the_golden_page_of_metrics_is_what_the_list_says() {
         let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/metrics.md");
-        if std::env::var_os("MILLET_WRITE_PAGES").is_some() {
+        if millet_testkit::is_blessing() {
             std::fs::write(&path, page()).expect("written");
         }
         let found = std::fs::read_to_string(&path).unwrap_or_default();
         assert!(
             found == page(),
-            "docs/operate/metrics.md differs from the list; write it again: MILLET_WRITE_PAGES=1 cargo test -p millet --lib metrics"
+            "docs/operate/metrics.md differs from the list; write it again: cargo xtask bless"
         );
     }
 }

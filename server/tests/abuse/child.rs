@@ -2,7 +2,7 @@
 
 use std::{
     net::SocketAddr,
-    process::{Command, Stdio},
+    process::Stdio,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -27,20 +27,19 @@ pub struct Target {
 }
 
 impl Target {
-    /// Starts this program once more, as the node; with TLS, its addresses are those of tunnels to it.
+    /// Starts the calling test once more, as the node; with TLS, its addresses are those of tunnels to it.
     pub fn start(is_tls: bool) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
-        let me = std::env::current_exe().expect("this program");
-        let mut command = Command::new(me);
-        command.arg("--node").arg(dir.path()).args(is_tls.then_some("--tls"));
+        let mut command = millet_testkit::test_command(&millet_testkit::test_name());
+        command.env(super::NODE, dir.path());
         let mut child = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped())).expect("starts");
         let line = child.lines().find(|l| l.starts_with("NODE ")).expect("the node starts");
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let [peer, api, admin, node, session, cluster] = words[..] else { panic!("{line}") };
-        let authority = crate::tunnel::authority(&dir.path().display().to_string());
+        let authority = crate::abuse::tunnel::authority(&dir.path().display().to_string());
         let addr = |text: &str| {
             let addr = text.parse().expect("an address");
-            if is_tls { crate::tunnel::open(addr, authority.clone()) } else { addr }
+            if is_tls { crate::abuse::tunnel::open(addr, authority.clone()) } else { addr }
         };
         let number = |text: &str| text.parse().expect("a number");
         Self {

@@ -1,9 +1,9 @@
 //! The child: one node with all three ports and a grain that can be slow. Says where it listens and who
 //! it is, then runs until its standard input ends, so that it never outlives the program that started it.
 
-use std::{io::Read as _, process::ExitCode, time::Duration};
+use std::{io::Read as _, time::Duration};
 
-use millet::{Node, config::Config, prelude::*};
+use millet::{Node, prelude::*};
 
 /// As a user's crate has it.
 pub mod arena {
@@ -68,22 +68,20 @@ impl Board {
 }
 
 /// Runs the child.
-pub fn run(dir: &str, is_tls: bool) -> ExitCode {
+pub fn run(dir: &str, is_tls: bool) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     runtime.expect("a runtime").block_on(serve(dir, is_tls));
-    ExitCode::SUCCESS
 }
 
 async fn serve(dir: &str, is_tls: bool) {
-    let mut config = Config::default();
     // A flood delays keepalives for as long as the node takes to read it, which depends on the machine.
-    config.cluster.session_ttl_ms = 20_000;
+    let mut config = crate::cluster::steady();
     config.node.data_dir = dir.to_owned();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();
     config.node.admin_listen = "127.0.0.1:0".into();
     if is_tls {
-        config.security.dev_ca_dir = crate::tunnel::authority(dir);
+        config.security.dev_ca_dir = crate::abuse::tunnel::authority(dir);
     }
     let node = Node::builder().config(config).grain::<Ring>().grain::<Board>();
     let node = node.start().await.expect("the node starts");

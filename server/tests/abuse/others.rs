@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
+use crate::abuse::{
     call::{Connection, good, is_served},
     child::Target,
 };

@@ -1,13 +1,10 @@
 //! Runs the rows, judges what every row must keep, and prints the table.
 
-use std::{
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 
-use crate::{
+use crate::abuse::{
     call::{Connection, good, is_served},
     child::Target,
     others::Others,
@@ -30,7 +27,7 @@ struct Line {
 }
 
 /// Runs these rows, or every one if none is named; through TLS if asked.
-pub async fn run(only: &[&str], is_tls: bool) -> ExitCode {
+pub async fn run(only: &[&str], is_tls: bool) {
     raise_files();
     let (quick, patient): (Vec<Row>, Vec<Row>) = rows::all()
         .into_iter()
@@ -38,8 +35,7 @@ pub async fn run(only: &[&str], is_tls: bool) -> ExitCode {
         .partition(|row| !row.patient);
     if quick.is_empty() && patient.is_empty() {
         let names: Vec<_> = rows::all().iter().map(|row| row.name).collect();
-        eprintln!("no row {}; rows are {}", only.join(", "), names.join(", "));
-        return ExitCode::from(2);
+        panic!("no row {}; rows are {}", only.join(", "), names.join(", "));
     }
     let mut target = Target::start(is_tls);
     warm(&target).await;
@@ -53,19 +49,23 @@ pub async fn run(only: &[&str], is_tls: bool) -> ExitCode {
     }
     print(&lines);
     let failed = lines.iter().filter(|l| l.seen.is_err()).count();
-    if failed == 0 {
-        return ExitCode::SUCCESS;
-    }
     let tls = if is_tls { " --tls" } else { "" };
-    eprintln!("{failed} of {} rows failed; one alone: cargo xtask abuse{tls} --only ROW", lines.len());
-    ExitCode::FAILURE
+    assert!(
+        failed == 0,
+        "{failed} of {} rows failed; one alone: cargo xtask abuse{tls} --only ROW",
+        lines.len()
+    );
 }
 
 /// First calls take memory that stays: not the attack's.
 async fn warm(target: &Target) {
     let others = Others::start(target);
-    millet_testkit::until_async("the node serves", async || others.seen_served() >= 100, crate::call::LIMIT)
-        .await;
+    millet_testkit::until_async(
+        "the node serves",
+        async || others.seen_served() >= 100,
+        crate::abuse::call::LIMIT,
+    )
+    .await;
     others.end().await;
 }
 

@@ -9,12 +9,9 @@ use millet_proto::admin::{
 use tempfile::TempDir;
 use tonic::Code;
 
-use crate::{
-    admin,
-    cluster::settings,
-    dry, once,
-    player::{Gate, GateService, Player},
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::settings;
+use crate::player::{Gate, GateService, Player};
 
 /// The worker, or a gateway in front of it.
 async fn node(name: &str, worker: Option<&Node>) -> (Node, TempDir) {

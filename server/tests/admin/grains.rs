@@ -19,11 +19,8 @@ use millet_testkit::until_async;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder},
-    dry, once,
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder};
 
 type Client = GrainServiceClient<Channel>;
 

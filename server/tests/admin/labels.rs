@@ -9,11 +9,8 @@ use millet_proto::admin::{
 use millet_testkit::until_async;
 use tonic::{Code, Status, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{Cluster, LIMIT},
-    dry, once,
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::{Cluster, LIMIT};
 
 type Client = NodeServiceClient<Channel>;
 
@@ -50,7 +47,6 @@ async fn labels_stay_with_a_nodes_name() {
     let mut client = NodeServiceClient::new(admin(&cluster.nodes[1]).await);
     let home = cluster.nodes.pop().expect("four");
     let name = home.id().to_string();
-    home.ready().await;
     until_async("it is listed", async || listed(&client, &name).await.is_some(), LIMIT).await;
 
     let both = [("zone", Some("a")), ("gpu", Some(""))];

@@ -10,10 +10,8 @@ use millet_proto::{
 use millet_testkit::until_async;
 use tonic::{Code, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{Cluster, LIMIT},
-};
+use crate::admin::admin;
+use crate::cluster::{Cluster, LIMIT};
 
 /// Who leads the first group, as a member sees it.
 async fn leader(client: &MembersClient<Channel>) -> u64 {

@@ -17,11 +17,8 @@ use millet_proto::{
 use millet_testkit::until_async;
 use tonic::{Code, Request, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder, settings},
-    dry, once,
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::{BoardService, BumperService, Cluster, CounterService, LIMIT, builder, settings};
 
 async fn drained(
     client: &mut NodeServiceClient<Channel>,

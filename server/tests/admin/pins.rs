@@ -8,11 +8,11 @@ use millet_proto::admin::{
 use millet_testkit::until_async;
 use tonic::{Code, Status, transport::Channel};
 
-use crate::{
-    cluster::{BoardService, Cluster, LIMIT},
+use crate::admin::{
     dry, once,
     placement::{placement, settled, shards},
 };
+use crate::cluster::{BoardService, Cluster, LIMIT};
 
 type Client = PlacementServiceClient<Channel>;
 

@@ -17,11 +17,8 @@ use millet_proto::admin::{
 use millet_testkit::{until_async, until_some};
 use tonic::{Code, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{BoardService, BumperService, Cluster, LIMIT},
-    dry, once,
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::{BoardService, BumperService, Cluster, LIMIT};
 
 fn bumper(n: u64) -> Option<GrainName> {
     Some(GrainName { r#type: "test.Bumper".into(), key: n.to_string() })
@@ -40,15 +37,6 @@ pub(super) async fn shards(client: &mut PlacementServiceClient<Channel>) -> Vec<
     client.list_shards(ask).await.expect("answered").into_inner().shards
 }
 
-/// A cluster whose nodes all take part: what is called first is then activated where it is called.
-async fn ready() -> Cluster {
-    let cluster = Cluster::start().await;
-    for node in &cluster.nodes {
-        node.ready().await;
-    }
-    cluster
-}
-
 async fn events(node: &Node, request: WatchEventsRequest) -> Vec<Event> {
     let mut client = ClusterServiceClient::new(admin(node).await);
     let request = WatchEventsRequest { once: true, ..request };
@@ -60,7 +48,7 @@ async fn events(node: &Node, request: WatchEventsRequest) -> Vec<Event> {
 /// history of every member, and the same state at all of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_nodes_grain_is_told_from_its_grant_to_the_next() {
-    let mut cluster = ready().await;
+    let mut cluster = Cluster::with_default_timing().await;
     let lost = cluster.nodes.pop().expect("three");
     for key in 0..5 {
         lost.get::<BumperService>(key).bump().await.expect("answered");
@@ -126,7 +114,7 @@ async fn a_lost_nodes_grain_is_told_from_its_grant_to_the_next() {
 /// what it held goes on elsewhere, and it comes back with a session of its own making.
 #[tokio::test(flavor = "multi_thread")]
 async fn r18_an_evicted_nodes_session_ends_when_its_time_is_over() {
-    let cluster = ready().await;
+    let cluster = Cluster::with_default_timing().await;
     let (asked, out) = (&cluster.nodes[0], &cluster.nodes[2]);
     let name = out.id().to_string();
     for key in 0..5 {
@@ -256,9 +244,8 @@ async fn a_shard_is_moved_by_hand_and_its_calls_go_on() {
 /// What a ring plan says of a node that leaves is what moves when it does.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ring_plan_is_what_then_moves() {
-    let mut cluster = ready().await;
+    let mut cluster = Cluster::start().await;
     cluster.join().await;
-    cluster.nodes[3].ready().await;
     let mut client = placement(&cluster.nodes[0]).await;
     let before = settled(&mut client, 4).await;
     let leaving = cluster.nodes.pop().expect("four");
@@ -295,7 +282,7 @@ async fn a_ring_plan_is_what_then_moves() {
 /// The table and what nodes have active agree; a node that cannot be asked is named.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_check_of_leases_finds_no_stranger_and_names_who_is_silent() {
-    let mut cluster = ready().await;
+    let mut cluster = Cluster::start().await;
     for (n, node) in (0..).zip(&cluster.nodes) {
         for key in n * 100..n * 100 + 10 {
             node.get::<BumperService>(key).bump().await.expect("answered");

@@ -11,11 +11,8 @@ use millet_proto::admin::{
 use millet_testkit::until_some;
 use tonic::{Code, Status, transport::Channel};
 
-use crate::{
-    admin,
-    cluster::{Cluster, CounterService, builder},
-    dry, once,
-};
+use crate::admin::{admin, dry, once};
+use crate::cluster::{Cluster, CounterService, builder};
 
 /// Sharded, with a state as long as one may be.
 struct Shelf {

@@ -1,16 +1,15 @@
 //! What tests of whole nodes share: two grain types, settings, clusters in this process.
-#![allow(dead_code, reason = "every test file uses its part")]
 
-use std::{
-    net::Ipv4Addr,
-    sync::atomic::{AtomicU32, Ordering},
-    time::{Duration, Instant},
-};
+mod steady;
+
+use std::time::Duration;
 
 use millet::{Node, NodeBuilder, config::Config, grain, prelude::*, world::World};
-use millet_testkit::until_async;
+use millet_testkit::{free_addresses, until_async, until_ok};
 
-pub const LIMIT: Duration = Duration::from_secs(30);
+pub use steady::steady;
+
+pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// Leased; counts in its stored state.
 pub struct Counter {
@@ -87,20 +86,20 @@ pub fn builder(config: Config) -> NodeBuilder {
     Node::builder().config(config).grain::<Counter>().grain::<Bumper>().grain::<Board>()
 }
 
-/// Ports that were free a moment ago, at an address of loopback that no other test uses meanwhile.
-pub async fn free_ports<const N: usize>() -> [String; N] {
-    static TESTS: AtomicU32 = AtomicU32::new(1);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    let ip = Ipv4Addr::new(127, high.max(1), low, TESTS.fetch_add(1, Ordering::Relaxed) as u8);
-    let mut held = Vec::new();
-    for _ in 0..N {
-        held.push(tokio::net::TcpListener::bind((ip, 0)).await.expect("a free port"));
-    }
-    std::array::from_fn(|n| held[n].local_addr().expect("bound").to_string())
+/// Addresses that nothing listens on.
+pub fn free_ports<const N: usize>() -> [String; N] {
+    free_addresses(N).try_into().expect("as many as asked for")
 }
 
+/// For a test that waits for the end of a crashed node's session.
+pub fn default_timing(mut config: Config) -> Config {
+    config.cluster = Config::default().cluster;
+    config
+}
+
+/// Settings with [`steady`] timing.
 pub fn settings(dir: &std::path::Path, peer: &str, members: &[String]) -> Config {
-    let mut config = Config::default();
+    let mut config = steady();
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = peer.to_owned();
     config.node.api_listen = String::new();
@@ -121,14 +120,20 @@ impl Cluster {
         Self::of(builder).await
     }
 
+    /// With the default timing, for a test that crashes a node and waits for the failover.
+    pub async fn with_default_timing() -> Self {
+        Self::of(|config| builder(default_timing(config))).await
+    }
+
     /// Of nodes that `build` puts together.
     pub async fn of(build: impl Fn(Config) -> NodeBuilder) -> Self {
-        let members: [String; 3] = free_ports().await;
+        let members: [String; 3] = free_ports();
         let dirs: Vec<_> = members.iter().map(|_| tempfile::tempdir().expect("a folder")).collect();
-        let launches =
-            members.iter().zip(&dirs).map(|(addr, dir)| build(settings(dir.path(), addr, &members)).start());
+        let configs = members.iter().zip(&dirs).map(|(addr, dir)| settings(dir.path(), addr, &members));
+        let launches = configs.map(|config| build(config).start());
         let (nodes, _) = tokio::join!(futures::future::join_all(launches), init(&members));
-        let nodes = nodes.into_iter().map(|n| n.expect("starts")).collect();
+        let nodes: Vec<_> = nodes.into_iter().map(|n| n.expect("starts")).collect();
+        all_ready(&nodes).await;
         Self { nodes, members, dirs }
     }
 
@@ -147,11 +152,13 @@ impl Cluster {
         let dir = tempfile::tempdir().expect("a folder");
         self.nodes.push(self.worker(dir.path()).await);
         self.dirs.push(dir);
+        all_ready(&self.nodes).await;
     }
 
     /// Starts a node that is no metadata member, also once more in the folder of one that has ended.
     pub async fn worker(&self, dir: &std::path::Path) -> Node {
         let mut config = settings(dir, "127.0.0.1:0", &self.members);
+        config.cluster = self.nodes[0].config().cluster.clone();
         config.node.roles = vec!["worker".into()];
         builder(config).start().await.expect("joins")
     }
@@ -164,13 +171,19 @@ impl Cluster {
 
 /// Runs `init` until the first member listens.
 pub async fn init(members: &[String]) -> String {
-    let start = Instant::now();
-    loop {
-        match millet::node::init_cluster(&World::here(), members).await {
-            Ok(cluster) => return cluster,
-            Err(why) => assert!(start.elapsed() < LIMIT, "{why}"),
-        }
-        // tidy: sleep: between two tries of a bounded wait
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_ok("the cluster is made", async || millet::node::init_cluster(&World::here(), members).await, LIMIT)
+        .await
+}
+
+/// Waits until every node is ready and knows the session of every other. A node's own start waits for neither.
+pub async fn all_ready(nodes: &[Node]) {
+    let ready = futures::future::join_all(nodes.iter().map(Node::ready));
+    tokio::time::timeout(LIMIT, ready).await.expect("every node becomes ready");
+    let knows_all = |node: &Node| {
+        let view = node.directory().view();
+        nodes
+            .iter()
+            .all(|other| other.directory().living_session().is_some_and(|id| view.session(id).is_some()))
+    };
+    until_async("every node knows the others", async || nodes.iter().all(knows_all), LIMIT).await;
 }

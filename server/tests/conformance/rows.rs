@@ -13,8 +13,8 @@ use millet::{
     world::OsClock,
 };
 
-use crate::{
-    cluster::LIMIT,
+use crate::cluster::LIMIT;
+use crate::conformance::{
     grains::{MAILBOX, SubjectRef, SubjectService, Value, subject},
     scene::Scene,
 };

@@ -15,10 +15,8 @@ use millet::{
     rt::runtime::{Deactivated, HandedTo, Migrated},
 };
 
-use crate::{
-    cluster::{Cluster, LIMIT},
-    grains::{Seen, SubjectRef, SubjectService},
-};
+use crate::cluster::{Cluster, LIMIT};
+use crate::conformance::grains::{Seen, SubjectRef, SubjectService};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Place {

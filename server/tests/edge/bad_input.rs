@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::ClientRequestBuilder;
 
-use crate::{raw::Raw, town::*};
+use crate::edge::{raw::Raw, town::*};
 
 async fn is_served(raw: &mut Raw) -> bool {
     raw.call("test.Player.echo", json!({ "text": "hi" })).await["text"] == "hi"

@@ -11,7 +11,7 @@ use tokio::{
     net::{TcpSocket, TcpStream},
 };
 
-use crate::town::{LIMIT, token};
+use crate::edge::town::{LIMIT, token};
 
 pub struct Raw {
     socket: TcpStream,

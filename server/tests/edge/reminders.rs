@@ -5,7 +5,7 @@ use std::time::Duration;
 use millet::prelude::*;
 use millet_testkit::until_async;
 
-use crate::town::*;
+use crate::edge::town::*;
 
 #[tokio::test]
 async fn e22_a_reminder_outlives_its_node_and_fires_without_a_caller() {

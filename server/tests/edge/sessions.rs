@@ -13,7 +13,7 @@ use millet::{
 use millet_testkit::until_async;
 use serde_json::{Value, json};
 
-use crate::{raw::Raw, town::*};
+use crate::edge::{raw::Raw, town::*};
 
 fn resume(user: &str, secrets: &[&Value]) -> Value {
     json!({ "token": token(user), "resume": { "user": user, "secrets": secrets } })

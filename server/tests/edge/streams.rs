@@ -13,7 +13,7 @@ use millet::{
 };
 use serde_json::json;
 
-use crate::{raw::Raw, town::*};
+use crate::edge::{raw::Raw, town::*};
 
 /// Shows C6.
 #[tokio::test]

@@ -21,7 +21,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::grains::{Note, Player, PlayerRef, PlayerService};
+use crate::edge::grains::{Note, Player, PlayerRef, PlayerService};
 
 pub const LIMIT: Duration = Duration::from_secs(90);
 pub const KEY: &str = "the key that signs the tokens of players";

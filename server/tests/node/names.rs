@@ -67,7 +67,7 @@ async fn launch(dir: &Path, n: usize, listen: &str, names: &Names) -> Node {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn g3_a_rolling_upgrade_needs_no_name_service() {
     let dir = tempfile::tempdir().expect("a folder");
-    let first: [String; 3] = free_ports().await;
+    let first: [String; 3] = free_ports();
     let names: [Names; 3] = std::array::from_fn(|_| Names::default());
     for names in &names {
         let known = ADDRS.iter().zip(&first);
@@ -78,9 +78,7 @@ async fn g3_a_rolling_upgrade_needs_no_name_service() {
         nodes.push(launch(dir.path(), n, &first[n], &names[n]).await);
     }
     nodes[0].form_cluster().await.expect("made");
-    for node in &nodes {
-        node.ready().await;
-    }
+    crate::cluster::all_ready(&nodes).await;
     let (stop, calls) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let caller = Arc::new(nodes.remove(0));
     let load = {
@@ -106,7 +104,7 @@ async fn g3_a_rolling_upgrade_needs_no_name_service() {
     for n in [2, 1] {
         let old = nodes.remove(n - 1);
         old.shutdown().await;
-        let [listen]: [String; 1] = free_ports().await;
+        let [listen]: [String; 1] = free_ports();
         // It knows itself, and of the others what it has always known.
         let node = launch(dir.path(), n, &listen, &names[n]).await;
         tokio::time::timeout(LIMIT, node.ready()).await.expect("it is ready though nobody knows its name");

@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use millet::testing::{Cluster, pass};
 
-use crate::{
+use crate::places::{
     SECOND, active,
     grains::{local, sharded},
     said, with,

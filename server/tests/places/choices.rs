@@ -7,7 +7,7 @@ use millet::{
     testing::{Cluster, pass},
 };
 
-use crate::{
+use crate::places::{
     SECOND, cluster,
     grains::{least, local, random, ruled, sharded, wrong, zoned},
     labelled, said,

@@ -46,7 +46,7 @@ macro_rules! spot {
                 let mut counts = [0; N];
                 for key in keys {
                     let (node, ..) = cluster.node(from).get::<SpotService>(key).at(0).await.expect("answers");
-                    counts[crate::number(cluster, N, node)] += 1;
+                    counts[crate::places::number(cluster, N, node)] += 1;
                 }
                 counts
             }
@@ -57,7 +57,7 @@ macro_rules! spot {
 spot!(local, "test.Local", GrainOptions::default());
 spot!(random, "test.Random", GrainOptions::default().placed(Placement::Random));
 spot!(least, "test.Least", GrainOptions::default().placed(Placement::LeastLoaded));
-spot!(ruled, "test.Ruled", GrainOptions::default().placed_by(crate::choices::by_parity));
+spot!(ruled, "test.Ruled", GrainOptions::default().placed_by(crate::places::choices::by_parity));
 spot!(zoned, "test.Zoned", GrainOptions::default().requires("zone=a").prefers("ssd"));
 spot!(sharded, "test.Sharded", GrainOptions::sharded(8).requires("zone=a").prefers("ssd"));
 spot!(pool, "test.Pool", GrainOptions::pool(3));

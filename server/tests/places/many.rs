@@ -8,7 +8,7 @@ use millet::{
 };
 use tokio::time::Instant;
 
-use crate::{
+use crate::places::{
     SECOND, cluster,
     grains::{local, per_node, pool},
     said,

@@ -15,7 +15,7 @@ use millet::{
 };
 use millet_directory::{NodeCall, Owners as _};
 
-use crate::{SECOND, active, id, session, with};
+use crate::places::{SECOND, active, id, session, with};
 
 pub struct Caravan {
     cargo: Vec<u64>,

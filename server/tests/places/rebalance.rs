@@ -2,7 +2,7 @@
 
 use millet::testing::{Cluster, pass};
 
-use crate::{SECOND, active, grains::local, with};
+use crate::places::{SECOND, active, grains::local, with};
 
 /// One node with 600 grains, and one that has just joined.
 async fn uneven(mode: &'static str, bound_of_second: u64) -> Cluster {

@@ -2,7 +2,7 @@
 
 use millet::testing::{Cluster, pass};
 
-use crate::{SECOND, said};
+use crate::places::{SECOND, said};
 
 macro_rules! build {
     ($module:ident, $name:literal, $options:expr, [$($migrates:tt)*], [$($bonus:ident)?]) => {

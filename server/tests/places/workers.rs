@@ -6,7 +6,7 @@ use futures::future::join_all;
 use millet::{prelude::*, testing::pass};
 use tokio::time::Instant;
 
-use crate::{
+use crate::places::{
     SECOND, active, cluster,
     grains::{per_node, pool},
     said,
@@ -22,7 +22,7 @@ async fn a_pool_grows_with_its_load_up_to_its_size_and_stays_on_the_callers_node
     let used: BTreeSet<_> = answers.into_iter().map(|answer| answer.expect("answers").1).collect();
     assert_eq!((used.len(), start.elapsed().as_secs()), (3, 3));
     for key in used {
-        let worker = GrainId { key, ..crate::id::<pool::SpotService>(0) };
+        let worker = GrainId { key, ..crate::places::id::<pool::SpotService>(0) };
         assert_eq!(cluster.node(1).directory().owner(&worker).await, Ok(None), "it has no lease");
     }
 }

@@ -20,11 +20,8 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::{
-    cluster::{LIMIT, settings},
-    log::Log,
-    papers::{Authority, Files, page},
-};
+use crate::cluster::{LIMIT, settings};
+use crate::security::papers::{Authority, Files, page};
 
 const HERE: &str = "127.0.0.1";
 const PLAYERS: &str = "the secret of the players' tokens";
@@ -38,7 +35,6 @@ fn gateway(files: &Files, security: SecuritySettings) -> Config {
 }
 
 async fn start(config: &Config) -> Result<Node, String> {
-    Log::start();
     Node::builder().config(config.clone()).start().await.map_err(|e| e.to_string())
 }
 

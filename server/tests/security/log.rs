@@ -1,9 +1,6 @@
 //! Everything that this process logs, at the finest level, in one text.
 
-use std::{
-    io,
-    sync::{Arc, OnceLock},
-};
+use std::{io, sync::Arc};
 
 use parking_lot::Mutex;
 
@@ -12,17 +9,14 @@ use parking_lot::Mutex;
 pub struct Log(Arc<Mutex<Vec<u8>>>);
 
 impl Log {
-    /// The one log; every test begins with it.
-    pub fn start() -> &'static Self {
-        static LOG: OnceLock<Log> = OnceLock::new();
-        LOG.get_or_init(|| {
-            let log = Self::default();
-            let writer = log.clone();
-            let filter = tracing_subscriber::EnvFilter::new("debug,millet=trace,openraft=info");
-            let subscriber = tracing_subscriber::fmt().with_ansi(false).with_env_filter(filter);
-            subscriber.with_writer(move || writer.clone()).init();
-            log
-        })
+    /// Starts the log of a test that has its process to itself.
+    pub fn start() -> Self {
+        let log = Self::default();
+        let writer = log.clone();
+        let filter = tracing_subscriber::EnvFilter::new("debug,millet=trace,openraft=info");
+        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_env_filter(filter);
+        subscriber.with_writer(move || writer.clone()).init();
+        log
     }
 
     pub fn text(&self) -> String {

@@ -17,8 +17,8 @@ use millet_proto::{
 };
 use millet_testkit::until_async;
 
-use crate::{
-    cluster::{BumperService, LIMIT, builder, free_ports, settings},
+use crate::cluster::{BumperService, LIMIT, builder, free_ports, settings};
+use crate::security::{
     log::Log,
     papers::{Authority, Files, page},
 };
@@ -49,6 +49,9 @@ async fn secured(dir: &std::path::Path, files: &Files) -> Node {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_is_no_node_of_this_cluster_is_refused_and_told_why() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let log = Log::start();
     let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
     let (dir, files) =
@@ -93,7 +96,6 @@ async fn whoever_is_no_node_of_this_cluster_is_refused_and_told_why() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_certificate_others_would_refuse_does_not_start() {
-    Log::start();
     let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
     let cases = [
         (&ours, ours.issue("node-7", 2099), "not for 127.0.0.1"),
@@ -113,6 +115,9 @@ async fn a_node_whose_certificate_others_would_refuse_does_not_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_that_nobody_renews_is_told_of_before_it_expires() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let log = Log::start();
     let authority = Authority::new("ours");
     let files = Files::new(&[&authority], &authority.issue_for_now("127.0.0.1", 72 * HOUR));
@@ -159,7 +164,9 @@ fn ran(name: &str) -> BTreeMap<PathBuf, Duration> {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn handshakes_run_on_threads_of_their_own() {
-    Log::start();
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let authority = Authority::new("ours");
     let files = Files::new(&[&authority], &authority.issue("127.0.0.1", 2099));
     let dir = tempfile::tempdir().expect("a folder");
@@ -169,7 +176,6 @@ async fn handshakes_run_on_threads_of_their_own() {
         let (addr, before) = (addr.expect("listens").to_string(), ran(thread));
         let connects = (0..HANDSHAKES).map(|_| world.net.connect(&addr));
         drop(futures::future::try_join_all(connects).await.expect("welcome"));
-        // Nodes of other tests come and go.
         let since = |(task, all): (PathBuf, Duration)| all - before.get(&task).copied().unwrap_or_default();
         let ran: Duration = ran(thread).into_iter().map(since).sum();
         // What a signature alone costs at least.
@@ -179,6 +185,9 @@ async fn handshakes_run_on_threads_of_their_own() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plaintext_beyond_this_machine_needs_to_be_asked_for() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let log = Log::start();
     let dir = tempfile::tempdir().expect("a folder");
     let mut config = settings(dir.path(), "0.0.0.0:0", &[]);
@@ -203,8 +212,7 @@ async fn plaintext_beyond_this_machine_needs_to_be_asked_for() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_share_a_folder_for_development_speak_tls_to_each_other() {
-    Log::start();
-    let members: [String; 3] = free_ports().await;
+    let members: [String; 3] = free_ports();
     let dirs: Vec<_> = members.iter().map(|_| tempfile::tempdir().expect("a folder")).collect();
     let ca = tempfile::tempdir().expect("a folder");
     let launch = |n: usize| {

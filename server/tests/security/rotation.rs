@@ -5,17 +5,12 @@ use std::{
     time::Duration,
 };
 
-use millet::{
-    Node,
-    client::{Client, Options},
-};
+use millet::client::{Client, Options};
 use millet_testkit::until_async;
 
-use crate::{
-    House,
-    cluster::{BumperService, LIMIT, builder, free_ports, settings},
-    house,
-    log::Log,
+use crate::cluster::{BumperService, LIMIT, all_ready, builder, free_ports, settings};
+use crate::security::{
+    House, house,
     papers::{Authority, Files},
     peers::ask,
 };
@@ -24,8 +19,7 @@ const CALL: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_and_authority_are_replaced_under_load_without_a_failed_call() {
-    Log::start();
-    let members: [String; 3] = free_ports().await;
+    let members: [String; 3] = free_ports();
     let host = members[0].split(':').next().expect("an address").to_owned();
     let (old, new) = (Authority::new("old"), Authority::new("new"));
     let files = Files::new(&[&old], &old.issue(&host, 2099));
@@ -40,7 +34,7 @@ async fn certificates_and_authority_are_replaced_under_load_without_a_failed_cal
     let (a, b, c) = tokio::join!(launch(0), launch(1), launch(2));
     let nodes = [a, b, c].map(|node| node.unwrap_or_else(|e| panic!("{e}")));
     nodes[0].form_cluster().await.expect("made");
-    futures::future::join_all(nodes.iter().map(Node::ready)).await;
+    all_ready(&nodes).await;
 
     let (stop, calls) = (AtomicBool::new(false), AtomicU64::new(0));
     let inside = async {
@@ -74,15 +68,23 @@ async fn certificates_and_authority_are_replaced_under_load_without_a_failed_cal
             }
             all
         };
+        let load_goes_on = async || {
+            let enough = calls.load(Ordering::Relaxed) + 200;
+            until_async("calls are answered", async || calls.load(Ordering::Relaxed) > enough, LIMIT).await;
+        };
+        load_goes_on().await;
         // Both authorities first, then the new certificate, then the old authority goes.
         files.trust(&[&old, &new]);
         let newcomer = Files::new(&[&old, &new], &issued);
         until_async("the new authority counts", async || everywhere(&newcomer, true).await, LIMIT).await;
+        load_goes_on().await;
         files.write("cert.pem", &issued.0);
         files.write("key.pem", &issued.1);
         until_async("the new certificate is shown", async || everywhere(&after, true).await, LIMIT).await;
+        load_goes_on().await;
         files.trust(&[&new]);
         until_async("the old authority is gone", async || everywhere(&before, false).await, LIMIT).await;
+        load_goes_on().await;
         // A node that was never there before finds its way with the new ones alone.
         let mut worker = config(3);
         worker.node.roles = vec!["worker".into()];
@@ -93,7 +95,4 @@ async fn certificates_and_authority_are_replaced_under_load_without_a_failed_cal
         stop.store(true, Ordering::Relaxed);
     };
     tokio::join!(inside, outside, rotate);
-    let calls = calls.into_inner();
-    assert!(calls > 500, "hardly any load: {calls}");
-    println!("{calls} calls, 0 failed");
 }

@@ -15,10 +15,9 @@ use millet_proto::admin::{
 };
 use tonic::{Code, Request, transport::Endpoint};
 
-use crate::{
-    House,
-    cluster::{builder, settings},
-    house,
+use crate::cluster::{builder, settings};
+use crate::security::{
+    House, house,
     log::Log,
     papers::{Authority, Files, files_with, page},
 };
@@ -106,6 +105,9 @@ fn kind<T: std::fmt::Debug, E: std::fmt::Debug>(answer: Result<T, CallError<E>>)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_does_what_it_may_and_no_secret_is_ever_written() {
+    if millet_testkit::ran_in_own_process() {
+        return;
+    }
     let log = Log::start();
     let here = guarded().await;
     let now = millet::core::Clock::wall_ms(&millet::world::OsClock) / 1000;
@@ -171,8 +173,8 @@ async fn each_role_does_what_it_may_and_no_secret_is_ever_written() {
     millet_testkit::until_some("one token with two roles is refused", refused, CALL).await;
     assert!(here.knock(Some(CALLER)).await.is_ok(), "the old list stays");
     here.files.write("tokens", &format!("call {UNKNOWN}\n"));
-    let taken = async || here.knock(Some(UNKNOWN)).await.ok();
-    millet_testkit::until_some("the new list counts", taken, CALL).await;
+    let taken = async || here.knock(Some(UNKNOWN)).await;
+    millet_testkit::until_ok("the new list counts", taken, CALL).await;
     assert_eq!(kind(here.knock(Some(CALLER)).await), ErrorKind::Unauthenticated, "taken off");
 
     // Nothing of it stands anywhere.
@@ -190,7 +192,6 @@ async fn each_role_does_what_it_may_and_no_secret_is_ever_written() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_issuer_changes_its_key_without_a_refused_call() {
-    Log::start();
     const NEXT: &str = "canary-signing-secret-of-the-issuer-0002";
     let here = guarded().await;
     let now = millet::core::Clock::wall_ms(&millet::world::OsClock) / 1000;
@@ -234,7 +235,6 @@ async fn a_token_leaves_this_machine_in_tls_only() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_api_that_is_advertised_to_other_machines_opens_only_what_is_for_outside() {
-    Log::start();
     let dir = tempfile::tempdir().expect("a folder");
     let mut config = settings(dir.path(), "127.0.0.1:0", &[]);
     config.node.api_listen = "127.0.0.1:0".into();

@@ -1,11 +1,9 @@
 //! Every checker refuses the history it is for, and names what is wrong; the same history without the
 //! fault passes.
 
-mod common;
-#[path = "broken/players.rs"]
 mod players;
 
-use common::{History, accepted, account, by, entry, epoch, invalid, refused};
+use crate::common::{History, accepted, account, by, entry, epoch, invalid, refused};
 use millet_oracle::{
     Grade, Invariant,
     history::{Call, Observed, Phase, Received, Sent, Served, Value, Workload},

@@ -1,10 +1,8 @@
 //! Convergence, memory, coverage, failover times, merging: what a run shows beside its operations.
 
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::{History, accepted, by, entry, invalid, refused};
+use crate::common::{History, accepted, by, entry, invalid, refused};
 use millet_oracle::{
     Grade, Invariant, Verdict,
     history::{Call, Observed, Phase, Value, Workload},

@@ -1,8 +1,6 @@
 //! Random valid histories are accepted, also through the file; the same with one thing wrong are not.
 
-mod common;
-
-use common::{History, valid};
+use crate::common::{History, valid};
 use millet_oracle::{
     Grade, Invariant, Line, Writer, check_history,
     history::{Call, OpId, Value, Workload},

@@ -1,9 +1,7 @@
 //! The search for an order: right on small histories by comparison with trying every order, and
 //! within its bounds on long ones.
 
-mod common;
-
-use common::valid::Dice;
+use crate::common::valid::Dice;
 use millet_oracle::wgl::{Answer, Effect, Interval, linearizable};
 use proptest::prelude::*;
 

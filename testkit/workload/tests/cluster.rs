@@ -2,7 +2,6 @@
 //! passes, and the figures are printed. Metadata and state are on real disks, in the nodes.
 
 use std::{
-    net::Ipv4Addr,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -19,7 +18,7 @@ use millet_oracle::{
     history::{Fault, Workload},
 };
 use millet_raft_meta::client::ClientOptions;
-use millet_testkit::until_some;
+use millet_testkit::until_ok;
 use millet_workload::{
     Buffer, Host, InProcess, Recorder, Settings, StoreRegisters, Switchable, client, converge, install,
     read_back, store_client,
@@ -54,16 +53,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Self {
-        // An address of loopback that no other test uses.
-        let [.., high, low] = std::process::id().to_be_bytes();
-        let ip = Ipv4Addr::new(127, high.max(1), low, 77);
-        let mut held = Vec::new();
-        for _ in 0..3 {
-            held.push(tokio::net::TcpListener::bind((ip, 0)).await.expect("a free port"));
-        }
-        let members: Vec<String> =
-            held.iter().map(|port| port.local_addr().expect("bound").to_string()).collect();
-        drop(held);
+        let members = millet_testkit::free_addresses(3);
         let dirs: Vec<_> = members.iter().map(|_| tempfile::tempdir().expect("a folder")).collect();
         let doors: Arc<[Switchable]> = members.iter().map(|_| Switchable::default()).collect();
         let mut me =
@@ -74,8 +64,8 @@ impl Cluster {
             host.started(&node);
             me.nodes[n] = Some(node);
         }
-        let form = async || millet::node::init_cluster(&World::here(), &me.members).await.ok();
-        me.cluster = until_some("the cluster is made", form, LIMIT).await;
+        let form = async || millet::node::init_cluster(&World::here(), &me.members).await;
+        me.cluster = until_ok("the cluster is made", form, LIMIT).await;
         for n in 0..3 {
             let node = me.nodes[n].as_ref().expect("launched");
             node.ready().await;

@@ -18,7 +18,7 @@ use millet_store::{
 };
 use millet_testkit::SimDisk;
 
-use crate::{apply_history, content, expected, fresh, grain, history, redb_on, results, save, token};
+use crate::state::{apply_history, content, expected, fresh, grain, history, redb_on, results, save, token};
 
 const SHARD: ShardId = ShardId(0);
 

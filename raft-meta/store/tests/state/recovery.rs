@@ -187,7 +187,7 @@ fn r19_engines_survive_kill_9() {
         for round in 1..=3 {
             let mut command = Command::new(std::env::current_exe().unwrap());
             command
-                .args(["--exact", "recovery::child_that_writes_until_it_is_killed", "--nocapture"])
+                .args(["--exact", "state::recovery::child_that_writes_until_it_is_killed", "--nocapture"])
                 .env("MILLET_TEST_ENGINE", kind)
                 .env("MILLET_TEST_DIR", temp.path())
                 .stdout(Stdio::piped());

@@ -57,7 +57,7 @@ async fn step(cluster: &Cluster, group: usize, step: Step) {
             group: u32::try_from(group).unwrap(),
             step: Some(step.clone()),
         };
-        MemberStepsClient::new(cluster::dial().channel(&at)).step(request).await.is_ok()
+        MemberStepsClient::new(rig::dial().channel(&at)).step(request).await.is_ok()
     };
     until_async("the step is done", done, LIMIT).await;
 }
@@ -269,7 +269,7 @@ async fn r34_a_removed_member_that_comes_back_learns_that_it_is_out() {
     until_async("it has stopped taking part", out, LIMIT).await;
     assert_eq!(cluster.member(2).waits_for(), None, "its node goes on without it");
     cluster.kill(2).await;
-    let options = cluster::options(cluster.dirs[2].path().to_owned(), &cluster.addrs[2], &cluster.settings);
+    let options = rig::options(cluster.dirs[2].path().to_owned(), &cluster.addrs[2], &cluster.settings);
     let refused = async || {
         let started = millet_raft_meta::Member::start(options.clone()).await;
         started.err().map(|e| e.to_string()).filter(|e| !e.contains("locked"))

@@ -10,7 +10,7 @@ use millet_testkit::{
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tempfile::TempDir;
 
-use crate::nodes::{LIMIT, free_ports};
+use crate::nodes::LIMIT;
 
 /// One cluster at a time.
 pub static BUSY: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -144,7 +144,7 @@ pub struct Stage {
 impl Stage {
     /// Starts both and waits until they are ready. `command` makes what is launched of the node's own.
     pub fn start(ttl_ms: u64, command: impl FnOnce(Vec<String>) -> Vec<String>) -> Self {
-        let (dir, ports) = (tempfile::tempdir().expect("a folder"), free_ports(4));
+        let (dir, ports) = (tempfile::tempdir().expect("a folder"), millet_testkit::free_addresses(4));
         let folder = |i: usize| dir.path().join(i.to_string()).display().to_string();
         let node = |i: usize| {
             let exe = env!("CARGO_BIN_EXE_realm");

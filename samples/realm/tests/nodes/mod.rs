@@ -1,8 +1,6 @@
 //! Real node processes for tests.
-#![allow(dead_code, reason = "every test file uses its part")]
 
 use std::{
-    net::TcpListener,
     path::Path,
     process::{Command, Stdio},
     time::Duration,
@@ -44,11 +42,6 @@ impl Nodes {
         }
         nodes
     }
-}
-
-pub fn free_ports(count: usize) -> Vec<String> {
-    let held: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-    held.iter().map(|l| l.local_addr().expect("bound").to_string()).collect()
 }
 
 /// A hero's deeds, in order; `None` if it does not answer.

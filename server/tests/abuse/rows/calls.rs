@@ -8,7 +8,7 @@ use tonic::Code::{
 };
 
 use super::{Row, answered, row};
-use crate::{
+use crate::abuse::{
     call::{CHECK, Connection, KEY, LIMIT, STATUS, STRIKE, WATCH, framed, good, read},
     child::Target,
 };

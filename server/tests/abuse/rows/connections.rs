@@ -8,7 +8,7 @@ use std::{
 use futures::future::{join_all, try_join_all};
 
 use super::{Row, row};
-use crate::{
+use crate::abuse::{
     call::{Connection, KEY, STRIKE, good},
     child::Target,
     raw::{HEADERS, PREFACE, Raw, frame, request},

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Row, row};
-use crate::{
+use crate::abuse::{
     call::{CHECK, KEY, LIMIT, STATUS, STRIKE, good},
     child::Target,
     raw::{

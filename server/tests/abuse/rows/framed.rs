@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 
 use super::{Row, connections::all_closed, row};
-use crate::{child::Target, raw::Raw};
+use crate::abuse::{child::Target, raw::Raw};
 
 pub fn rows() -> Vec<Row> {
     vec![

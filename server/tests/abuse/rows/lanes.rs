@@ -10,7 +10,7 @@ use tonic::{
 };
 
 use super::{Row, row};
-use crate::{call::LIMIT, child::Target};
+use crate::abuse::{call::LIMIT, child::Target};
 
 pub fn rows() -> Vec<Row> {
     vec![

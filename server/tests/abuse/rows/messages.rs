@@ -4,7 +4,7 @@ use bytes::Bytes;
 use tonic::Code::{self, Internal, InvalidArgument, ResourceExhausted, Unimplemented};
 
 use super::{Row, answered, row};
-use crate::{
+use crate::abuse::{
     call::{CHECK, Connection, KEY, STATUS, STRIKE, framed},
     child::Target,
 };

@@ -10,7 +10,7 @@ mod paused;
 
 use futures::future::BoxFuture;
 
-use crate::{
+use crate::abuse::{
     call::{Answer, Connection, good, is_served},
     child::Target,
 };
@@ -28,10 +28,20 @@ pub struct Row {
 /// Names an async function as a row.
 macro_rules! row {
     ($name:literal, $expected:literal, $run:path) => {
-        crate::rows::Row { name: $name, expected: $expected, patient: false, run: |t| Box::pin($run(t)) }
+        crate::abuse::rows::Row {
+            name: $name,
+            expected: $expected,
+            patient: false,
+            run: |t| Box::pin($run(t)),
+        }
     };
     ($name:literal, $expected:literal, patient $run:path) => {
-        crate::rows::Row { name: $name, expected: $expected, patient: true, run: |t| Box::pin($run(t)) }
+        crate::abuse::rows::Row {
+            name: $name,
+            expected: $expected,
+            patient: true,
+            run: |t| Box::pin($run(t)),
+        }
     };
 }
 use row;

@@ -6,7 +6,7 @@ use super::{
     calls::{SLOW, busy, total},
     row,
 };
-use crate::{
+use crate::abuse::{
     call::{LIMIT, STRIKE, framed},
     child::Target,
     raw::{DATA, END_HEADERS, END_STREAM, HEADERS, Heard, RST, Raw, frame, request},

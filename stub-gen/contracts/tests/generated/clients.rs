@@ -19,16 +19,16 @@ fn made(file: &str) -> String {
     fs::read_to_string(Path::new(env!("OUT_DIR")).join(file)).expect("written by build.rs")
 }
 
-/// `MILLET_BLESS=1 cargo test -p millet-contracts` writes the files anew.
+/// `cargo xtask bless` writes the files anew.
 fn assert_golden(file: &str, made: &str) {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden").join(file);
-    if std::env::var_os("MILLET_BLESS").is_some() {
+    if millet_testkit::is_blessing() {
         fs::write(&golden, made).expect("written");
     }
     assert_eq!(
         made,
         fs::read_to_string(golden).expect("golden"),
-        "if that is meant, run with MILLET_BLESS=1"
+        "if that is meant, run `cargo xtask bless`"
     );
 }
 
@@ -58,7 +58,7 @@ fn typescript_and_its_warnings_are_the_golden_ones() {
 }
 
 #[test]
-fn typescript_of_a_folder_follows_types_through_its_files() {
+fn the_golden_typescript_of_a_folder_follows_types_through_its_files() {
     assert_golden("folder.ts", &made("folder.ts"));
     assert_eq!(made("folder.warnings.txt"), "");
 }

@@ -80,19 +80,19 @@ fn comments_keep_their_indentation() {
     }
 }
 
-/// `MILLET_BLESS=1 cargo test -p millet-contracts` writes the files anew.
+/// `cargo xtask bless` writes the files anew.
 #[test]
 fn generated_code_is_the_golden_one() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden");
     for file in ["arena.rs", "arena.descriptors.bin"] {
         let made = fs::read(Path::new(OUT).join("arena").join(file)).expect("generated");
-        if std::env::var_os("MILLET_BLESS").is_some() {
+        if millet_testkit::is_blessing() {
             fs::write(golden.join(file), &made).expect("written");
         }
         let wanted = fs::read(golden.join(file)).expect("golden");
         assert!(
             made == wanted,
-            "{file} differs from the golden one; if that is meant, run with MILLET_BLESS=1"
+            "{file} differs from the golden one; if that is meant, run `cargo xtask bless`"
         );
     }
 }

@@ -1,5 +1,4 @@
 //! Histories made by hand: a few words per line, times in milliseconds.
-#![allow(dead_code, reason = "every test file uses its part")]
 
 pub mod valid;
 

@@ -88,7 +88,7 @@ impl Shop {
 }
 
 async fn node(dir: &Path, change: impl FnOnce(&mut Config)) -> Node {
-    let mut config = Config::default();
+    let mut config = crate::cluster::steady();
     config.node.data_dir = dir.join("data").display().to_string();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();
@@ -102,7 +102,7 @@ fn api(node: &Node) -> String {
     node.addresses().api.expect("listens").to_string()
 }
 
-/// A program that `.ci/run` has installed for these tests, or the system's.
+/// A program that `.ci/install` has installed for these tests, or the system's.
 fn program(installed: &str, name: &str) -> PathBuf {
     let installed =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/clients").join(installed).join(name);

@@ -2,8 +2,6 @@
 //! see when they are refused, and that no secret is ever written.
 
 mod clients;
-#[path = "../cluster/mod.rs"]
-mod cluster;
 mod log;
 mod papers;
 mod peers;

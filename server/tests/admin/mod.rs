@@ -1,16 +1,12 @@
 //! The admin services, asked over real sockets of whole nodes. One file a service.
 
 mod clients;
-#[path = "../cluster/mod.rs"]
-mod cluster;
 mod grains;
 mod labels;
 mod members;
 mod nodes;
 mod pins;
 mod placement;
-#[path = "../cluster/player.rs"]
-mod player;
 mod states;
 
 use millet::{

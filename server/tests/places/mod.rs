@@ -1,5 +1,4 @@
 //! Placement and movement, on clusters whose time the tests move.
-#![allow(missing_docs, reason = "a test program")]
 
 mod bounds;
 mod choices;

@@ -3,8 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod model;
-#[path = "../real/mod.rs"]
-mod real;
 
 use std::{
     io,
@@ -16,6 +14,7 @@ use std::{
     },
 };
 
+use crate::real;
 use bytes::Bytes;
 use millet_core::world::Disk;
 use millet_store::log::{Done, GroupId, LogEntry, LogError, LogStore, Wal, WalOptions};

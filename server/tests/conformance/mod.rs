@@ -2,16 +2,12 @@
 //! node, on another node, and with a migration that begins just before each of its steps.
 //!
 //! `cargo xtask conformance [--json]`
-#![allow(missing_docs, reason = "a test program")]
 
-#[path = "../cluster/mod.rs"]
-mod cluster;
 mod grains;
 mod rows;
 mod scene;
 
 use std::{
-    process::ExitCode,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -22,7 +18,7 @@ use std::{
 use futures::{StreamExt as _, stream};
 use millet::config::Config;
 
-use cluster::Cluster;
+use crate::cluster::Cluster;
 use rows::Row;
 use scene::{Place, Scene};
 
@@ -30,22 +26,19 @@ use scene::{Place, Scene};
 const PATIENCE: Duration = Duration::from_secs(120);
 const ROWS_AT_ONCE: usize = 6;
 
-fn main() -> ExitCode {
-    let has = |flag: &str| std::env::args().any(|arg| arg == flag);
-    // Tools that ask every test program what it holds get an answer.
-    if has("--list") {
-        println!("conformance: test");
-        return ExitCode::SUCCESS;
+#[test]
+fn grains_behave_the_same_in_every_place() {
+    if millet_testkit::ran_in_own_process() {
+        return;
     }
     // Some grains panic on purpose, and a row's line says why it has failed.
+    let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| {}));
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let (rows, failed) = runtime.expect("a runtime").block_on(table());
-    match has("--json") {
-        true => println!(r#"{{"rows": {rows}, "failed": {failed}}}"#),
-        false => println!("{rows} rows, {failed} failed"),
-    }
-    ExitCode::from(u8::from(failed > 0))
+    std::panic::set_hook(hook);
+    println!("{rows} rows, {failed} failed");
+    assert_eq!(failed, 0);
 }
 
 /// Prints a line for each row. Returns how many there are, and how many have failed.

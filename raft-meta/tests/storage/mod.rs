@@ -22,6 +22,4 @@ mod member;
 mod member_crash;
 mod old_damage;
 mod power;
-#[path = "../../store/tests/real/mod.rs"]
-mod real;
 mod rebuild;

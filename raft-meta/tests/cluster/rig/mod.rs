@@ -16,14 +16,15 @@ use millet_raft_meta::{
     AddressBook, Dial, EngineKind, Member, MemberOptions, Timing,
     client::{ClientOptions, KeeperClient, MetaClient, StateClient},
 };
-use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_some};
+use millet_testkit::{SeededEntropy, StdThreads, TokioSpawner, until_ok, until_some};
 use tokio::net::TcpListener;
 use tonic::{
     service::Routes,
     transport::{Channel, Endpoint, Server, server::TcpIncoming},
 };
 
-use crate::{real::RealDisk, slow};
+use crate::cluster::slow;
+use crate::real::RealDisk;
 
 pub mod admin;
 
@@ -97,7 +98,7 @@ impl Settings {
     pub fn steady() -> Self {
         let Timing { tick, heartbeat, election_min, election_max, quorum_probe } = Timing::default();
         let [election_min, election_max, quorum_probe] =
-            [election_min, election_max, quorum_probe].map(|t| 5 * t);
+            [election_min, election_max, quorum_probe].map(|t| millet_testkit::SLOWDOWN * t);
         Self {
             timing: Timing { tick, heartbeat, election_min, election_max, quorum_probe },
             ..Self::default()
@@ -107,7 +108,7 @@ impl Settings {
 
 pub async fn bind(addr: &str) -> TcpListener {
     let addr: SocketAddr = addr.parse().unwrap();
-    until_some("the address is free", async || TcpListener::bind(addr).await.ok(), LIMIT).await
+    until_ok("the address is free", async || TcpListener::bind(addr).await, LIMIT).await
 }
 
 pub fn options(dir: PathBuf, addr: &str, settings: &Settings) -> MemberOptions {
@@ -141,8 +142,8 @@ impl Node {
         let listener = bind(addr).await.into_std().unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         // After a kill in the same process, locks go a moment later.
-        let started = async || Member::start(options(dir.clone(), &addr, settings)).await.ok();
-        let member = Arc::new(until_some("the member starts", started, LIMIT).await);
+        let started = async || Member::start(options(dir.clone(), &addr, settings)).await;
+        let member = Arc::new(until_ok("the member starts", started, LIMIT).await);
         let server =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let services = member.services();
@@ -279,7 +280,7 @@ pub struct Held {
 /// Opens a session and renews it once.
 pub async fn open(keeper: &KeeperClient, node: u64, ttl: Duration) -> Held {
     let ask = OpenSession { incarnation: u128::from(node), attempt: 1, node: node_info(node), ttl };
-    let opened = until_some("a session", async || keeper.open(ask.clone()).await.ok(), LIMIT).await;
+    let opened = until_ok("a session", async || keeper.open(ask.clone()).await, LIMIT).await;
     let mut held = Held { session: opened.session, number: 0, heard: 0 };
     assert_eq!(renew(keeper, &mut held).await, Verdict::Renewed);
     held

@@ -5,12 +5,10 @@
 mod backups;
 mod bootstrap;
 mod changes;
-mod cluster;
 mod disk_failure;
 mod history;
 mod members;
 mod moves;
-#[path = "../../store/tests/real/mod.rs"]
-mod real;
+mod rig;
 mod slow;
 mod state_store;

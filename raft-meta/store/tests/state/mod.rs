@@ -9,8 +9,6 @@ mod copies;
 mod filling;
 mod map;
 mod memtable;
-#[path = "../real/mod.rs"]
-mod real;
 mod recovery;
 mod space;
 
@@ -22,6 +20,7 @@ use std::{
     time::Duration,
 };
 
+use crate::real;
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId,

@@ -1,0 +1,6 @@
+//! Tests of the client against stand-in nodes.
+
+mod decoders;
+mod goodbye;
+mod node;
+mod patience;

@@ -1,0 +1,5 @@
+//! Tests of ids, keys, names and errors.
+
+mod errors;
+mod keys;
+mod names;

@@ -1,0 +1,13 @@
+//! Tests of `milletctl`, against a stand-in server and against real nodes.
+
+mod call;
+mod live;
+mod manual;
+mod meta;
+mod node;
+#[path = "../../server/tests/cluster/steady.rs"]
+mod steady;
+mod support;
+mod template;
+mod terminal;
+mod verbs;

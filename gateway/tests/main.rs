@@ -1,0 +1,7 @@
+//! Tests of the `api` port: gRPC, JSON and their decoders.
+
+mod client;
+mod common;
+mod decoders;
+mod grpc;
+mod values;

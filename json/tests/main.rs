@@ -1,0 +1,7 @@
+//! Tests of the JSON codec.
+
+mod belongs;
+mod kept;
+mod saved;
+mod text;
+mod travel;

@@ -1,0 +1,4 @@
+//! Tests of assignment and forecasts.
+
+mod assignment;
+mod forecast;

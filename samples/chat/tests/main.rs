@@ -1,0 +1,4 @@
+//! Tests of the chat.
+
+mod chat_usage;
+mod players;

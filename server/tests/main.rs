@@ -1,0 +1,25 @@
+//! Tests of whole nodes, on real sockets and disks.
+
+mod abuse;
+mod admin;
+mod api;
+mod clients;
+mod cluster;
+mod conformance;
+mod decoders;
+mod edge;
+mod grains;
+mod memory_bound;
+mod node;
+mod observe;
+mod otlp;
+mod peer;
+mod places;
+#[path = "cluster/player.rs"]
+mod player;
+mod refusals;
+mod reminders;
+mod security;
+mod state;
+mod traces;
+mod values;

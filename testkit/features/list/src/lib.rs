@@ -1,0 +1,1 @@
+//! No code. The manifest names the features that `millet-features` gives to every test build.
