@@ -12,7 +12,7 @@ use millet_process::{Process, said};
 
 /// The first word of what runs inside.
 pub const INSIDE: &str = "inside";
-/// Where conda-forge's programs are put (.ci/run does it); PATH is asked afterwards.
+/// Where conda-forge's programs are put (.ci/install does it); PATH is asked afterwards.
 const PROGRAMS: &str = "target/kubernetes/programs/bin";
 /// Groups of processes (cgroups) outlive their processes: they are named after the command, and swept away behind it.
 /// Its standard input ends when the command does, also if it is killed.

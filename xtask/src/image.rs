@@ -23,7 +23,7 @@ use crate::{
 /// How it is called.
 pub const USAGE: &str = "       cargo xtask image";
 
-/// Programs without which there is no image; .ci/run installs them.
+/// Programs without which there is no image; `.ci/install long` installs them.
 pub const TOOLS: [&str; 4] = ["buildah", "crun", "mmdebstrap", "strip"];
 /// What the images begin with: as much of `debian:…-slim` as a shell and the programs need. What runs on these packages
 /// runs on all of them.

@@ -1,18 +1,14 @@
-//! Project tasks, run as `cargo xtask <task>`: `check` is the gate that every change passes, `tidy` the part of it that
-//! reads the tree, `chart` what a platform team installs, `image` what that runs, `kubernetes` both on a real cluster,
-//! `first-hour` what an operator does on real processes, `new-project` what a beginner does, `torture` runs real processes
-//! under faults, `skew` upgrades a cluster from an earlier build, `bench` measures, `sbom` lists what ships, `fuzz` looks
-//! for bytes that a decoder does not bear, `mutants` for rules that no test asks for, `logins` lets logins race,
-//! `conformance` lists what grains do wherever they are. Nothing here is linked into what ships.
+//! Project tasks, run as `cargo xtask <task>`; without a task it lists them. `check` is the gate, and runs most of the
+//! others. CONTRIBUTING.md says when to use which. Nothing here is linked into what ships.
 
-mod abuse;
 mod apart;
 mod bench;
+mod bless;
 mod cargo;
 mod chart;
 mod check;
-mod conformance;
 mod control_plane;
+mod features;
 mod first_hour;
 mod fuzz;
 mod image;
@@ -25,36 +21,48 @@ mod parallel;
 mod sbom;
 mod sim;
 mod skew;
+mod tables;
 mod tidy;
 mod torture;
+mod workspace;
 
 use std::{path::PathBuf, process::ExitCode};
 
-const USAGE: &str = "usage: cargo xtask check [--fast] [--skip STEP]... [--only STEP]...
-       cargo xtask tidy [--save]
+const USAGE: [&str; 15] = [
+    check::USAGE,
+    bless::USAGE,
+    "       cargo xtask tidy [--save]
+       cargo xtask features
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--json] [--keep]
        cargo xtask torture --controls
-       cargo xtask conformance [--json]
-       cargo xtask abuse [--tls] [--only ROW]
-       cargo xtask sbom
-steps of check, in order: fmt, tidy, clippy, test, deny
-  --fast   fmt, tidy and clippy only";
+       cargo xtask sbom",
+    tables::USAGE,
+    chart::USAGE,
+    image::USAGE,
+    kubernetes::USAGE,
+    new_project::USAGE,
+    skew::USAGE,
+    first_hour::USAGE,
+    logins::USAGE,
+    fuzz::USAGE,
+    sim::USAGE,
+    mutants::USAGE,
+    bench::USAGE,
+];
 
-/// A part of a node that users turn on. Every step builds with it: other features would mean another build.
-const OTLP: &str = "--features=millet/otlp";
-
-/// Makes cargo build with the features that the gate's tests use, so that a program and the tests share one
-/// build: the whole workspace is looked at, and its dev-dependencies count because a test is named.
-const AS_TESTS: [&str; 4] = ["--workspace", OTLP, "--test", "same_seed"];
+/// Builds a program with the features that the tests have (`testkit/features`), so that it shares their build.
+const AS_TESTS: [&str; 1] = ["--workspace"];
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let passed = match args.as_slice() {
-        ["check", options @ ..] => check::Plan::parse(options).and_then(|plan| check::run(&root(), &plan)),
+        ["check", options @ ..] => check::run(&root(), options),
+        ["bless", options @ ..] => bless::run(&root(), options),
+        ["features"] => features::run(&root()),
         ["sim", options @ ..] => sim::run(&root(), options),
         ["tidy"] => tidy::report(&root()),
-        ["tidy", "--save"] => tidy::save(&root()),
+        ["tidy", "--save"] => tidy::write(&root()).and_then(|()| tidy::report(&root())),
         ["torture", options @ ..] => torture::run(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),
@@ -67,24 +75,11 @@ fn main() -> ExitCode {
         ["new-project"] => new_project::run(&root(), false),
         ["new-project", "--one-build"] => new_project::run(&root(), true),
         ["skew", options @ ..] => skew::run(&root(), options),
-        ["conformance", options @ ..] => conformance::run(&root(), options),
-        ["abuse", options @ ..] => abuse::run(&root(), options),
+        ["conformance", options @ ..] => tables::conformance(&root(), options),
+        ["abuse", options @ ..] => tables::abuse(&root(), options),
         ["logins", options @ ..] => logins::run(&root(), options),
         ["sbom"] => sbom::run(&root()),
-        _ => Err(anyhow::anyhow!(
-            "{USAGE}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}",
-            chart::USAGE,
-            image::USAGE,
-            kubernetes::USAGE,
-            new_project::USAGE,
-            skew::USAGE,
-            first_hour::USAGE,
-            logins::USAGE,
-            fuzz::USAGE,
-            sim::USAGE,
-            mutants::USAGE,
-            bench::USAGE
-        )),
+        _ => Err(anyhow::anyhow!("usage:\n{}", USAGE.join("\n"))),
     };
     match passed {
         Ok(true) => ExitCode::SUCCESS,

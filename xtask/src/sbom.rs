@@ -16,7 +16,7 @@ const PROGRAMS: [&str; 2] = ["millet", "millet-ctl"];
 
 /// Prints the document.
 pub fn run(root: &Path) -> Result<bool> {
-    let document = document(&crate::tidy::metadata(root)?);
+    let document = document(&crate::workspace::metadata(root)?);
     println!("{}", serde_json::to_string_pretty(&document)?);
     Ok(true)
 }

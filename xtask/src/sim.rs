@@ -27,6 +27,7 @@ pub const USAGE: &str =
   --aim      aimed at one rule, as its control is
   --resume   adds to the sums in FILE, which is made where it is missing; no seed is counted twice
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
+  --as-tests uses the build of the tests: no optimized build to wait for, but slower seeds
   --twice    runs every seed twice; both must be the same run
   --table    writes what the sums in FILE have covered into docs/proof.md";
 
@@ -39,6 +40,7 @@ struct Options {
     seeds: Option<std::ops::Range<u64>>,
     twice: bool,
     controls: bool,
+    as_tests: bool,
     resume: Option<PathBuf>,
     campaign: Campaign,
 }
@@ -48,9 +50,9 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
     if let ["--table", sums] = words {
         return write_table(&root.join("docs/proof.md"), sums.as_ref()).map(|()| true);
     }
-    let Options { seeds, twice, controls, resume, mut campaign } = parse(words)?;
-    let flags = ["-p", "millet-sim", "--profile", "sim"];
-    campaign.binary = cargo::executable(&mut cargo::command(root), "millet-sim", &flags)?;
+    let Options { seeds, twice, controls, as_tests, resume, mut campaign } = parse(words)?;
+    let flags = if as_tests { &crate::AS_TESTS[..] } else { &["-p", "millet-sim", "--profile", "sim"] };
+    campaign.binary = cargo::executable(&mut cargo::command(root), "millet-sim", flags)?;
     if controls {
         return controls::run(&campaign.binary, campaign.only.as_deref(), campaign.jobs, resume.as_deref());
     }
@@ -78,6 +80,7 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--seeds" => options.seeds = Some(range(value()?)?),
             "--twice" => (options.seeds, options.twice) = (Some(range(value()?)?), true),
             "--controls" => options.controls = true,
+            "--as-tests" => options.as_tests = true,
             "--players" => options.campaign.players = true,
             "--only" => options.campaign.only = Some(value()?.to_owned()),
             "--aim" => options.campaign.aim = Some(value()?.to_owned()),

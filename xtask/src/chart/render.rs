@@ -104,13 +104,13 @@ pub struct Helm {
 }
 
 impl Helm {
-    /// The one of `HELM`, of .ci/run, or on PATH.
+    /// The one of `HELM`, of .ci/install, or on PATH.
     pub fn find(root: &Path) -> Result<Self> {
         let ours = root.join("target/kubernetes/programs/bin/helm");
         let named = std::env::var_os("HELM").map(PathBuf::from);
         let program = named.unwrap_or_else(|| if ours.exists() { ours } else { "helm".into() });
         let helm = Self { program, root: root.to_owned() };
-        helm.run(&["version", "--short"]).context("helm is needed: .ci/run says how it is installed")?;
+        helm.run(&["version", "--short"]).context("helm is needed: .ci/install installs it")?;
         Ok(helm)
     }
 

@@ -1,5 +1,5 @@
 //! The stable way: the property tests of the decoders, each run again and again, with other inputs every
-//! time, until its seconds are over. They are the tests of every file `tests/decoders.rs`, and those of
+//! time, until its seconds are over. They are the tests of every module `tests/decoders.rs`, and those of
 //! private decoders, whose names begin with `any_bytes` or `any_text`.
 
 use std::{
@@ -13,16 +13,14 @@ use millet_process::{Process, said};
 use serde_json::Value;
 
 use super::{Line, Plan, on_all_cores, show_end};
-use crate::{
-    OTLP,
-    cargo::{self, list, text},
-};
+use crate::cargo::{self, list, text};
 
 /// Builds the tests, and runs what the plan wants.
 pub(super) fn run(root: &Path, plan: &Plan) -> Result<Vec<Line>> {
     let mut wanted = Vec::new();
-    for (name, program) in programs(root)? {
-        let tests = tests(&program)?.into_iter().filter(|test| name == "decoders" || is_private(test));
+    for program in programs(root)? {
+        let tests =
+            tests(&program)?.into_iter().filter(|test| test.starts_with("decoders::") || is_private(test));
         wanted.extend(tests.filter(|test| plan.wants(test)).map(|test| (program.clone(), test)));
     }
     on_all_cores(&wanted, |(program, test)| one(root, program, test, plan))
@@ -33,15 +31,14 @@ fn is_private(test: &str) -> bool {
     last.starts_with("any_bytes") || last.starts_with("any_text")
 }
 
-/// The test programs that may have properties of decoders. Built as the gate's tests are, so that nothing is
-/// built twice: other targets would mean other features of what they share.
-fn programs(root: &Path) -> Result<Vec<(String, PathBuf)>> {
-    let args = ["test", "--workspace", OTLP, "--no-run", "--message-format", "json"];
+/// The test programs that may have properties of decoders.
+fn programs(root: &Path) -> Result<Vec<PathBuf>> {
+    let args = ["test", "--workspace", "--no-run", "--message-format", "json"];
     let built = Process::start(cargo::command(root).args(args).stdout(Stdio::piped()))?.finish();
     let built = built.ok().context("the tests do not build")?;
     let wanted = |(target, program): (Value, PathBuf)| {
-        let (name, is_lib) = (text(&target, "name"), list(&target["kind"]).iter().any(|kind| kind == "lib"));
-        (is_lib || name == "decoders").then(|| (name.to_owned(), program))
+        let is_lib = list(&target["kind"]).iter().any(|kind| kind == "lib");
+        (is_lib || text(&target, "name") == "integration").then_some(program)
     };
     Ok(cargo::executables(&built).filter_map(wanted).collect())
 }

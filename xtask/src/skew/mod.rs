@@ -31,8 +31,8 @@ const PROGRAMS: [&str; 3] = ["realm", "millet", "milletctl"];
 const NODES: usize = 3;
 /// The load: enough that every moment has some, on two busy cores.
 const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
-/// Makes cargo build with the features of the gate's tests, as [`crate::AS_TESTS`] does, by the smallest test there is.
-const AS_TESTS: [&str; 4] = ["--workspace", "--test", "names", crate::OTLP];
+/// Gives an earlier commit the features of its tests, by naming the smallest test that it has.
+const AS_EARLIER_TESTS: [&str; 4] = ["--workspace", "--test", "same_seed", "--features=millet/otlp"];
 /// A build that refuses a directory has said so by then.
 const REFUSED: Duration = Duration::from_secs(20);
 
@@ -102,7 +102,8 @@ pub fn published_chart(root: &Path, dir: &Path) -> Result<PathBuf> {
 
 /// Builds the programs as the tests are built, in the same target directory: the two builds share their dependencies.
 fn build(tree: &Path, target: &Path, to: &Path) -> Result<()> {
-    let built = cargo::build(cargo::command(tree).env("CARGO_TARGET_DIR", target), &PROGRAMS, &AS_TESTS);
+    let built =
+        cargo::build(cargo::command(tree).env("CARGO_TARGET_DIR", target), &PROGRAMS, &AS_EARLIER_TESTS);
     built.with_context(|| tree.display().to_string())?;
     // The next build takes its place.
     let new = to.with_extension("new");

@@ -7,7 +7,14 @@ use super::Finding;
 use crate::cargo::{list, text};
 
 /// The packages that may ask for the feature: they run the proof and are linked by nothing that ships.
-const MAY: [&str; 4] = ["millet-workload", "millet-model", "millet-sim", "millet-torture"];
+const MAY: [&str; 6] = [
+    "millet-features",
+    "millet-feature-list",
+    "millet-workload",
+    "millet-model",
+    "millet-sim",
+    "millet-torture",
+];
 
 /// Checks `cargo metadata`.
 pub fn check(metadata: &Value) -> Vec<Finding> {
@@ -24,7 +31,7 @@ fn breaches(package: &Value) -> Vec<Finding> {
         if asks && !MAY.contains(&name) {
             found.push(Finding::new(name, "turns the must-fail controls on; only the proof's crates may"));
         }
-        if MAY.contains(&import) && !MAY.contains(&name) {
+        if MAY.contains(&import) && !MAY.contains(&name) && dependency["kind"] != "dev" {
             found.push(Finding::new(name, format!("depends on {import}, which brings the controls along")));
         }
     }
@@ -54,6 +61,7 @@ mod tests {
         assert_eq!(says(package("realm", core(json!(["serde"])))), 0);
         assert_eq!(says(package("realm", core(json!(["serde", "controls"])))), 1);
         assert_eq!(says(package("realm", json!([{"name": "millet-workload", "features": []}]))), 1);
+        assert_eq!(says(package("realm", json!([{"name": "millet-features", "kind": "dev"}]))), 0);
         let features = json!({"broken": ["millet-core/controls"]});
         assert_eq!(
             says(json!({"name": "millet", "source": null, "dependencies": [], "features": features})),

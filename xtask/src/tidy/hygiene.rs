@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn files_that_tests_read_keep_their_shape() {
-        assert_eq!(says("stub-gen/tests/refused/a.rs", "fn f() {}\n"), [""; 0]);
+        assert_eq!(says("stub-gen/macros/tests/refused/a.rs", "fn f() {}\n"), [""; 0]);
         assert_eq!(says("core/src/ui/a.rs", "fn f() {}\n").len(), 1);
     }
 

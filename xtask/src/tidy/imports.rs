@@ -1,189 +1,106 @@
-//! Who may import whom: the table of crates in docs/architecture.md, over the normal and build
-//! dependencies that cargo reports. Dev-dependencies are free: tests may look from anywhere.
+//! Who may import whom: checks normal and build dependencies against the table of crates in docs/architecture.md.
+//! Dev-dependencies are free: tests may look from anywhere.
 
-use serde_json::Value;
+use super::{Finding, Tree, promises::quoted};
+use crate::workspace::Member;
 
-use super::Finding;
-use crate::cargo::{list, text};
+const PAGE: &str = "docs/architecture.md";
+const HEAD: &str = "| crate (folder) | holds | may import | must never know |";
 
-/// What a node is made of.
-const INSIDE: &[&str] = &[
-    "millet-core",
-    "millet-json",
-    "millet-proto",
-    "millet-placement",
-    "millet-store",
-    "millet-raft-meta",
-    "millet-directory",
-    "millet-runtime",
-    "millet-stub-gen",
-    "millet-macros",
-    "millet-gateway",
-    "millet-reminders",
-    "millet-edge",
-    "millet-edge-grains",
-    "millet-client",
-];
-/// What a crate of system grains sees: the public API of grains, and the codec that generated code names.
-const GRAINS: &[&str] = &["millet-core", "millet-runtime", "millet-macros", "millet-client"];
+/// A row of the table. Only words in backquotes count.
+struct Row<'a> {
+    folders: Vec<&'a str>,
+    /// Folders of this workspace.
+    may_import: Vec<&'a str>,
+    /// "all above": also the folders of every earlier row.
+    may_import_above: bool,
+    /// Outside crates.
+    banned: Vec<&'a str>,
+}
 
-/// What the drivers of the proof share.
-const PROOF: &[&str] = &["millet", "millet-oracle", "millet-testkit", "millet-workload"];
+fn rows(page: &str) -> Vec<Row<'_>> {
+    let lines =
+        page.lines().skip_while(|line| *line != HEAD).skip(2).take_while(|line| line.starts_with('|'));
+    let rows = lines.filter_map(|line| {
+        let ["", folders, _, imports, banned, ""] = line.split('|').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        Some(Row {
+            folders: quoted(folders).collect(),
+            may_import: quoted(imports).collect(),
+            may_import_above: imports.contains("all above"),
+            banned: quoted(banned).collect(),
+        })
+    });
+    rows.collect()
+}
 
-/// Package → lists of the workspace packages it may depend on. The samples see what a user sees.
-const MAY_IMPORT: &[(&str, &[&[&str]])] = &[
-    ("millet-core", &[]),
-    ("millet-json", &[]),
-    ("millet-proto", &[&["millet-core"]]),
-    ("millet-placement", &[&["millet-core"]]),
-    ("base2histogram", &[]),
-    ("millet-store", &[&["millet-core", "millet-proto", "millet-placement"]]),
-    ("millet-raft-meta", &[&["millet-core", "millet-proto", "millet-store"]]),
-    ("millet-directory", &[&["millet-core", "millet-placement"]]),
-    ("millet-runtime", &[&["millet-core", "millet-json", "millet-directory"]]),
-    ("millet-stub-gen", &[&["millet-core"]]),
-    ("millet-macros", &[&["millet-stub-gen"]]),
-    ("millet-gateway", &[&["millet-core", "millet-json", "millet-proto", "millet-directory"]]),
-    ("millet-client", &[&["millet-core", "millet-json", "millet-proto"]]),
-    ("millet-reminders", &[GRAINS]),
-    ("millet-edge", &[&["millet-core", "millet-directory"]]),
-    ("millet-edge-grains", &[GRAINS, &["millet-edge", "millet-reminders"]]),
-    ("millet", &[INSIDE]),
-    ("millet-lite", &[INSIDE]),
-    ("millet-ctl", &[&["millet-core", "millet-proto", "millet-client", "millet-stub-gen"]]),
-    ("millet-process", &[]),
-    ("millet-testkit", &[INSIDE, &["millet", "millet-process"]]),
-    ("millet-oracle", &[]),
-    ("millet-workload", &[INSIDE, &["millet", "millet-oracle"]]),
-    ("millet-model", &[INSIDE, &["millet", "millet-testkit"]]),
-    ("millet-sim", &[INSIDE, PROOF]),
-    ("millet-contracts", &[&["millet", "millet-stub-gen"]]),
-    ("millet-torture", &[INSIDE, PROOF]),
-    ("hello", &[&["millet", "millet-stub-gen"]]),
-    ("chat", &[&["millet"]]),
-    ("guide", &[&["millet"]]),
-    ("realm", &[&["millet", "millet-stub-gen"]]),
-    (
-        "millet-benches",
-        &[&[
-            "millet",
-            "millet-core",
-            "millet-directory",
-            "millet-placement",
-            "millet-proto",
-            "millet-raft-meta",
-            "millet-runtime",
-            "millet-stub-gen",
-            "millet-testkit",
-        ]],
-    ),
-    ("xtask", &[&["millet-oracle", "millet-process"]]),
-];
-
-/// Package → outside crates it must never know, and why.
-const MUST_NOT_KNOW: &[(&str, &[&str], &str)] = &[
-    (
-        "millet-core",
-        &["tokio", "tonic", "openraft", "sled", "mio", "socket2"],
-        "core knows no async runtime, socket or engine",
-    ),
-    (
-        "millet-placement",
-        &["tokio", "tonic", "openraft", "futures"],
-        "placement is pure: no network, Raft or clock",
-    ),
-    ("millet-proto", &["tokio", "openraft"], "proto holds contracts, no behaviour"),
-    ("millet-store", &["tonic", "openraft"], "the store's rules know neither Raft nor the wire"),
-    ("millet-directory", &["tonic", "openraft"], "directory reaches others through Meta and Peer only"),
-    ("millet-runtime", &["tonic", "openraft"], "runtime knows neither Raft nor the wire"),
-    ("millet-stub-gen", &["tokio", "tonic", "openraft"], "stub-gen knows nothing of run time"),
-    ("millet-macros", &["tokio", "tonic", "openraft"], "macros know nothing of run time"),
-    ("millet-gateway", &["openraft"], "the gateway knows no Raft"),
-    ("millet-client", &["openraft", "sled"], "a client knows nothing inside the cluster"),
-    ("millet-ctl", &["openraft", "sled"], "the tool is a client"),
-    ("millet", &["openraft", "sled", "redb"], "consensus and engines stay inside raft-meta"),
-];
-
-/// Checks both tables against `cargo metadata`.
-pub fn check(metadata: &Value) -> Vec<Finding> {
-    let packages = list(&metadata["packages"]);
-    let local: Vec<&Value> = packages.iter().filter(|package| package["source"].is_null()).collect();
-    let names: Vec<&str> = local.iter().filter_map(|package| package["name"].as_str()).collect();
+/// Checks every package against its row.
+pub fn check(tree: &Tree, members: &[Member]) -> Vec<Finding> {
+    let rows = rows(tree.get(PAGE).map_or("", String::as_str));
     let mut found = Vec::new();
-    for package in local {
-        let name = text(package, "name");
-        let mut report = |says: String| found.push(Finding::new(name, says));
-        let Some((_, allowed)) = MAY_IMPORT.iter().find(|(row, _)| *row == name) else {
-            report("is not in the import table; add a row to xtask/src/tidy/imports.rs".into());
+    for member in members {
+        let mut report = |says: String| found.push(Finding::new(&member.name, says));
+        let Some(at) = rows.iter().position(|row| row.folders.contains(&&*member.folder)) else {
+            report(format!("is not in the table of crates; add a row for `{}` to {PAGE}", member.folder));
             continue;
         };
-        for import in linked(package) {
-            if names.contains(&import) && !allowed.iter().any(|list| list.contains(&import)) {
-                report(format!(
-                    "imports {import}, which the import table does not allow; see docs/architecture.md"
-                ));
+        let row = &rows[at];
+        let is_allowed = |folder: &str| {
+            let is_above = rows[..at].iter().any(|above| above.folders.contains(&folder));
+            row.may_import.contains(&folder) || (row.may_import_above && is_above)
+        };
+        for import in &member.imports {
+            if members.iter().any(|other| other.name == *import && !is_allowed(&other.folder)) {
+                report(format!("imports {import}, which its row in {PAGE} does not allow"));
             }
-            for (row, banned, why) in MUST_NOT_KNOW {
-                if *row == name && banned.contains(&import) {
-                    report(format!("depends on {import}, but {why}"));
-                }
+            if row.banned.contains(&import.as_str()) {
+                report(format!("depends on {import}, which it must never know; see {PAGE}"));
             }
         }
     }
     found
 }
 
-/// Names of the normal and build dependencies.
-fn linked(package: &Value) -> impl Iterator<Item = &str> {
-    list(&package["dependencies"])
-        .iter()
-        .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
-        .filter_map(|dependency| dependency["name"].as_str())
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
-    fn package(name: &str, imports: &[(&str, Option<&str>)]) -> Value {
-        let dependencies: Vec<Value> =
-            imports.iter().map(|(name, kind)| json!({"name": name, "kind": kind})).collect();
-        json!({"name": name, "source": null, "dependencies": dependencies})
-    }
+    const ROWS: &str = "|---|---|---|---|
+| `core` | ids | – | `tokio` |
+| `meta`, `runtime` | `x` | `core` | – |
+| `server` | the facade | all above | – |
+| `ctl` | the tool | `core` | – |
+";
 
-    fn says(packages: &[Value]) -> Vec<String> {
-        check(&json!({ "packages": packages })).iter().map(Finding::to_string).collect()
+    fn says(folder: &str, import: &str) -> Vec<String> {
+        let others =
+            ["core", "meta", "runtime", "server", "ctl"].map(|name| Member::of(name, name, &[], &[]));
+        let members: Vec<_> =
+            others.into_iter().chain([Member::of("new", folder, &[import], &["ctl"])]).collect();
+        let tree = Tree::from([(PAGE.to_owned(), format!("{HEAD}\n{ROWS}"))]);
+        check(&tree, &members).iter().map(Finding::to_string).collect()
     }
 
     #[test]
     fn an_import_outside_the_table_is_found() {
-        let found = says(&[
-            package("millet-raft-meta", &[]),
-            package("millet-runtime", &[("millet-raft-meta", None)]),
-        ]);
-        assert_eq!(found.len(), 1);
-        assert!(found[0].starts_with("millet-runtime: imports millet-raft-meta"));
+        assert_eq!(says("runtime", "core"), [""; 0]);
+        assert!(says("runtime", "meta")[0].starts_with("new: imports meta"));
     }
 
     #[test]
-    fn a_build_dependency_counts_and_a_dev_dependency_does_not() {
-        let raft = package("millet-raft-meta", &[]);
-        assert_eq!(
-            says(&[raft.clone(), package("millet-core", &[("millet-raft-meta", Some("build"))])]).len(),
-            1
-        );
-        assert!(says(&[raft, package("millet-core", &[("millet-raft-meta", Some("dev"))])]).is_empty());
+    fn all_above_allows_earlier_rows_only() {
+        assert_eq!(says("server", "meta"), [""; 0]);
+        assert_eq!(says("server", "ctl").len(), 1);
     }
 
     #[test]
     fn what_a_crate_must_never_know_is_found() {
-        assert!(says(&[package("millet-core", &[("tokio", None)])])[0].contains("no async runtime"));
+        assert!(says("core", "tokio")[0].contains("must never know"));
     }
 
     #[test]
     fn a_crate_without_a_row_is_found() {
-        assert!(says(&[package("millet-extras", &[])])[0].contains("not in the import table"));
+        assert!(says("extras", "core")[0].contains("not in the table"));
     }
 }

@@ -6,7 +6,9 @@ mod circles;
 mod controls;
 mod hygiene;
 mod imports;
+mod lite;
 mod pages;
+mod programs;
 mod promises;
 mod seams;
 mod shown;
@@ -16,10 +18,8 @@ mod supply;
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
 use anyhow::{Context, Result};
-use millet_process::said;
-use serde_json::Value;
 
-use crate::cargo;
+use crate::workspace;
 
 /// A breach of a rule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -62,18 +62,21 @@ pub fn report(root: &Path) -> Result<bool> {
     Ok(found.is_empty())
 }
 
-/// Writes the table of the tests that show each promise, then reports as [`report`] does.
-pub fn save(root: &Path) -> Result<bool> {
+/// Writes the files that are made from the tree: the table of the tests that show each promise, and `millet-lite`'s
+/// dependencies.
+pub fn write(root: &Path) -> Result<()> {
     let tree = read_tree(root, root)?;
-    if let Some(page) = shown::page(&tree) {
-        fs::write(root.join(promises::PAGE), page).context(promises::PAGE)?;
+    for (path, text) in [(promises::PAGE, shown::page(&tree)), (lite::MANIFEST, lite::manifest(&tree))] {
+        fs::write(root.join(path), text.with_context(|| format!("{path} has no place for its list"))?)
+            .context(path)?;
     }
-    report(root)
+    Ok(())
 }
 
 fn findings(root: &Path) -> Result<Vec<Finding>> {
     let tree = read_tree(root, root)?;
-    let metadata = metadata(root)?;
+    let metadata = workspace::metadata(root)?;
+    let members = workspace::members(&metadata);
     let mut found = [
         hygiene::check(&tree),
         seams::check(&tree),
@@ -82,8 +85,10 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         circles::check(&tree),
         pages::check(&tree),
         controls::check(&metadata),
-        imports::check(&metadata),
-        supply::check(&metadata),
+        imports::check(&tree, &members),
+        programs::check(&tree, &members),
+        lite::check(&tree),
+        supply::check(&tree, &metadata),
     ]
     .concat();
     found.sort();
@@ -92,7 +97,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
 }
 
 /// Reads every text file below `dir`, leaving out what cargo and git keep.
-fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
+pub fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
     let mut tree = Tree::new();
     for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
         let path = entry?.path();
@@ -115,12 +120,6 @@ fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
         }
     }
     Ok(tree)
-}
-
-/// What cargo knows of every package that is built here.
-pub fn metadata(root: &Path) -> Result<Value> {
-    let args = ["metadata", "--format-version", "1", "--locked", "--filter-platform", &cargo::host()?];
-    serde_json::from_str(&said(cargo::command(root).args(args))?).context("cargo metadata is not JSON")
 }
 
 #[cfg(test)]

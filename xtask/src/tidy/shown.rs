@@ -88,7 +88,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     if tree.get(PAGE) != Some(&wanted) {
-        found.push(Finding::new(PAGE, "its table of tests is out of date; run cargo xtask tidy --save"));
+        found.push(Finding::new(PAGE, "its table of tests is out of date; run `cargo xtask tidy --save`"));
     }
     found
 }

@@ -5,23 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::Finding;
+use super::{Finding, Tree};
 use crate::cargo::{list, text};
 
-/// Licences that Apache-2.0 software may link.
-const LICENCES: &[&str] = &[
-    "Apache-2.0",
-    "MIT",
-    "BSD-2-Clause",
-    "BSD-3-Clause",
-    "ISC",
-    "Zlib",
-    "BSL-1.0",
-    "Unicode-3.0",
-    "Unlicense",
-    "CC0-1.0",
-    "0BSD",
-];
+/// Lists the licences that Apache-2.0 software may link.
+const LICENCES: &str = "deny.toml";
 
 /// Packages that must exist once: two versions are two incompatible sets of types, or twice the code.
 const ONE_VERSION: &[&str] = &["tonic", "prost", "hyper", "tokio"];
@@ -70,7 +58,9 @@ fn allowed(name: &str) -> usize {
 }
 
 /// Checks the packages that `cargo metadata` resolved.
-pub fn check(metadata: &Value) -> Vec<Finding> {
+pub fn check(tree: &Tree, metadata: &Value) -> Vec<Finding> {
+    let listed = tree.get(LICENCES).and_then(|text| text.split_once("\nallow = [")?.1.split_once(']'));
+    let licences: Vec<_> = listed.unwrap_or_default().0.split('"').skip(1).step_by(2).collect();
     let mut found = Vec::new();
     let mut versions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for package in list(&metadata["packages"]) {
@@ -78,8 +68,8 @@ pub fn check(metadata: &Value) -> Vec<Finding> {
             ["name", "version", "license", "source"].map(|key| text(package, key));
         versions.entry(name).or_default().insert(version);
         let mut report = |says: String| found.push(Finding::new(format!("{name} {version}"), says));
-        if !is_allowed(licence) {
-            report(format!("licence {licence:?} is not on the list in xtask/src/tidy/supply.rs"));
+        if !is_allowed(licence, &licences) {
+            report(format!("licence {licence:?} is not on the list in {LICENCES}"));
         }
         if package["source"].is_string() && !source.starts_with("registry+") {
             report(format!("comes from {source}; packages come from the registry"));
@@ -99,14 +89,14 @@ pub fn check(metadata: &Value) -> Vec<Finding> {
 
 /// Whether an SPDX expression can be satisfied: one side of an OR, all sides of an AND. The old `/`
 /// means OR. An exception after WITH only adds rights.
-fn is_allowed(expression: &str) -> bool {
+fn is_allowed(expression: &str, licences: &[&str]) -> bool {
     let flat = expression.replace(['(', ')'], " ").replace('/', " OR ");
     // AND binds tighter in SPDX; reading it as the outer operator is stricter, and right for the
     // parenthesised form that packages use: (A OR B) AND C.
     flat.split(" AND ").all(|side| {
         side.split(" OR ").any(|licence| {
             let name = licence.trim().split(" WITH ").next().unwrap_or_default().trim();
-            LICENCES.contains(&name)
+            licences.contains(&name)
         })
     })
 }
@@ -122,7 +112,8 @@ mod tests {
             .iter()
             .map(|(name, version, license, source)| json!({"name": name, "version": version, "license": license, "source": source}))
             .collect();
-        check(&json!({ "packages": packages })).iter().map(Finding::to_string).collect()
+        let tree = Tree::from([(LICENCES.into(), include_str!("../../../deny.toml").into())]);
+        check(&tree, &json!({ "packages": packages })).iter().map(Finding::to_string).collect()
     }
 
     #[test]

@@ -1,0 +1,191 @@
+//! `cargo xtask check`: the gate, in named parts. `steps` lists what each part runs, and `changed` finds the crates that
+//! `quick` tests. Every step runs even if an earlier one failed. At the end each has a line with its time.
+
+mod changed;
+mod steps;
+
+use std::{
+    path::Path,
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use millet_process::succeeds;
+
+use crate::cargo;
+use steps::{Action, PARTS, Step};
+
+/// How it is called.
+pub const USAGE: &str =
+    "       cargo xtask check [PART]... [--since COMMIT] [--only STEP]... [--skip STEP]... [--list]
+  quick    format, tidy, clippy, and the tests of changed crates and of those that depend on them
+  lints    all that reads the code without running it
+  tests    cargo test --workspace; `lints` and `tests` run where no part is named
+  demo     the demo without a loss, with a crash and with a graceful leave
+  clients  the TypeScript SDK, pomelo's clients, players on real nodes
+  proof    models, simulation and torture, each with its controls
+  deploy   the operator's first hour and the chart
+  long     all that .ci/run leaves out
+  --since  `quick` compares with this commit; else with the upstream branch, else with HEAD
+  --fast   the same as `quick --skip test`
+  --list   prints the steps and their commands";
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Outcome {
+    Passed,
+    Failed,
+    /// Not run, and why.
+    NotRun(&'static str),
+}
+
+/// What the command line asks for.
+#[derive(Default)]
+struct Plan<'a> {
+    steps: Vec<&'static Step>,
+    since: Option<&'a str>,
+    is_list: bool,
+}
+
+impl<'a> Plan<'a> {
+    fn parse(options: &[&'a str]) -> Result<Self> {
+        let (mut plan, mut parts, mut only, mut skip) = (Self::default(), Vec::new(), Vec::new(), Vec::new());
+        let mut words = options.iter().copied();
+        while let Some(word) = words.next() {
+            let mut value = || words.next().with_context(|| format!("{word} needs a value"));
+            match word {
+                "--only" => only.push(value()?),
+                "--skip" => skip.push(value()?),
+                "--since" => plan.since = Some(value()?),
+                "--list" => plan.is_list = true,
+                "--fast" => {
+                    parts.push("quick");
+                    skip.push("test");
+                }
+                _ => parts.push(word),
+            }
+        }
+        if parts.is_empty() {
+            parts = vec!["lints", "tests"];
+        }
+        for name in parts {
+            let Some((_, steps)) = PARTS.iter().find(|(part, _)| *part == name) else {
+                bail!("no part or option {name:?}\nusage:\n{USAGE}");
+            };
+            plan.steps.extend(*steps);
+        }
+        let names: Vec<_> = plan.steps.iter().map(|step| step.name).collect();
+        for name in only.iter().chain(&skip) {
+            ensure!(names.contains(name), "no step {name:?} there; the steps are {}", names.join(", "));
+        }
+        plan.steps
+            .retain(|step| (only.is_empty() || only.contains(&step.name)) && !skip.contains(&step.name));
+        Ok(plan)
+    }
+}
+
+/// Runs the parts that `options` name; true if nothing failed.
+pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
+    let plan = Plan::parse(options)?;
+    if plan.is_list {
+        plan.steps.iter().for_each(|step| println!("{:<18}{}", step.name, step.action));
+        return Ok(true);
+    }
+    let mut done = Vec::new();
+    for step in plan.steps {
+        eprintln!("== {}: {}", step.name, step.action);
+        let start = Instant::now();
+        let outcome = perform(root, &step.action, plan.since).unwrap_or_else(|error| {
+            eprintln!("xtask: {error:#}");
+            Outcome::Failed
+        });
+        done.push((step.name, outcome, start.elapsed()));
+    }
+    done.iter().for_each(|&(name, outcome, took)| eprintln!("{}", line(name, outcome, took)));
+    Ok(done.iter().all(|(_, outcome, _)| *outcome != Outcome::Failed))
+}
+
+fn perform(root: &Path, action: &Action, since: Option<&str>) -> Result<Outcome> {
+    let is_passed = match action {
+        Action::Shell(script) => {
+            let mut shell = Command::new("sh");
+            succeeds(
+                shell.args(["-c", script]).current_dir(root).env("BUILT", cargo::target(root).join("debug")),
+            )?
+        }
+        Action::Deny if Command::new("cargo-deny").arg("--version").output().is_err() => {
+            return Ok(Outcome::NotRun(
+                "cargo-deny is not on PATH; tidy checks licences, sources and versions",
+            ));
+        }
+        Action::Deny => succeeds(cargo::command(root).args(["deny", "check"]))?,
+        Action::TestChanged => {
+            let packages = changed::packages(root, since)?;
+            if packages.is_empty() {
+                return Ok(Outcome::NotRun("no crate has changed"));
+            }
+            eprintln!("testing {}", packages.join(", "));
+            let named = packages.iter().flat_map(|package| ["--package", package]);
+            succeeds(cargo::command(root).args(["test", "--no-fail-fast"]).args(named))?
+        }
+    };
+    Ok(if is_passed { Outcome::Passed } else { Outcome::Failed })
+}
+
+fn line(name: &str, outcome: Outcome, took: Duration) -> String {
+    let (word, why) = match outcome {
+        Outcome::Passed => ("ok", ""),
+        Outcome::Failed => ("FAILED", ""),
+        Outcome::NotRun(why) => ("not run", why),
+    };
+    format!("{word:<8}{name:<18}{:>7.1} s  {why}", took.as_secs_f64()).trim_end().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn steps(options: &[&str]) -> Vec<&'static str> {
+        Plan::parse(options).unwrap().steps.iter().map(|step| step.name).collect()
+    }
+
+    #[test]
+    fn without_a_part_the_lints_and_the_tests_run() {
+        assert_eq!(steps(&[]), [steps(&["lints"]), steps(&["tests"])].concat());
+    }
+
+    #[test]
+    fn steps_can_be_picked_and_left_out_by_name() {
+        assert_eq!(steps(&["--fast"]), ["fmt", "tidy", "clippy"]);
+        assert_eq!(steps(&["--only", "test"]), ["test"]);
+        assert_eq!(steps(&["quick", "--skip", "fmt", "--skip", "clippy"]), ["tidy", "test"]);
+    }
+
+    #[test]
+    fn unknown_parts_steps_and_options_are_refused_by_name() {
+        for options in [&["quack"][..], &["--quick"], &["proof", "--only", "fmt"]] {
+            let said = Plan::parse(options).err().unwrap().to_string();
+            assert!(said.contains(&format!("{:?}", options.last().unwrap())), "{said}");
+        }
+    }
+
+    #[test]
+    fn a_command_that_fails_fails_its_step() {
+        let outcome = |script| perform(&crate::root(), &Action::Shell(script), None).unwrap();
+        assert_eq!([outcome("true"), outcome("true && false")], [Outcome::Passed, Outcome::Failed]);
+    }
+
+    /// A new part must not be forgotten there.
+    #[test]
+    fn ci_runs_the_readmes_test_command_and_every_part_but_quick_and_long() {
+        let [ci, readme] =
+            [".ci/run", "README.md"].map(|file| std::fs::read_to_string(crate::root().join(file)).unwrap());
+        let commands = readme.lines().filter_map(|line| line.split('#').next());
+        let test = commands.map(str::trim).find(|command| command.starts_with("cargo test")).unwrap();
+        let parts =
+            PARTS.iter().map(|(name, _)| name).filter(|name| !["quick", "tests", "long"].contains(name));
+        for command in parts.map(|part| format!("cargo xtask check {part}")).chain([test.to_owned()]) {
+            assert!(ci.lines().any(|line| !line.starts_with('#') && line.ends_with(&command)), "{command}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! What each part of the gate runs. The commands are fixed: none depends on the time that the others have taken.
+
+use std::fmt;
+
+/// One check, with the name that `--only` and `--skip` take.
+pub struct Step {
+    pub name: &'static str,
+    pub action: Action,
+}
+
+/// What a step does.
+pub enum Action {
+    /// A shell command, run in the workspace. `$BUILT` is the folder of the programs that the tests build.
+    Shell(&'static str),
+    /// The tests of the crates that have changed, and of those that depend on them.
+    TestChanged,
+    /// `cargo deny check`, where it is installed.
+    Deny,
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Shell(script) => script,
+            Self::TestChanged => "cargo test --package CHANGED...",
+            Self::Deny => "cargo deny check",
+        })
+    }
+}
+
+const fn step(name: &'static str, script: &'static str) -> Step {
+    Step { name, action: Action::Shell(script) }
+}
+
+/// The parts by name. `.ci/run` runs all but `quick` and `long`.
+pub const PARTS: [(&str, &[Step]); 8] = [
+    ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged }]),
+    ("lints", LINTS),
+    ("tests", &[step("test", "cargo test --workspace --no-fail-fast")]),
+    ("demo", DEMO),
+    ("clients", CLIENTS),
+    ("proof", PROOF),
+    ("deploy", DEPLOY),
+    ("long", LONG),
+];
+
+const FMT: Step = step("fmt", "cargo fmt --all --check");
+const TIDY: Step = step("tidy", "cargo xtask tidy");
+const CLIPPY: Step = step("clippy", "cargo clippy --workspace --all-targets -- -D warnings");
+/// Builds the programs in `$BUILT`. After the tests there is nothing left to do.
+const BUILD: Step = step("build", "cargo build --quiet --workspace --bins --examples");
+
+const LINTS: &[Step] = &[
+    FMT,
+    TIDY,
+    step("features", "cargo xtask features"),
+    CLIPPY,
+    step(
+        "doc",
+        "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp",
+    ),
+    Step { name: "deny", action: Action::Deny },
+];
+
+const DEMO: &[Step] = &[
+    BUILD,
+    step("no-kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --no-kill"#),
+    step("kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4"#),
+    step("leave", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4 --graceful"#),
+];
+
+const CLIENTS: &[Step] = &[
+    BUILD,
+    step("sdk-lint", "cd client/typescript && npm ci --no-audit --no-fund --loglevel=error && npm run lint"),
+    step("sdk", "cd client/typescript && npm test"),
+    step("pomelo", "client/foreign/run"),
+    step("players", r#""$BUILT/realm" players --clients 20 --no-time-limits --json"#),
+    step("logins", r#""$BUILT/realm" logins --races 100 --json"#),
+];
+
+const PROOF: &[Step] = &[
+    BUILD,
+    step("models", "cargo test --package millet-model --test proof"),
+    // One control each for fencing, durability, players, and a run that is empty.
+    step(
+        "sim-controls",
+        "for off in Fence LogSync E10 faults; do cargo xtask sim --as-tests --controls --only $off || exit; done",
+    ),
+    step("sim", "cargo xtask sim --as-tests --seeds 1..5"),
+    step("sim-players", "cargo xtask sim --as-tests --seeds 1..3 --players"),
+    step("torture", "cargo xtask torture --seconds 60"),
+    step("torture-controls", "cargo xtask torture --controls"),
+    step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
+];
+
+const DEPLOY: &[Step] = &[step("first-hour", "cargo xtask first-hour"), step("chart", "cargo xtask chart")];
+
+const LONG: &[Step] = &[
+    BUILD,
+    step("all-sim-controls", "cargo xtask sim --controls"),
+    step("many-seeds", "cargo xtask sim --seeds 1..61"),
+    step("many-players", "cargo xtask sim --seeds 1..7 --players"),
+    step("getting-started", "cargo xtask new-project --one-build"),
+    step(
+        "storage",
+        "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test integration -- --nocapture storage::",
+    ),
+    step("decoders", "cargo xtask fuzz --stable --seconds 5"),
+    step("kubernetes", "cargo xtask kubernetes --quick"),
+    step("bench", "cargo xtask bench --smoke"),
+    step("skew", "cargo xtask skew"),
+];
