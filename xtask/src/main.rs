@@ -51,7 +51,8 @@ const USAGE: [&str; 15] = [
 ];
 
 /// Builds a program with the features that the tests have (`testkit/features`), so that it shares their build.
-const AS_TESTS: [&str; 1] = ["--workspace"];
+/// Naming the examples makes cargo count dev-dependencies.
+const AS_TESTS: [&str; 2] = ["--workspace", "--examples"];
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
