@@ -1,6 +1,5 @@
-//! Tests of metadata members: whole clusters, and storage under faults.
+//! Tests of whole clusters of metadata members. The storage proof is a program of its own, in `storage`.
 
 mod cluster;
 #[path = "../store/tests/real/mod.rs"]
 mod real;
-mod storage;

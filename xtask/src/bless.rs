@@ -22,16 +22,16 @@ const TESTS: [(&str, &str); 5] = [
 
 /// Writes the files; true if all were written.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
-    let test = |package: &str, name: &str, version: &str| {
+    let test = |package: &str, programs: &str, name: &str, version: &str| {
         eprintln!("bless: {package}");
         let mut test = cargo::command(root);
-        test.args(["test", "--quiet", "--package", package, "--tests", "--", name]);
+        test.args(["test", "--quiet", "--package", package, programs, "--", name]);
         succeeds(test.env("MILLET_BLESS", version).env("TRYBUILD", "overwrite"))
     };
     match options {
         [] => {}
         ["--data", version] if !version.is_empty() && version.chars().all(char::is_alphanumeric) => {
-            return Ok(test("millet-raft-meta", "storage::golden::data_directories", version)?);
+            return Ok(test("millet-raft-meta", "--test=storage", "golden::data_directories", version)?);
         }
         _ => bail!("usage:\n{USAGE}"),
     }
@@ -39,7 +39,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     tidy::write(root)?;
     let mut passed = true;
     for (package, name) in TESTS {
-        passed &= test(package, name, "")?;
+        passed &= test(package, "--tests", name, "")?;
     }
     Ok(chart::run(root, &["--save"])? && passed)
 }

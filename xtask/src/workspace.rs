@@ -20,6 +20,8 @@ pub struct Member {
     pub test_imports: Vec<String>,
     /// The root files of its test programs in `tests/`, from the workspace's folder.
     pub test_programs: Vec<String>,
+    /// The same for those that `cargo test` runs only on request.
+    pub proofs: Vec<String>,
 }
 
 /// What cargo knows of every package that is built here. Fails if `Cargo.lock` does not fit the manifests.
@@ -37,13 +39,18 @@ pub fn members(metadata: &Value) -> Vec<Member> {
             let wanted = list(&package["dependencies"]).iter().filter(|d| (d["kind"] == "dev") == is_dev);
             wanted.map(|dependency| text(dependency, "name").to_owned()).collect()
         };
-        let tests = list(&package["targets"]).iter().filter(|target| target["kind"][0] == "test");
+        let programs = |by_default: bool| {
+            let targets = list(&package["targets"]).iter();
+            let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == by_default);
+            tests.map(|target| relative(text(target, "src_path"))).collect()
+        };
         Member {
             name: text(package, "name").to_owned(),
             folder: relative(text(package, "manifest_path").trim_end_matches("/Cargo.toml")),
             imports: dependencies(false),
             test_imports: dependencies(true),
-            test_programs: tests.map(|target| relative(text(target, "src_path"))).collect(),
+            test_programs: programs(true),
+            proofs: programs(false),
         }
     };
     list(&metadata["packages"]).iter().filter(|package| package["source"].is_null()).map(member).collect()

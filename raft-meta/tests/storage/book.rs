@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use millet_core::store::{Stored, Version};
 
-use crate::storage::log_crash::payload;
+use crate::log_crash::payload;
 
 /// Sizes of values: all that engines treat differently (R19), up to the largest state.
 pub const SIZES: [usize; 8] = [1, 128, 8 << 10, 16 << 10, 60 << 10, 140 << 10, 1 << 20, 4 << 20];

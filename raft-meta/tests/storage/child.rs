@@ -17,7 +17,7 @@ use millet_raft_meta::{
 use millet_testkit::{StdThreads, process::Process};
 
 use crate::real::RealDisk;
-use crate::storage::{
+use crate::{
     book::{Book, Event, Row, SIZES},
     disks::{FileSystemSync, Odd},
     engine_crash::{CACHE, apply, reached, rows, rows_after},
@@ -260,7 +260,7 @@ impl Lives {
         std::fs::write(&book, self.lines.join("\n")).unwrap();
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
-            .args(["--exact", "storage::child::child_that_writes_until_it_ends", "--nocapture"])
+            .args(["--exact", "child::child_that_writes_until_it_ends", "--nocapture"])
             .env("MILLET_STORAGE_CHILD", self.subject.name())
             .env("MILLET_STORAGE_DIR", &self.dir)
             .env("MILLET_STORAGE_BOOK", &book)

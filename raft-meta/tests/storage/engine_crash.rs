@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millet_raft_meta::engine::{self, Engine, EngineKind, Put};
 use millet_testkit::{Cut, SimDisk};
 
-use crate::storage::log_crash::payload;
+use crate::log_crash::payload;
 
 pub const CACHE: u64 = 8 << 20;
 

@@ -16,7 +16,7 @@ use millet_testkit::{Cut, SeededEntropy, SimDisk};
 use parking_lot::Mutex;
 
 use crate::real::{self, RealDisk};
-use crate::storage::{
+use crate::{
     book::Book,
     engine_crash::{CACHE, apply, reached, rows, rows_after},
     member::{One, Setup, Started},
@@ -97,7 +97,7 @@ fn r19_redb_with_any_flipped_bit_is_rebuilt() {
 fn r19_a_value_that_changes_on_the_disk_under_redb_is_an_error_and_not_served() {
     let disk = SimDisk::new();
     let db = engine::open(EngineKind::Redb, Arc::new(disk.clone()), Path::new("/data/state"), 0).unwrap();
-    let value = crate::storage::log_crash::payload(5, 3000);
+    let value = crate::log_crash::payload(5, 3000);
     db.apply(&[("key".into(), Some(value.clone())), ("other".into(), Some("x".into()))], Some(b"mark"))
         .unwrap();
     db.guard().unwrap();

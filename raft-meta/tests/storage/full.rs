@@ -15,7 +15,7 @@ use millet_testkit::{
 };
 
 use crate::real::RealDisk;
-use crate::storage::{
+use crate::{
     effort::every,
     engine_crash::{CACHE, apply, reached, rows, rows_after},
 };
@@ -101,7 +101,7 @@ impl Drop for Small {
 /// panicked).
 fn child(dir: &Path) -> (u64, Option<String>) {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "storage::full::child_that_fills_a_disk", "--nocapture"]).env(FOLDER, dir);
+    command.args(["--exact", "full::child_that_fills_a_disk", "--nocapture"]).env(FOLDER, dir);
     let mut child = Process::start(piped(&mut command)).unwrap();
     child.wait(Duration::from_secs(60)).expect("a child on a full disk ends");
     let lines: Vec<_> = child.lines().collect();

@@ -14,7 +14,7 @@ use millet_raft_meta::{EngineKind, engine, log::Wal};
 use millet_testkit::{StdThreads, until_async};
 
 use crate::real::RealDisk;
-use crate::storage::{
+use crate::{
     book::{Book, Event},
     flips::files_below,
     log_crash::{Groups, Step, carry_out, found, script, small},

@@ -18,7 +18,7 @@ use millet_testkit::{Cut, SimDisk, until_async};
 use parking_lot::Mutex;
 
 use crate::real::{self, RealDisk};
-use crate::storage::{
+use crate::{
     book::Book,
     disks::Odd,
     engine_crash::{CACHE, mark, reached},

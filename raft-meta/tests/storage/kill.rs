@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 
 use millet_raft_meta::EngineKind;
 
-use crate::storage::{
+use crate::{
     child::{Lives, Subject},
     disks::FileSystemSync,
     effort::rounds,

@@ -13,7 +13,7 @@ use millet_core::world::Disk;
 use millet_raft_meta::log::{Done, GroupId, LogEntry, LogStore, Wal, WalOptions};
 use millet_testkit::{Cut, SimDisk, StdThreads};
 
-use crate::storage::{disks::Odd, effort::every};
+use crate::{disks::Odd, effort::every};
 
 pub fn dir() -> &'static Path {
     Path::new("/data/log")

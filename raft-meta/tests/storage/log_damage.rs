@@ -9,7 +9,7 @@ use millet_raft_meta::log::{GroupId, LogEntry, LogError, LogStore, Wal};
 use millet_testkit::{Cut, SimDisk, StdThreads};
 use parking_lot::Mutex;
 
-use crate::storage::log_crash::{Groups, Step, carry_out, dir, found, payload, script, small, wait};
+use crate::log_crash::{Groups, Step, carry_out, dir, found, payload, script, small, wait};
 
 fn open(disk: &SimDisk) -> Result<Wal, LogError> {
     Wal::open(Arc::new(disk.clone()), &StdThreads, dir(), small())

@@ -28,7 +28,7 @@ use tonic::{
     transport::{Endpoint, Server, server::TcpIncoming},
 };
 
-use crate::storage::book::{Book, Event, value};
+use crate::book::{Book, Event, value};
 
 /// Eight members on two busy cores wait for each other too.
 pub const LIMIT: Duration = Duration::from_secs(120);

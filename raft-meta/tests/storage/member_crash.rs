@@ -14,7 +14,7 @@ use millet_raft_meta::EngineKind;
 use millet_testkit::{Cut, SimDisk, until_async};
 use parking_lot::Mutex;
 
-use crate::storage::{
+use crate::{
     book::Book,
     disks::Odd,
     effort::every,

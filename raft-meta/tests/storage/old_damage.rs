@@ -18,7 +18,7 @@ use millet_raft_meta::{
 use millet_testkit::{Cut, SeededEntropy, SimDisk};
 
 use crate::real::{self, RealDisk};
-use crate::storage::{
+use crate::{
     effort::rounds,
     engine_crash::{CACHE, apply, mark, reached},
     flips::{files_below, write_below},

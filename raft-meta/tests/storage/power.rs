@@ -14,7 +14,7 @@ use millet_raft_meta::EngineKind;
 use millet_testkit::{skip, skip_unprivileged, until};
 use rustix::ioctl;
 
-use crate::storage::{
+use crate::{
     child::{Lives, OTHER_ROWS, Subject},
     disks::FileSystemSync,
     effort::rounds,

@@ -11,7 +11,7 @@ use millet_raft_meta::{
 use parking_lot::Mutex;
 
 use crate::real::{self, RealDisk};
-use crate::storage::{
+use crate::{
     book::Book,
     log_crash::payload,
     member::{One, Setup, Started},

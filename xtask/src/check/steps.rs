@@ -47,7 +47,7 @@ pub const PARTS: [(&str, &[Step]); 8] = [
 const FMT: Step = step("fmt", "cargo fmt --all --check");
 const TIDY: Step = step("tidy", "cargo xtask tidy");
 const CLIPPY: Step = step("clippy", "cargo clippy --workspace --all-targets -- -D warnings");
-/// Builds the programs in `$BUILT`. After the tests there is nothing left to do.
+/// Builds the programs in `$BUILT`. After the tests, only those of the proof are left.
 const BUILD: Step = step("build", "cargo build --quiet --workspace --bins --examples");
 
 const LINTS: &[Step] = &[
@@ -80,7 +80,16 @@ const CLIENTS: &[Step] = &[
 
 const PROOF: &[Step] = &[
     BUILD,
-    step("models", "cargo test --package millet-model --test proof"),
+    step("models", "cargo test --package millet-model --all-targets"),
+    step(
+        "tools",
+        "cargo test --all-targets -p millet-workload -p millet-sim -p millet-torture -p millet-benches",
+    ),
+    // Without the suites that try a fault at every step.
+    step(
+        "storage",
+        "cargo test --package millet-raft-meta --test storage -- golden:: old_damage:: log_ full:: kill::g2_the_log",
+    ),
     // One control each for fencing, durability, players, and a run that is empty.
     step(
         "sim-controls",
@@ -102,8 +111,8 @@ const LONG: &[Step] = &[
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
     step("getting-started", "cargo xtask new-project --one-build"),
     step(
-        "storage",
-        "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test integration -- --nocapture storage::",
+        "all-storage",
+        "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test storage -- --nocapture",
     ),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
     step("kubernetes", "cargo xtask kubernetes --quick"),

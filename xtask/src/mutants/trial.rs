@@ -118,7 +118,16 @@ impl<'a> Workspace<'a> {
 
     fn build(&self, package: &str) -> Result<Built> {
         let out = Command::new("cargo")
-            .args(["test", "--quiet", "--no-run", "--tests", "--profile", "mutants", "--package", package])
+            .args([
+                "test",
+                "--quiet",
+                "--no-run",
+                "--all-targets",
+                "--profile",
+                "mutants",
+                "--package",
+                package,
+            ])
             .args(["--message-format", "json-render-diagnostics,json-diagnostic-short", "--color", "never"])
             .args(["--target-dir", "target"])
             .current_dir(&self.tree)

@@ -15,7 +15,8 @@ pub fn check(tree: &Tree, members: &[Member]) -> Vec<Finding> {
         let Some(member) = workspace::owner(members, path) else { continue };
         let is_in_tests = path.starts_with(&format!("{}/tests/", member.folder));
         let has_tests = ["#[test]", "::test", "\nmod "].iter().any(|mark| text.contains(mark));
-        if is_in_tests && has_tests && !member.test_programs.contains(path) && !is_named(tree, path) {
+        let is_program = member.test_programs.contains(path) || member.proofs.contains(path);
+        if is_in_tests && has_tests && !is_program && !is_named(tree, path) {
             found.push(Finding::new(
                 path,
                 "is no module of its crate's test program; add a `mod` line for it",

@@ -22,4 +22,6 @@ mod member;
 mod member_crash;
 mod old_damage;
 mod power;
+#[path = "../../store/tests/real/mod.rs"]
+mod real;
 mod rebuild;
