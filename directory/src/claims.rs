@@ -22,12 +22,17 @@ use tokio::sync::oneshot;
 use crate::{
     cache::Route,
     directory::{Directory, HandBack, Receiver},
+    forward,
     leases::AcquireId,
     locate::{Target, no_session},
     node_call::NodeCall,
+    owners::Carried,
     owners::{Claim, HandedTo, Owner, Owners, ShardClaim},
+    peer::Sent,
+    place::Wish,
     placement::{BACKOFF_MAX, Filter, Host, Placement},
     shards::{ShardKey, Stage},
+    snowflake::NoId,
     view::Liveness,
 };
 
@@ -105,13 +110,26 @@ impl Owners for Directory {
     }
 
     fn call(&self, envelope: Envelope) -> BoxFuture<'static, Outcome> {
+        self.me.upgrade().map_or_else(forward::stopped, |me| forward::call(me, envelope))
+    }
+
+    fn carry(&self, envelope: Envelope, version: Option<u32>) -> BoxFuture<'static, Carried> {
         match self.me.upgrade() {
-            Some(me) => crate::forward::call(me, envelope),
-            None => Box::pin(async {
-                let what = "the node has stopped".to_owned();
-                Err(millet_core::PlatformError::new(ErrorKind::Unavailable { what }).into())
-            }),
+            Some(me) => forward::carry(me, envelope, version),
+            None => Box::pin(async { Carried { outcome: forward::stopped().await, by: None } }),
         }
+    }
+
+    fn send_to(&self, holder: SessionId, envelope: &mut Envelope) -> Option<Sent> {
+        forward::send_to(self, holder, envelope)
+    }
+
+    fn is_pool(&self, ty: &GrainType) -> bool {
+        matches!(self.wishes(&self.glance(), ty).0, Placement::Pool(_))
+    }
+
+    fn new_id(&self) -> Result<u64, NoId> {
+        self.next_id()
     }
 
     fn prefers_here(&self, grain: &GrainId) -> bool {
@@ -120,7 +138,7 @@ impl Owners for Directory {
 
     fn prefers_here_at(&self, grain: &GrainId, now: BootTime) -> bool {
         let Some(mine) = self.session_at(now) else { return false };
-        matches!(self.locate_in(&self.glance(), mine, grain, &[]), Target::Here { .. })
+        matches!(self.locate_in(&self.glance(), mine, grain, Wish::default()), Target::Here { .. })
     }
 
     fn claim_if_here(&self, grain: &GrainId, now: BootTime) -> ShardClaim {
@@ -133,7 +151,9 @@ impl Owners for Directory {
             return ShardClaim::Undecided;
         };
         let shard = hash::shard_of(hash::grain_hash(grain), shards.max(1));
-        let Target::Here { grant: Some(grant) } = self.locate_shard(&view, session.id(), grain, shard) else {
+        let Target::Here { grant: Some(grant) } =
+            self.locate_shard(&view, session.id(), grain, shard, Wish::default())
+        else {
             return ShardClaim::NotHere;
         };
         ShardClaim::Here(Claim { session: session.clone(), grant, shard: Some(shard), previous: None })
@@ -172,7 +192,11 @@ impl Owners for Directory {
     }
 
     fn elsewhere(&self, grain: &GrainId, avoid: &[SessionId]) -> Option<SessionId> {
-        self.chosen(grain, &[avoid, &[self.living_session()?]].concat()).ok()
+        let mine = self.living_session()?;
+        let avoid = &[avoid, &[mine]].concat();
+        // In a rollback no host has this build's newest version. One that shares an older version will do.
+        let oldest = Some(self.glance().offer(mine, &grain.ty).versions.0);
+        [None, oldest].into_iter().find_map(|version| self.chosen(grain, Wish { avoid, version }).ok())
     }
 
     fn ask_node(&self, to: SessionId, call: NodeCall, within: Duration) -> BoxFuture<'static, Outcome> {

@@ -7,17 +7,18 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError,
-    RequestId, Sender, SessionId, envelope::no_context, lease::Holder, limits, model::Ownership,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError, SessionId,
+    lease::Holder, limits, model::Ownership,
 };
 
 use crate::{
     cache::Route,
     directory::Directory,
-    locate::{Target, no_session},
+    locate::{Target, no_session, peer_id},
     node_call::NodeCall,
-    owners::Owners as _,
-    peer::PeerId,
+    owners::{Carried, WHO_WAITS},
+    peer::{PeerId, Sent},
+    place::Wish,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     view::Liveness,
 };
@@ -29,39 +30,98 @@ const FROZEN_PATIENCE: Duration = Duration::from_millis(2500);
 const GRACE: Duration = Duration::from_millis(500);
 
 /// Carries `envelope` to its grain; ends at the latest shortly after its deadline.
-pub(crate) fn call(directory: Arc<Directory>, mut envelope: Envelope) -> BoxFuture<'static, Outcome> {
+pub(crate) fn call(directory: Arc<Directory>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
+    start(directory, envelope, None, |outcome, _| outcome)
+}
+
+/// As [`call`], to a host that serves `version`. Says which peer has answered.
+pub(crate) fn carry(
+    directory: Arc<Directory>,
+    envelope: Envelope,
+    version: Option<u32>,
+) -> BoxFuture<'static, Carried> {
+    start(directory, envelope, version, |outcome, by| Carried { outcome, by })
+}
+
+#[inline]
+fn start<T>(
+    directory: Arc<Directory>,
+    mut envelope: Envelope,
+    version: Option<u32>,
+    end: impl FnOnce(Outcome, Option<SessionId>) -> T + Send + 'static,
+) -> BoxFuture<'static, T> {
     let seen = directory.changes_so_far();
     let now = directory.deps.clock.boottime();
     if envelope.deadline > now
         && !sender_has_ended(&directory, &envelope)
-        && let Target::Peer { peer, grant } = directory.locate(&envelope.target, &[], now)
+        && let Target::Peer { peer, grant } =
+            directory.locate(&envelope.target, Wish { avoid: &[], version }, now)
     {
         envelope.grant = grant;
         let sent = directory.deps.peers.call(&peer, &envelope);
         return Box::pin(async move {
-            match sent.await {
-                outcome @ (Ok(_) | Err(CallError::App(_))) => outcome,
+            let (outcome, by) = match sent.await {
+                outcome @ (Ok(_) | Err(CallError::App(_))) => (outcome, Some(peer.session)),
                 // Boxed: most calls are answered at the first try, and need no room for others.
-                outcome => Box::pin(travel(directory, envelope, Some((peer, outcome, seen)))).await,
-            }
+                outcome => Box::pin(travel(directory, envelope, version, Some((peer, outcome, seen)))).await,
+            };
+            end(outcome, by)
         });
     }
-    Box::pin(travel(directory, envelope, None))
+    Box::pin(async move {
+        let (outcome, by) = travel(directory, envelope, version, None).await;
+        end(outcome, by)
+    })
+}
+
+/// Sends to this peer once, wherever the grain is believed to be. `None` if that is not possible now.
+pub(crate) fn send_to(directory: &Directory, holder: SessionId, envelope: &mut Envelope) -> Option<Sent> {
+    let now = directory.deps.clock.boottime();
+    if envelope.deadline <= now || sender_has_ended(directory, envelope) {
+        return None;
+    }
+    let (peer, grant) = match directory.locate(&envelope.target, Wish::default(), now) {
+        Target::Peer { peer, grant } if peer.session == holder => (peer, grant),
+        Target::NoSession => return None,
+        Target::Peer { .. }
+        | Target::Here { .. }
+        | Target::Unfit { .. }
+        | Target::Wait(_)
+        | Target::Refuse(_) => (peer_id(directory.glance().session(holder)?), None),
+    };
+    envelope.grant = grant;
+    Some(directory.deps.peers.call(&peer, envelope))
+}
+
+/// The outcome of every call once the node has stopped.
+pub(crate) fn stopped() -> BoxFuture<'static, Outcome> {
+    Box::pin(async { fail(ErrorKind::Unavailable { what: "the node has stopped".to_owned() }) })
 }
 
 /// What the first try has brought: from whom, what, and the changes of the view before it.
 type Tried = (PeerId, Outcome, u64);
 
-async fn travel(directory: Arc<Directory>, envelope: Envelope, tried: Option<Tried>) -> Outcome {
+/// Returns the outcome, and the peer that was tried last.
+async fn travel(
+    directory: Arc<Directory>,
+    envelope: Envelope,
+    version: Option<u32>,
+    tried: Option<Tried>,
+) -> (Outcome, Option<SessionId>) {
     let target = envelope.target.clone();
-    let mut trip = Trip::new(&directory, envelope);
-    trip.run(tried).await.map_err(|error| error.at(&target))
+    let mut trip = Trip::new(&directory, envelope, version);
+    let outcome = trip.run(tried).await;
+    (outcome.map_err(|error| error.at(&target)), trip.last_peer)
 }
 
 /// One call under way.
 struct Trip<'d> {
     directory: &'d Directory,
     envelope: Envelope,
+    /// See [`Wish::version`].
+    version: Option<u32>,
+    /// `None` if the last try was on this node.
+    last_peer: Option<SessionId>,
     /// Changes of the view when it was last looked at.
     seen: u64,
     /// `Moved` and `Fenced` followed since the metadata store was last asked or the holder ended.
@@ -90,10 +150,12 @@ enum Next {
 }
 
 impl<'d> Trip<'d> {
-    fn new(directory: &'d Directory, envelope: Envelope) -> Self {
+    fn new(directory: &'d Directory, envelope: Envelope, version: Option<u32>) -> Self {
         Self {
             directory,
             envelope,
+            version,
+            last_peer: None,
             seen: 0,
             hops: 0,
             asked: false,
@@ -145,12 +207,16 @@ impl<'d> Trip<'d> {
             let what = "the session that sends has ended".into();
             return Next::Done(fail(ErrorKind::Unavailable { what }));
         }
-        match self.directory.locate(&self.envelope.target, &self.avoid, now) {
+        let wish = Wish { avoid: &self.avoid, version: self.version };
+        match self.directory.locate(&self.envelope.target, wish, now) {
             Target::Refuse(kind) => Next::Done(fail(kind)),
             Target::Wait(why) => {
                 // With nobody else to choose, those that refused are asked again.
                 self.avoid.clear();
                 Next::Park(why)
+            }
+            Target::Unfit { .. } if self.envelope.method == WHO_WAITS => {
+                Next::Done(fail(ErrorKind::Unavailable { what: "its host serves another version".into() }))
             }
             Target::Unfit { holder, grant } => self.move_first(holder, grant).await,
             Target::NoSession => self.frozen(no_session()),
@@ -168,6 +234,7 @@ impl<'d> Trip<'d> {
         let Some(residents) = self.directory.residents() else {
             return Next::Done(fail(ErrorKind::Unavailable { what: "this node runs no grains".into() }));
         };
+        self.last_peer = None;
         let dispatched = residents.dispatch(self.stamped(grant));
         let outcome = self.bounded(dispatched).await;
         match self.own_error(outcome) {
@@ -181,6 +248,7 @@ impl<'d> Trip<'d> {
 
     /// What follows from the answer of a peer that was called under the envelope's grant.
     async fn answered(&mut self, peer: PeerId, outcome: Outcome) -> Next {
+        self.last_peer = Some(peer.session);
         let (grant, answered) = (self.envelope.grant, named(&outcome));
         match self.own_error(outcome) {
             Err(outcome) => Next::Done(outcome),
@@ -290,10 +358,11 @@ impl<'d> Trip<'d> {
         Next::Park(format!("{} is being handed back by {by}", self.envelope.target))
     }
 
-    /// Has the grain moved from a holder that does not serve this node's version to one that does.
+    /// Has the grain moved from a holder that does not serve the call's version to one that does.
     async fn move_first(&mut self, holder: SessionId, grant: Grant) -> Next {
         let (directory, grain) = (self.directory, self.envelope.target.clone());
-        let moved = match directory.chosen(&grain, &[&self.avoid[..], &[holder]].concat()) {
+        let avoid = &[&self.avoid[..], &[holder]].concat();
+        let moved = match directory.chosen(&grain, Wish { avoid, version: self.version }) {
             Err(why) => {
                 self.avoid.clear();
                 Err(why)
@@ -416,27 +485,4 @@ fn named(outcome: &Outcome) -> bool {
 
 fn fail(kind: ErrorKind) -> Outcome {
     Err(CallError::Platform(PlatformError::new(kind)))
-}
-
-impl Directory {
-    /// Calls a node itself. It ends `within` this time.
-    pub(crate) fn call_node(
-        &self,
-        to: SessionId,
-        call: NodeCall,
-        within: Duration,
-    ) -> BoxFuture<'static, Outcome> {
-        self.call(Envelope {
-            target: GrainId::of_node(to),
-            method: NodeCall::METHOD,
-            args: NodeCall::encode(&call),
-            request: RequestId(0),
-            deadline: self.deps.clock.boottime().after(within),
-            chain: Chain(None),
-            sender: self.living_session().map(|session| Sender { session, epoch: None }),
-            grant: None,
-            one_way: false,
-            context: no_context(),
-        })
-    }
 }

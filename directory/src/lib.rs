@@ -6,6 +6,7 @@
 //! it reaches them through [`Meta`], [`Peers`] and [`Residents`].
 
 pub mod cache;
+mod call_node;
 mod census;
 mod census_loop;
 mod claims;
@@ -38,7 +39,7 @@ pub use keeper_loop::{KeeperEvent, KeeperIdentity, Vitals, keeper_loop};
 pub use metadata::{KeeperLink, Meta, ShardAck};
 pub use millet_core::lease::{Acquired, Holder, MetaError};
 pub use node_call::NodeCall;
-pub use owners::{Answers, Claim, HandedTo, Owner, Owners, Residents};
+pub use owners::{Answers, Carried, Claim, HandedTo, Owner, Owners, Residents};
 pub use peer::{PeerId, Peers, Places, Sent};
 pub use placement::{Host, Known, Placement, Rule};
 pub use session_figures::SessionFigures;

@@ -9,6 +9,7 @@ use millet_core::{
 use crate::{
     directory::{Directory, TypeConfig},
     peer::PeerId,
+    place::Wish,
     shards::Stage,
     view::{Liveness, View},
 };
@@ -58,11 +59,11 @@ impl Target<&SessionInfo> {
 }
 
 impl Directory {
-    /// Where to try `grain` first; placement chooses none of `avoid`. The clock was read just before.
-    pub(crate) fn locate(&self, grain: &GrainId, avoid: &[SessionId], now: BootTime) -> Target {
+    /// Where to try `grain` first. The clock was read just before.
+    pub(crate) fn locate(&self, grain: &GrainId, wish: Wish<'_>, now: BootTime) -> Target {
         // The session first: the view is then as new as what renewed it (R17).
         let Some(mine) = self.session_at(now) else { return Target::NoSession };
-        self.locate_in(&self.glance(), mine, grain, avoid).owned()
+        self.locate_in(&self.glance(), mine, grain, wish).owned()
     }
 
     /// As `locate`, under the valid session `mine` and in a view taken after that was looked at.
@@ -71,7 +72,7 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        avoid: &[SessionId],
+        wish: Wish<'_>,
     ) -> Target<&'v SessionInfo> {
         let row = match self.known_type(view, mine, grain) {
             Ok(row) => row,
@@ -80,9 +81,9 @@ impl Directory {
         match row.ownership {
             Ownership::Sharded { shards } => {
                 let shard = hash::shard_of(hash::grain_hash(grain), shards.max(1));
-                self.locate_shard(view, mine, grain, shard)
+                self.locate_shard(view, mine, grain, shard, wish)
             }
-            Ownership::Leased => self.locate_leased(view, mine, grain, avoid),
+            Ownership::Leased => self.locate_leased(view, mine, grain, wish),
         }
     }
 
@@ -117,12 +118,13 @@ impl Directory {
         mine: SessionId,
         grain: &GrainId,
         shard: ShardId,
+        wish: Wish<'_>,
     ) -> Target<&'v SessionInfo> {
         let Some((holder, grant)) = view.shard_holder(&grain.ty, shard) else {
             let why = format!("shard {shard} of {} has no owner", grain.ty);
             return self.wait_for_another(view, mine, grain, why);
         };
-        if let Some(version) = self.lacks(view, holder.id, grain) {
+        if let Some(version) = self.lacks(view, holder.id, grain, wish) {
             return Target::Wait(format!(
                 "the owner of shard {shard} does not serve version {version} of {}",
                 grain.ty
@@ -148,14 +150,17 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        avoid: &[SessionId],
+        wish: Wish<'_>,
     ) -> Target<&'v SessionInfo> {
         if let Some(route) = self.routes.find(grain) {
             match view.session_state(route.session) {
-                Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
-                Liveness::Alive(s) if self.lacks(view, s.id, grain).is_some() => {
+                Liveness::Alive(s) if s.id == mine && wish.version.is_none() => {
+                    return Target::Here { grant: Some(route.grant) };
+                }
+                Liveness::Alive(s) if self.lacks(view, s.id, grain, wish).is_some() => {
                     return Target::Unfit { holder: s.id, grant: route.grant };
                 }
+                Liveness::Alive(s) if s.id == mine => return Target::Here { grant: Some(route.grant) },
                 Liveness::Alive(s) => return Target::Peer { peer: s, grant: Some(route.grant) },
                 Liveness::Newer => {
                     return Target::Wait(format!(
@@ -166,12 +171,13 @@ impl Directory {
                 Liveness::Ended => self.routes.forget(grain, route.grant),
             }
         }
-        self.place(view, mine, grain, avoid)
+        self.place(view, mine, grain, wish)
     }
 
-    /// The version that this node's calls need, if the holder does not serve it.
-    fn lacks(&self, view: &View, holder: SessionId, grain: &GrainId) -> Option<u32> {
-        self.known.get(&grain.ty)?.version.filter(|version| !view.offer(holder, &grain.ty).serves(*version))
+    /// The version that a call needs, if the holder does not serve it.
+    fn lacks(&self, view: &View, holder: SessionId, grain: &GrainId, wish: Wish<'_>) -> Option<u32> {
+        let needed = wish.version_in(view, &grain.ty).or_else(|| self.known.get(&grain.ty)?.version);
+        needed.filter(|version| !view.offer(holder, &grain.ty).serves(*version))
     }
 
     /// Waits for a node that may host the grain. A node that stops does so for those that are there: a grain that calls

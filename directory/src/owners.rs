@@ -4,12 +4,16 @@
 use std::{future::ready, sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, NodeId, Outcome, PlatformError,
-    SessionId, SessionLease, ShardId, lease::Holder,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, GrainType, Grant, MethodId, NodeId, Outcome,
+    PlatformError, SessionId, SessionLease, ShardId, lease::Holder,
 };
 
 pub use crate::placement::Placement;
-use crate::{node_call::NodeCall, placement::Host};
+use crate::{node_call::NodeCall, peer::Sent, placement::Host, snowflake::NoId};
+
+/// The method of an envelope that asks a grain's host who waits for the grain. It activates and moves nothing. No method
+/// has this name, so a node that does not know it says so.
+pub const WHO_WAITS: MethodId = MethodId::of("(who waits)");
 
 /// The right to run one grain, obtained before its activation starts.
 #[derive(Clone, Debug)]
@@ -55,6 +59,15 @@ pub enum HandedTo {
     Nobody,
     /// Nothing is known, and why.
     Unknown(String),
+}
+
+/// The end of [`Owners::carry`].
+#[derive(Debug)]
+pub struct Carried {
+    /// As that of [`Owners::call`].
+    pub outcome: Outcome,
+    /// The peer that has answered; `None` if it was this node, or is not known.
+    pub by: Option<SessionId>,
 }
 
 /// What the runtime asks of the directory.
@@ -105,6 +118,31 @@ pub trait Owners: Send + Sync + 'static {
     /// latest shortly after the envelope's deadline (G5): callers set no timer of their own. It may leave before
     /// the future is polled.
     fn call(&self, envelope: Envelope) -> BoxFuture<'static, Outcome>;
+
+    /// As `call`, and says who has answered. With a `version` the call goes to a host that serves that version of the
+    /// interface, or a later one once no host does.
+    fn carry(&self, envelope: Envelope, _version: Option<u32>) -> BoxFuture<'static, Carried> {
+        let outcome = self.call(envelope);
+        Box::pin(async { Carried { outcome: outcome.await, by: None } })
+    }
+
+    /// Sends to the peer that took the grain's last message, and follows nothing. `None`: not sent; use `carry`.
+    fn send_to(&self, _holder: SessionId, _envelope: &mut Envelope) -> Option<Sent> {
+        None
+    }
+
+    /// Whether each call to this type may go to another worker.
+    fn is_pool(&self, _ty: &GrainType) -> bool {
+        false
+    }
+
+    /// A number that is unique in the cluster (R33).
+    ///
+    /// # Errors
+    /// Why none can be issued now.
+    fn new_id(&self) -> Result<u64, NoId> {
+        Err(NoId::NoWorker)
+    }
 
     /// Whether a call to the grain should be given to this node's runtime right away: it is held here,
     /// or prefer-local placement would put it here and no other owner is known.

@@ -11,6 +11,27 @@ use crate::{
     view::View,
 };
 
+/// What one call asks of placement.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Wish<'a> {
+    /// These sessions have refused the grain.
+    pub(crate) avoid: &'a [SessionId],
+    /// The version of the interface that the call was written for, where that is not this build's.
+    pub(crate) version: Option<u32>,
+}
+
+impl Wish<'_> {
+    /// Its version while a host serves that, and then the oldest later one: a stored call outlives its build.
+    #[inline]
+    pub(crate) fn version_in(&self, view: &View, ty: &GrainType) -> Option<u32> {
+        let wanted = self.version?;
+        let offers =
+            view.sessions().filter(|s| view.is_eligible(s, ty)).map(|s| view.offer(s.id, ty).versions);
+        let served = offers.filter(|(_, newest)| *newest >= wanted).map(|(oldest, _)| oldest.max(wanted));
+        Some(served.min().unwrap_or(wanted))
+    }
+}
+
 impl Directory {
     /// What this build knows of a type; for one whose code it does not have, what the hosts say.
     pub(crate) fn wishes(&self, view: &View, ty: &GrainType) -> (Placement, Option<u32>) {
@@ -20,15 +41,16 @@ impl Directory {
         (placement.unwrap_or_else(offered), version)
     }
 
-    /// Where a grain goes that nobody is known to hold. The sessions in `avoid` have refused it.
+    /// Where a grain goes that nobody is known to hold.
     pub(crate) fn place<'v>(
         &self,
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
-        avoid: &[SessionId],
+        wish: Wish<'_>,
     ) -> Target<&'v SessionInfo> {
-        let (placement, version) = self.wishes(view, &grain.ty);
+        let (placement, own_version) = self.wishes(view, &grain.ty);
+        let (version, avoid) = (wish.version_in(view, &grain.ty).or(own_version), wish.avoid);
         let with_mine;
         let avoid = match self.is_leaving() {
             true => {
@@ -41,7 +63,7 @@ impl Directory {
         let may_stay =
             || filter.wants(mine) && self.types.get(&grain.ty).is_some_and(|t| self.may_host(view, t));
         let chosen = match placement {
-            Placement::PerNode => return self.locate_per_node(view, mine, grain),
+            Placement::PerNode => return self.locate_per_node(view, mine, grain, version),
             Placement::PreferLocal | Placement::Pool(_) if may_stay() => return Target::Here { grant: None },
             Placement::PreferLocal | Placement::Hash => first_on_ring(view, grain, |s| filter.admits(s)),
             Placement::Rule(_) if !self.knows_labels(view, &filter) => {
@@ -62,9 +84,9 @@ impl Directory {
     }
 
     /// The session that placement chooses now, or why there is none.
-    pub(crate) fn chosen(&self, grain: &GrainId, avoid: &[SessionId]) -> Result<SessionId, String> {
+    pub(crate) fn chosen(&self, grain: &GrainId, wish: Wish<'_>) -> Result<SessionId, String> {
         let mine = self.living_session().ok_or_else(no_session)?;
-        match self.place(&self.glance(), mine, grain, avoid) {
+        match self.place(&self.glance(), mine, grain, wish) {
             Target::Here { .. } => Ok(mine),
             Target::Peer { peer, .. } => Ok(peer.id),
             Target::Wait(why) => Err(why),
@@ -107,9 +129,9 @@ impl Directory {
         view: &'v View,
         mine: SessionId,
         grain: &GrainId,
+        version: Option<u32>,
     ) -> Target<&'v SessionInfo> {
         let Key::Int(node) = grain.key else { return Target::Refuse(ErrorKind::Fenced) };
-        let (_, version) = self.wishes(view, &grain.ty);
         let serves = |s: &SessionInfo| version.is_none_or(|v| view.offer(s.id, &grain.ty).serves(v));
         match view.session_of(NodeId(node)).filter(|s| view.is_eligible(s, &grain.ty) && serves(s)) {
             Some(s) if s.id == mine => Target::Here { grant: None },
