@@ -4,6 +4,8 @@
 //! An error that a receiver finds in arguments is `BadArgument` (nothing ran); one found in a result is
 //! `Unknown` (the turn may have run).
 
+mod weight;
+
 use std::{convert::Infallible, marker::PhantomData};
 
 use bytes::Bytes;
@@ -13,6 +15,8 @@ use millet_core::{
 use millet_json::{named, travel};
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
+pub use weight::heap_bytes;
+
 /// What may travel as an argument, result or error of a Rust-first method.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot travel between nodes",
@@ -20,6 +24,14 @@ use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 )]
 pub trait Wire: Serialize + DeserializeOwned + Send + 'static {}
 impl<T: Serialize + DeserializeOwned + Send + 'static> Wire for T {}
+
+/// Does nothing. Generated code names each argument's type here, so that the compiler's error points at it.
+pub fn must_travel<T: Wire>() {}
+
+/// As [`heap_bytes`], for protobuf arguments.
+pub fn message_bytes<T: prost::Message>(args: &T) -> usize {
+    if std::mem::needs_drop::<T>() { args.encoded_len().min(limits::MESSAGE_BYTES) } else { 0 }
+}
 
 /// Protobuf arguments to bytes.
 ///

@@ -343,6 +343,14 @@ impl<E> CallError<E> {
         }
     }
 
+    /// Converts the grain's own error, so that `?` can pass this on in a method with another error type.
+    pub fn map_app<F>(self, convert: impl FnOnce(E) -> F) -> CallError<F> {
+        match self {
+            Self::App(error) => CallError::App(convert(error)),
+            Self::Platform(error) => CallError::Platform(error),
+        }
+    }
+
     /// Names the grain in an error of the platform, as [`PlatformError::at`].
     #[must_use]
     pub fn at(self, grain: &GrainId) -> Self {

@@ -25,6 +25,9 @@ pub const API_MESSAGE_BYTES: usize = 1024 * 1024;
 pub const STATE_BYTES: usize = 4 * 1024 * 1024;
 /// Messages waiting for one activation, unless its type says otherwise: `Overloaded`.
 pub const MAILBOX_MESSAGES: usize = 1024;
+/// Bytes of the messages that wait on one node, in mailboxes or on their way out: `Overloaded`. A node with little memory
+/// takes a [`share`].
+pub const MAILBOX_BYTES: usize = 256 * 1024 * 1024;
 /// Calls that whoever made a connection has given up, and whose answers may still come: an answer that is late is nobody's
 /// fault. h2 by itself remembers 50 for a second, and ends the connection, with every other call on it, after some hundred
 /// answers that it has forgotten the calls of.

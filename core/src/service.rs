@@ -116,6 +116,10 @@ pub trait Method: Sized + Send + Sync + 'static {
 
     /// Arguments to wire form; `TooLarge` over the limit.
     fn encode_args(args: &Self::Args) -> Result<Bytes, ErrorKind>;
+    /// About how many bytes the arguments keep on the heap, for the budget of mailboxes.
+    fn heap_bytes(_args: &Self::Args) -> usize {
+        0
+    }
     /// Arguments from wire form; `BadArgument` names the field.
     fn decode_args(args: Bytes) -> Result<Self::Args, ErrorKind>;
     /// Result to wire form.

@@ -19,8 +19,12 @@ use tokio::sync::Semaphore;
 use crate::{
     Grain, GrainOptions, Runtime, Site,
     activation::host::Host,
+    backlog::Backlog,
     bounds::Room,
-    calling::binding::{Binding, Deliver},
+    calling::{
+        binding::{Binding, Deliver},
+        rings,
+    },
     deps::{Bindings, Deps},
     hosts::AnyHost,
     metrics::stats::Counters,
@@ -48,6 +52,7 @@ pub struct RuntimeBuilder {
     resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     stores: HashMap<String, Arc<dyn StateStore>>,
     site: Site,
+    mailbox_bytes: usize,
 }
 
 struct Registered {
@@ -107,6 +112,7 @@ impl RuntimeBuilder {
             resources: HashMap::new(),
             stores: HashMap::new(),
             site: Site::default(),
+            mailbox_bytes: limits::MAILBOX_BYTES,
         }
     }
 
@@ -114,6 +120,13 @@ impl RuntimeBuilder {
     #[must_use]
     pub fn site(mut self, site: Site) -> Self {
         self.site = site;
+        self
+    }
+
+    /// Limits the bytes of all messages that wait, in mailboxes or on their way to other nodes.
+    #[must_use]
+    pub fn mailbox_bytes(mut self, bytes: usize) -> Self {
+        self.mailbox_bytes = bytes;
         self
     }
 
@@ -213,6 +226,9 @@ impl RuntimeBuilder {
             timers: timers.clone(),
             counters: Counters::default(),
             tells: Arc::new(Semaphore::new(limits::TELLS)),
+            outbox: Default::default(),
+            backlog: Backlog::new(self.mailbox_bytes),
+            ring_searches: Semaphore::new(rings::SEARCHES),
             bindings: OnceLock::new(),
             spawner,
         });
@@ -234,7 +250,8 @@ impl RuntimeBuilder {
         for host in hosts.by_name.values() {
             host.start();
         }
-        let runtime = Arc::new(Runtime { deps, hosts, bindings, services });
+        let runtime =
+            Arc::new(Runtime { deps, hosts, bindings, services, expected_loads: Default::default() });
         upkeep::start(&runtime);
         Ok(runtime)
     }

@@ -21,8 +21,10 @@ use tokio::sync::Semaphore;
 
 use crate::{
     arrivals::Arrivals,
+    backlog::Backlog,
     bounds::Room,
     metrics::stats::Counters,
+    outbox::Outbox,
     site::Site,
     stripe::{Apart, STRIPES, stripe},
     time::driver::Timers,
@@ -47,6 +49,10 @@ pub(crate) struct Deps {
     pub(crate) requests: [Apart<AtomicU64>; STRIPES],
     /// One permit for each tell that may be in flight to another node.
     pub(crate) tells: Arc<Semaphore>,
+    pub(crate) outbox: Outbox,
+    pub(crate) backlog: Arc<Backlog>,
+    /// One permit for each search for a ring of calls.
+    pub(crate) ring_searches: Semaphore,
     /// One set per stripe. Weak, so that they are dropped with the runtime.
     pub(crate) bindings: OnceLock<Vec<Weak<Bindings>>>,
 }

@@ -1,13 +1,14 @@
 //! The grains of one node: what the directory asks of them, and references from outside of any grain.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::join};
 use millet_core::{
     BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
-    Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits,
+    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits,
 };
 use millet_directory::{Answers, Residents};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{
@@ -45,6 +46,8 @@ pub struct Runtime {
     /// One set of bindings for each stripe.
     pub(crate) bindings: Vec<Arc<Bindings>>,
     pub(crate) services: Vec<ServiceInfo>,
+    /// What the nodes that got grains in the last rounds of rebalancing will report, and until when to believe it.
+    pub(crate) expected_loads: Mutex<BTreeMap<NodeId, (u64, BootTime)>>,
 }
 
 impl Runtime {
@@ -79,6 +82,7 @@ impl Runtime {
     /// What this runtime has done so far.
     pub fn stats(&self) -> RuntimeStats {
         let mut stats = self.deps.counters.read();
+        stats.mailbox_bytes = self.deps.backlog.used() as u64;
         self.hosts.by_name.values().for_each(|host| host.add_to(&mut stats));
         stats
     }
@@ -95,6 +99,11 @@ impl Runtime {
         let mut all: Vec<_> = self.hosts.by_name.iter().map(|(ty, h)| (ty.clone(), h.len() as u64)).collect();
         all.sort();
         all
+    }
+
+    /// The resource of this type, if the builder was given one.
+    pub fn resource<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.deps.resources.get(&std::any::TypeId::of::<T>())?.clone().downcast().ok()
     }
 
     /// The labels of its node.

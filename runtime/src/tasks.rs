@@ -27,6 +27,8 @@ const MIN_GROUP: usize = 4;
 thread_local! {
     /// Whether a task was made ready on this thread during the current poll.
     static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
+    /// Runs that have their first poll on their caller's stack, on this thread.
+    pub(crate) static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
 /// Notes that a turn woke a task that other threads cannot steal.

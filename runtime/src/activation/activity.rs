@@ -193,11 +193,11 @@ impl<G: Runnable> Activation<G> {
     /// Its messages: those that wait, and one for the turn that runs.
     pub(crate) fn load(&self) -> usize {
         let inner = self.inner.lock();
+        let waiting = inner.queued() + usize::from(self.taken.load(Ordering::Relaxed));
         match inner.phase {
             Phase::Idle | Phase::Gone => 0,
-            Phase::New | Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                1 + inner.queued() + usize::from(self.taken.load(Ordering::Relaxed))
-            }
+            Phase::New | Phase::Claiming | Phase::Loading => waiting.max(1),
+            Phase::Running | Phase::Draining => 1 + waiting,
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use millet_core::Key;
 
 use super::{Activation, Inner, Runnable, catalog::Locked, host::Host, mailbox::Mailbox, phase::Phase};
-use crate::{calling::message::Message, stripe::stripe};
+use crate::{backlog::Weight, calling::message::Message, stripe::stripe};
 
 /// A run that a tell has started waits for the sender's thread, which is fastest for a few messages. When so many wait,
 /// another thread may take the run, and works them off while the sender goes on.
@@ -33,7 +33,7 @@ impl<G: Runnable> Host<G> {
         }
         let found = entry.get();
         if let Some(act) = found
-            && let Some(queue) = act.inner.lock().burst(self.options.mailbox)
+            && let Some(queue) = act.inner.lock().burst(self.options.mailbox, message.header.weight)
         {
             queue.claim_ahead();
             queue.append(message);
@@ -65,10 +65,12 @@ impl<G: Runnable> Host<G> {
 }
 
 impl<G: Runnable> Inner<G> {
-    /// The queue, if it holds a burst, has room, and no task must be woken for one more message.
+    /// The queue, if it holds a burst, has room, and one more message needs no charge and wakes no task.
     #[inline]
-    fn burst(&mut self, limit: usize) -> Option<&mut Mailbox<Message<G::Service>>> {
+    fn burst(&mut self, limit: usize, weight: Weight) -> Option<&mut Mailbox<Message<G::Service>>> {
         let cold = self.cold.as_mut().filter(|_| self.phase == Phase::Running && !self.is_lost)?;
-        (cold.reader_wake.is_none() && (BURST..limit).contains(&cold.queue.len())).then_some(&mut cold.queue)
+        let queued = cold.queue.len();
+        let is_plain = cold.reader_wake.is_none() && weight.pays_for(queued) == 0;
+        (is_plain && (BURST..limit).contains(&queued)).then_some(&mut cold.queue)
     }
 }

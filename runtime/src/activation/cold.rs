@@ -16,8 +16,11 @@ use tokio::sync::oneshot;
 use super::{Activation, Batch, Runnable, mailbox::Mailbox, panics::drop_caught};
 use crate::{
     EndReason,
-    calling::message::Message,
-    time::slab::{Slab, SlabKey},
+    calling::{message::Message, receipt::Receipt},
+    time::{
+        rate::LateTicks,
+        slab::{Slab, SlabKey},
+    },
     unwind::Panic,
 };
 
@@ -68,6 +71,13 @@ pub(crate) enum System<G: Runnable> {
     Look(Look),
 }
 
+impl<G: Runnable> System<G> {
+    /// Whether it ends the activation only if that has nothing else to do.
+    pub(crate) fn is_optional_end(&self) -> bool {
+        matches!(self, Self::Collect(_) | Self::Move(Destination { is_optional: true, .. }))
+    }
+}
+
 /// Allocated on first use, so that idle activations stay small.
 pub(crate) struct Cold<G: Runnable> {
     pub(crate) queue: Mailbox<Message<G::Service>>,
@@ -83,6 +93,14 @@ pub(crate) struct Cold<G: Runnable> {
     /// When write-behind states are saved next, and that timer's entry in the wheel.
     pub(crate) flush: Option<(BootTime, SlabKey)>,
     pub(crate) guards: Vec<EndGuard>,
+    /// Of the tells that wait for the lease.
+    pub(super) receipts: Vec<Arc<Receipt>>,
+    /// It has taken over confirmed tells. Later ones must stay behind them, so it confirms them without a lease.
+    pub(super) is_successor: bool,
+    /// When a reference that belongs to no turn last made a call, during this run.
+    pub(super) detached_call: Option<BootTime>,
+    /// When the first of the shared turns that overlap now began, in milliseconds since the runtime's start.
+    pub(super) readers_since: Option<u32>,
     pub(crate) no_work: Option<oneshot::Sender<()>>,
     /// Where its lease goes when it has ended.
     pub(crate) destination: Option<Destination>,
@@ -92,6 +110,9 @@ pub(crate) struct Timer<G: Runnable> {
     /// `None` while its turn runs.
     pub(crate) fire: Option<G::Fire>,
     pub(crate) every: Option<Duration>,
+    /// When it was to fire last, or is to fire next.
+    pub(crate) due: BootTime,
+    pub(crate) late: LateTicks,
     /// How many more times it fires; `None`: without end.
     pub(crate) left: Option<u32>,
     /// Its entry in the wheel.
@@ -113,6 +134,10 @@ impl<G: Runnable> Cold<G> {
             sender: 0,
             flush: None,
             guards: Vec::new(),
+            receipts: Vec::new(),
+            is_successor: false,
+            detached_call: None,
+            readers_since: None,
             no_work: None,
             destination: None,
         }
@@ -156,6 +181,8 @@ impl<G: Runnable> Leftovers<G> {
 /// The session that gets the lease when the activation has ended.
 pub(crate) struct Destination {
     pub(crate) to: SessionId,
+    /// The move only evens out load: a grain with spawned work stays.
+    pub(crate) is_optional: bool,
     /// Receives the result of the handover. Dropped if the activation ends for another reason.
     pub(crate) told: oneshot::Sender<HandedTo>,
 }
@@ -175,10 +202,9 @@ impl<G: Runnable> Activation<G> {
     }
 }
 
-/// What a method timer calls, and when next.
+/// What a method timer calls.
 pub(crate) struct TimerCall {
     pub(crate) name: String,
     pub(crate) method: u32,
     pub(crate) args: Bytes,
-    pub(crate) due: BootTime,
 }

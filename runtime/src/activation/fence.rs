@@ -13,11 +13,15 @@ use millet_core::{
     control::{Point, reached},
 };
 
-use super::{Activation, Runnable, flags::Flag, phase::Event};
+use super::{
+    Activation, Runnable,
+    flags::Flag,
+    phase::{Event, Phase},
+};
 use crate::{
     EndReason,
     calling::{
-        message::{FirstPoll, Message, calls_of},
+        message::{FirstPoll, Header, Message, take_out},
         origin::{Fence, frozen},
     },
     checks::LeaseStatus,
@@ -53,7 +57,7 @@ impl<G: Runnable> Activation<G> {
 
     /// Whether the session is frozen for a local caller, which has just read the clock.
     pub(crate) fn is_frozen_for(&self, poll: FirstPoll<'_>) -> bool {
-        matches!(poll, FirstPoll::Inline(now) if self.lease_status_at(now) == LeaseStatus::Frozen)
+        matches!(poll, FirstPoll::Inline(now) | FirstPoll::Apart(now) if self.lease_status_at(now) == LeaseStatus::Frozen)
     }
 
     /// Waits until an output may leave. False if the lease ends or `until` passes first (R4).
@@ -104,7 +108,10 @@ impl<G: Runnable> Activation<G> {
     /// Refuses waiting calls if the session is frozen. A new message then wakes the run.
     #[inline(never)]
     fn watch_mailbox(&self, waker: &Waker) {
-        if self.refuse_if_frozen(|act| act.more_readers(waker, calls_of)) {
+        let calls = |act: &Self| {
+            act.more_readers(waker, |returned, queue| take_out(returned, queue, &Header::is_call))
+        };
+        if self.refuse_if_frozen(calls) {
             // More calls may have arrived. Check again after this thread's other tasks.
             waker.wake_by_ref();
         }
@@ -127,6 +134,10 @@ impl<G: Runnable> Activation<G> {
         self.inner.lock().is_lost = true;
         self.revoke();
         is_first
+    }
+
+    pub(crate) fn has_called_detached_since(&self, time: BootTime) -> bool {
+        self.inner.lock().cold.as_ref().and_then(|cold| cold.detached_call) >= Some(time)
     }
 
     pub(crate) fn session(&self) -> Option<SessionId> {
@@ -158,6 +169,12 @@ impl<G: Runnable> Fence for Activation<G> {
     }
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
         Box::pin(async move { self.may_leave(until).await })
+    }
+    fn note_detached_call(&self, now: BootTime) {
+        let mut inner = self.inner.lock();
+        if inner.phase == Phase::Running {
+            inner.cold().detached_call = Some(now);
+        }
     }
 }
 

@@ -19,6 +19,8 @@ pub(crate) enum Flag {
     SaveFailed = 16,
     /// The grain asked to end when it is idle.
     EndWhenIdle = 32,
+    /// The turn that panicked served a call that Millet repeats by itself. It does not count towards a quarantine.
+    Excused = 64,
 }
 
 #[derive(Default)]

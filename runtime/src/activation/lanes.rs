@@ -15,7 +15,7 @@ use super::{
     host::Host,
     phase::{Event, Phase},
 };
-use crate::calling::message::{FirstPoll, Message, calls_of};
+use crate::calling::message::{FirstPoll, Message};
 
 /// Why a mailbox did not take a message. Each variant returns the message.
 pub(crate) enum NotTaken<G: Runnable> {
@@ -27,6 +27,8 @@ pub(crate) enum NotTaken<G: Runnable> {
     Frozen(Message<G::Service>),
     /// The mailbox is full.
     Full(Arc<Activation<G>>, Message<G::Service>),
+    /// All mailboxes of the node together are, as the error says.
+    OverBudget(Box<ErrorKind>, Message<G::Service>),
 }
 
 /// The result of [`Activation::refill`].
@@ -45,7 +47,7 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn push(
         self: Arc<Self>,
         host: &Host<G>,
-        message: Message<G::Service>,
+        mut message: Message<G::Service>,
         poll: FirstPoll<'_>,
     ) -> Result<(), NotTaken<G>> {
         let grain = {
@@ -57,6 +59,7 @@ impl<G: Runnable> Activation<G> {
                 }
                 Phase::New => {
                     inner.go(Event::Called);
+                    inner.defer_receipt(&message.header);
                     self.note_taken(1);
                     None
                 }
@@ -72,12 +75,26 @@ impl<G: Runnable> Activation<G> {
                     return Err(NotTaken::Frozen(message));
                 }
                 Phase::Claiming | Phase::Loading | Phase::Running | Phase::Draining => {
-                    if let Err(message) = inner.cold().queue.push(message, host.options.mailbox) {
+                    if inner.queued() >= host.options.mailbox {
                         drop(inner);
                         return Err(NotTaken::Full(self, message));
                     }
+                    let count = message.header.weight.pays_for(inner.queued());
+                    if count > 0 && !message.header.trail.is_charged() {
+                        let each = size_of_val(&message) + message.header.weight.bytes();
+                        match host.deps.backlog.charge(count, each) {
+                            Ok(charge) => message.header.trail.keep_charge(charge),
+                            Err(kind) => return Err(NotTaken::OverBudget(kind.into(), message)),
+                        }
+                    }
+                    inner.defer_receipt(&message.header);
+                    inner.cold().queue.append(message);
                     let (wake, queued) = (inner.reader_wake(), inner.queued());
+                    let was_watched = std::mem::replace(&mut inner.is_watched, true);
                     drop(inner);
+                    if !was_watched {
+                        self.look_later();
+                    }
                     if let Some(w) = wake {
                         w.wake();
                     }
@@ -242,19 +259,10 @@ impl<G: Runnable> Activation<G> {
     }
 
     pub(crate) fn no_more_readers(&self) {
-        let wake = self.inner.lock().reader_wake();
-        drop(wake);
-    }
-
-    /// Takes the calls that are queued or were returned. Tells stay.
-    pub(crate) fn take_calls(&self) -> Vec<Message<G::Service>> {
         let mut inner = self.inner.lock();
-        let Some(cold) = inner.cold.as_mut() else { return Vec::new() };
-        let has_returned = !cold.returned.is_empty();
-        let calls = calls_of(&mut cold.returned, cold.queue.waiting());
-        if has_returned {
-            self.note_taken(cold.returned.len());
-        }
-        calls
+        inner.cold().readers_since = None;
+        let wake = inner.reader_wake();
+        drop(inner);
+        drop(wake);
     }
 }

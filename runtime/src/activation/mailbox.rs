@@ -85,6 +85,11 @@ impl<T> Mailbox<T> {
         }
     }
 
+    /// What waits, oldest first.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.older.iter().flatten().chain(&self.newest)
+    }
+
     /// Takes all messages, and their memory.
     pub fn take(&mut self) -> Vec<T> {
         std::mem::take(std::mem::take(self).waiting())

@@ -3,7 +3,8 @@
 //! An idle activation is this object and the boxed grain: no task, no channel, no buffer. `turns` runs it, and
 //! `lifecycle` starts and ends it.
 //!
-//! - Messages: `lanes` and `burst` queue them in a `mailbox`, `refuse` answers those that will not run.
+//! - Messages: `lanes` and `burst` queue them in a `mailbox`, `waiting` looks after them during a long turn, and `refuse`
+//!   answers those that will not run.
 //! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
 //! - What an idle one lacks: `cold` holds it, `off_turn` runs timers and spawned work, `panics` answers panics.
 //! - Per grain type: `host`, with its `options`, `catalog` (of `table`s), state `slots`, `orders`, `trouble` and
@@ -30,6 +31,7 @@ pub(crate) mod report;
 pub(crate) mod slots;
 mod table;
 pub(crate) mod trouble;
+mod waiting;
 
 use std::{
     collections::VecDeque,
@@ -49,7 +51,7 @@ use parking_lot::Mutex;
 use crate::{
     calling::{
         Hosted,
-        message::{FirstPoll, Message},
+        message::{FirstPoll, Header, Message},
     },
     time::slab::SlabKey,
 };
@@ -132,6 +134,8 @@ pub(crate) struct Inner<G: Runnable> {
     pub(crate) phase: Phase,
     /// A copy of [`flags::Flag::Lost`], in the senders' cache line.
     is_lost: bool,
+    /// A timer is set to look at the messages that wait.
+    is_watched: bool,
     /// How many timers had been set when `cold` was last dropped. Keeps an old handle from matching a new timer.
     timers_set: u32,
     pub(crate) cold: Option<Box<Cold<G>>>,
@@ -151,6 +155,7 @@ impl<G: Runnable> Activation<G> {
                 grain: None,
                 phase: Phase::New,
                 is_lost: false,
+                is_watched: false,
                 timers_set: 0,
                 cold: None,
             }),
@@ -177,7 +182,11 @@ impl<G: Runnable> Activation<G> {
     /// The next activation of the same grain, with what waited for the last one.
     pub(crate) fn successor(of: &Self, waiting: Batch<G>) -> Self {
         let next = Self::called(of.key.clone(), of.host.clone());
-        next.inner.lock().cold().queue = Vec::from(waiting).into();
+        let mut inner = next.inner.lock();
+        let cold = inner.cold();
+        cold.is_successor = waiting.iter().any(|message| message.header.one_way);
+        cold.queue = Vec::from(waiting).into();
+        drop(inner);
         next
     }
 
@@ -194,6 +203,15 @@ impl<G: Runnable> Activation<G> {
 
     pub(crate) fn go(&self, event: Event) {
         self.inner.lock().go(event);
+    }
+
+    /// Ends the phase `Claiming`, and confirms the tells that waited for the lease.
+    pub(crate) fn note_claimed(&self) {
+        let mut inner = self.inner.lock();
+        inner.go(Event::Claimed);
+        let receipts = inner.cold.as_mut().map(|cold| std::mem::take(&mut cold.receipts));
+        drop(inner);
+        receipts.into_iter().flatten().for_each(|receipt| receipt.confirm());
     }
 
     /// The last transition: no message is accepted afterwards. Returns the waiting messages and the leftovers. Drop those
@@ -220,6 +238,16 @@ impl<G: Runnable> Inner<G> {
         match self.phase.step(event) {
             Ok(next) => self.phase = next,
             Err(illegal) => out_of_order(illegal),
+        }
+    }
+    /// Keeps the receipt of a tell that arrives before the lease.
+    #[inline]
+    fn defer_receipt(&mut self, header: &Header) {
+        if let Some(receipt) =
+            header.trail.receipt().filter(|_| self.phase == Phase::Claiming && !self.cold().is_successor)
+        {
+            receipt.defer();
+            self.cold().receipts.push(receipt.clone());
         }
     }
     /// Takes the waker of a run that waits for more messages.

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
+use millet_core::BootTime;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -20,6 +21,7 @@ use crate::{
     tasks::RunGroup,
     time::{
         driver::{Timed, What},
+        rate::LateTicks,
         slab::SlabKey,
     },
 };
@@ -41,6 +43,12 @@ impl<G: Runnable> Activation<G> {
         for w in work {
             w.abort();
         }
+    }
+
+    /// Whether spawned work is under way, or its result waits for a turn.
+    pub(crate) fn has_work(&self) -> bool {
+        let has_result = |item: &System<G>| matches!(item, System::Continue(_));
+        self.inner.lock().cold.as_ref().is_some_and(|c| !c.work.is_empty() || c.system.iter().any(has_result))
     }
 
     /// Resolves when no spawned work is left.
@@ -83,6 +91,7 @@ impl<G: Runnable> Activation<G> {
         fire: G::Fire,
         call: Option<Box<TimerCall>>,
     ) -> Option<SlabKey> {
+        let due = self.host.deps.clock.boottime().after(after);
         let id = {
             let mut inner = self.inner.lock();
             if matches!(inner.phase, Phase::Draining | Phase::Gone) {
@@ -95,24 +104,23 @@ impl<G: Runnable> Activation<G> {
             timers.insert(Timer {
                 fire: Some(fire),
                 every,
+                due,
+                late: LateTicks::default(),
                 left: every.is_none().then_some(1),
                 armed: None,
                 call,
             })
         };
-        self.arm(id, after);
+        self.arm(id, due);
         Some(id)
     }
 
-    fn arm(self: &Arc<Self>, id: SlabKey, after: Duration) {
+    fn arm(self: &Arc<Self>, id: SlabKey, due: BootTime) {
         let weak = Arc::downgrade(self);
-        let armed = self.host.deps.timers.after(after, weak, What::Tick(id));
+        let armed = self.host.deps.timers.at(due, weak, What::Tick(id));
         let mut inner = self.inner.lock();
         if let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
             timer.armed = Some(armed);
-            if let Some(call) = &mut timer.call {
-                call.due = self.host.deps.clock.boottime().after(after);
-            }
         } else {
             drop(inner);
             self.host.deps.timers.cancel(armed);
@@ -137,9 +145,17 @@ impl<G: Runnable> Activation<G> {
     /// The method timers as they stand now, between two turns.
     pub(crate) fn pack_timers(&self) -> Vec<PackedTimer> {
         let now = self.host.deps.clock.boottime();
-        self.method_timers(|_, timer, TimerCall { name, method, args, due }| {
-            let (after, every, times) = (due.since(now), timer.every, timer.left);
-            Some(PackedTimer { name: name.clone(), method: *method, args: args.clone(), after, every, times })
+        self.method_timers(|_, timer, TimerCall { name, method, args }| {
+            let (after, every, times, late) = (timer.due.since(now), timer.every, timer.left, timer.late);
+            Some(PackedTimer {
+                name: name.clone(),
+                method: *method,
+                args: args.clone(),
+                after,
+                every,
+                times,
+                late,
+            })
         })
     }
 
@@ -165,17 +181,20 @@ impl<G: Runnable> Activation<G> {
         Some(DueTimer { fire, every })
     }
 
-    /// Arms a periodic timer again after its turn, so that firings never pile up. Returns the callback if the timer will
+    /// Arms a periodic timer again after its turn, so that it has one firing at a time. Returns the callback if the timer will
     /// not fire again.
     pub(crate) fn rearm(self: &Arc<Self>, id: SlabKey, due: DueTimer<G>) -> Option<G::Fire> {
         let Some(every) = due.every else { return Some(due.fire) };
+        let now = self.host.deps.clock.boottime();
         let mut inner = self.inner.lock();
         let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else {
             return Some(due.fire);
         };
         timer.fire = Some(due.fire);
+        timer.due = timer.late.next(timer.due, every, now);
+        let next = timer.due;
         drop(inner);
-        self.arm(id, every);
+        self.arm(id, next);
         None
     }
 
@@ -209,6 +228,8 @@ pub(crate) struct PackedTimer {
     pub(crate) after: Duration,
     pub(crate) every: Option<Duration>,
     pub(crate) times: Option<u32>,
+    #[serde(default)]
+    pub(crate) late: LateTicks,
 }
 
 /// A timer whose turn is to run.
@@ -225,6 +246,7 @@ impl<G: Runnable> Timed for Activation<G> {
                 None => System::Tick(id),
             },
             What::Flush => System::Flush,
+            What::Waiting => return self.look_at_waiting(others),
             What::Sweep => return,
         };
         self.push_system_with(item, FirstPoll::With(others));
@@ -236,6 +258,7 @@ pub(crate) trait HasTimers: Send + Sync {
     fn cancel_timer(&self, id: SlabKey);
     /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
     fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32>;
+    fn set_late_ticks(&self, id: SlabKey, late: LateTicks);
 }
 
 impl<G: Runnable> HasTimers for Activation<G> {
@@ -251,5 +274,11 @@ impl<G: Runnable> HasTimers for Activation<G> {
         let Some(timer) = inner.cold.as_mut().and_then(|c| c.timers.get_mut(id)) else { return Some(0) };
         timer.left = timer.left.into_iter().chain(most).min();
         timer.left
+    }
+
+    fn set_late_ticks(&self, id: SlabKey, late: LateTicks) {
+        if let Some(timer) = self.inner.lock().cold.as_mut().and_then(|c| c.timers.get_mut(id)) {
+            timer.late = late;
+        }
     }
 }

@@ -1,18 +1,22 @@
-//! Answers messages that will not run here. A tell has no caller that could retry, so it follows its grain.
+//! Answers messages that will not run here. A tell that was confirmed has no sender that could retry, so it follows its
+//! grain.
 
 use std::time::Duration;
 
 use millet_core::{Envelope, ErrorKind, PlatformError, Sender};
 
-use super::{Activation, Runnable, panics::answer_panic};
+use super::{
+    Activation, Runnable,
+    panics::{answer_panic, drop_caught},
+};
 use crate::{
     Hosted, Placement,
-    calling::message::Message,
+    calling::{message::Message, tell::Source},
     unwind::{caught_now, panic_message},
 };
 
 /// The pause before forwarding a tell that came from another node. Without it, the tell would bounce in a tight loop
-/// while two nodes each believe that the other has the grain, or while a store refuses every owner.
+/// while a store refuses every owner.
 const FORWARD_PAUSE: Duration = Duration::from_millis(100);
 
 impl<G: Runnable> Activation<G> {
@@ -24,6 +28,12 @@ impl<G: Runnable> Activation<G> {
         let error = if is_worker { error.into() } else { error.into().at(&self.id()) };
         if !message.header.one_way {
             return message.reject(error);
+        }
+        if let Some(receipt) = message.header.trail.receipt()
+            && receipt.refuse(&self.host.deps, &self.id(), &error)
+        {
+            drop_caught(self, message);
+            return;
         }
         match caught_now(|| self.follow(message, error)) {
             Ok(Ok(())) => return,
@@ -70,6 +80,6 @@ impl<G: Runnable> Activation<G> {
             one_way: true,
             context: header.trail.context().cloned().unwrap_or_default(),
         };
-        deps.send_away(envelope, pause)
+        deps.send_away(envelope, Source::Mailbox { pause, is_of_a_peer: header.is_routed })
     }
 }

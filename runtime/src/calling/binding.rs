@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use millet_core::{BootTime, ErrorKind, GrainType, Key};
+use millet_core::{BootTime, ErrorKind, GrainType, Key, MethodId};
 
 use super::message::{Blocker, FirstPoll, Message};
 use crate::{Hosted, deps::Deps, stripe::stripe};
@@ -41,6 +41,8 @@ pub(crate) trait Deliver<S: Hosted>: Send + Sync {
     fn prefetch(&self, key: &Key);
     /// As `deliver`, for a local call whose caller has just read the clock.
     fn ask(&self, key: &Key, message: Message<S>, now: BootTime) -> Result<(), Undelivered<S>>;
+    /// A call that was made at `since` is delivered and has no answer yet. Its turn may have held the caller up.
+    fn note_delivery(&self, method: MethodId, since: BootTime);
     /// As `deliver`, for a local tell.
     fn tell(&self, key: &Key, message: Message<S>) -> Result<(), Undelivered<S>>;
     fn blocker(&self, key: &Key) -> Option<Blocker>;

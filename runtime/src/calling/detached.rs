@@ -14,6 +14,21 @@ use millet_core::{
 use super::origin::Fence;
 use crate::deps::Deps;
 
+/// The entry of a request's context that marks the call of a reminder. Millet repeats such a call at its own pace, so its
+/// panics put no grain into quarantine.
+pub const REPEATED_CALL: &str = "millet-reminder";
+
+/// What a stored call needs beside its target and arguments.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredCall {
+    /// The same for every repeat (R14).
+    pub request: RequestId,
+    /// The version of the interface that it was written for; `None`: that of this build.
+    pub version: Option<u32>,
+    /// Its time, which may be longer than that of other calls.
+    pub within: Duration,
+}
+
 /// See [`Ctx::detached`](crate::Ctx::detached). Cheap to clone; it does not keep its activation alive.
 #[derive(Clone)]
 pub struct Detached {
@@ -46,14 +61,33 @@ impl Detached {
     pub async fn call_as(
         &self,
         request: RequestId,
-        (target, method): (GrainId, MethodId),
+        to: (GrainId, MethodId),
         args: Bytes,
         context: Arc<Vec<(String, String)>>,
         within: Duration,
     ) -> Outcome {
-        let deadline = self.deps.clock.boottime().after(within.min(limits::MAX_DEADLINE));
+        let call = StoredCall { request, version: None, within: within.min(limits::MAX_DEADLINE) };
+        self.call_stored(call, to, args, context).await
+    }
+
+    /// As [`call`](Self::call), for a call that another build may have written. It goes to a host that serves its version,
+    /// or a later one once no host does.
+    ///
+    /// Cancel safety: the same.
+    pub async fn call_stored(
+        &self,
+        StoredCall { request, version, within }: StoredCall,
+        (target, method): (GrainId, MethodId),
+        args: Bytes,
+        context: Arc<Vec<(String, String)>>,
+    ) -> Outcome {
+        let now = self.deps.clock.boottime();
+        let deadline = now.after(within);
         let may_leave = match self.from.as_ref().map(|(_, fence)| fence.upgrade()) {
-            Some(Some(fence)) => fence.leave(deadline).await,
+            Some(Some(fence)) => {
+                fence.note_detached_call(now);
+                fence.leave(deadline).await
+            }
             Some(None) => false,
             None => true,
         };
@@ -73,7 +107,10 @@ impl Detached {
             one_way: false,
             context,
         };
-        self.deps.owners.call(envelope).await
+        match version {
+            None => self.deps.owners.call(envelope).await,
+            Some(_) => self.deps.owners.carry(envelope, version).await.outcome,
+        }
     }
 
     /// Resolves when a node session has ended in the metadata store: nothing leaves under it any more.

@@ -92,7 +92,7 @@ impl<S: Hosted> Many<S> {
             return Err(too_many());
         }
         let one = |(at, key): (usize, Key)| {
-            let grain = GrainRef::new(self.binding.clone(), key.clone(), self.origin.clone());
+            let grain = GrainRef::new(self.binding.clone(), key.clone(), self.origin.clone()).apart();
             let result = call(grain.with_deadline(self.left(until)).into());
             async move { (at, (key, result.await)) }
         };

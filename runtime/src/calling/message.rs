@@ -4,8 +4,10 @@ use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
 
+use super::receipt::Receipt;
 use crate::{
     Hosted,
+    backlog::{Charge, Weight},
     metrics::meter::Waited,
     tasks::RunGroup,
     unwind::{caught_now, panic_message},
@@ -14,30 +16,61 @@ use crate::{
 /// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;
 
-/// The chain and the context of a message. They lie behind one pointer, because most messages have neither.
+/// What few messages have. It lies behind one pointer.
 #[derive(Clone, Default)]
-pub(crate) struct Trail(Option<Arc<(Chain, Option<Context>)>>);
+pub(crate) struct Trail(Option<Arc<Parts>>);
+
+#[derive(Clone, Default)]
+struct Parts {
+    chain: Chain,
+    context: Option<Context>,
+    charge: Option<Arc<Charge>>,
+    receipt: Option<Arc<Receipt>>,
+}
 
 impl Trail {
     /// `context` is `None` where it is empty.
     #[inline]
     pub(crate) fn new(chain: Chain, context: Option<Context>) -> Self {
-        Self((chain.0.is_some() || context.is_some()).then(|| Arc::new((chain, context))))
+        let is_needed = chain.0.is_some() || context.is_some();
+        Self(is_needed.then(|| Arc::new(Parts { chain, context, charge: None, receipt: None })))
     }
 
     #[inline]
     pub(crate) fn chain(&self) -> &Chain {
-        self.0.as_ref().map_or(&Chain(None), |trail| &trail.0)
+        self.0.as_ref().map_or(&Chain(None), |parts| &parts.chain)
     }
 
     #[inline]
     pub(crate) fn context(&self) -> Option<&Context> {
-        self.0.as_ref()?.1.as_ref()
+        self.0.as_ref()?.context.as_ref()
     }
 
     /// The context, in a copy that no other message shares.
     pub(crate) fn context_mut(&mut self) -> Option<&mut Vec<(String, String)>> {
-        Arc::make_mut(self.0.as_mut()?).1.as_mut().map(Arc::make_mut)
+        Arc::make_mut(self.0.as_mut()?).context.as_mut().map(Arc::make_mut)
+    }
+
+    pub(crate) fn is_charged(&self) -> bool {
+        self.0.as_ref().is_some_and(|parts| parts.charge.is_some())
+    }
+
+    pub(crate) fn keep_charge(&mut self, charge: Charge) {
+        self.own().charge = Some(Arc::new(charge));
+    }
+
+    /// Of a tell that arrived before its grain had a lease here.
+    #[inline]
+    pub(crate) fn receipt(&self) -> Option<&Arc<Receipt>> {
+        self.0.as_ref()?.receipt.as_ref()
+    }
+
+    pub(crate) fn keep_receipt(&mut self, receipt: Arc<Receipt>) {
+        self.own().receipt = Some(receipt);
+    }
+
+    fn own(&mut self) -> &mut Parts {
+        Arc::make_mut(self.0.get_or_insert_default())
     }
 }
 
@@ -55,9 +88,15 @@ pub(crate) struct Header {
     pub(crate) is_routed: bool,
     /// How long the message waited, if its turn is timed.
     pub(crate) waited: Waited,
+    /// Zero for a local call: its caller waits, and so bounds what it sends.
+    pub(crate) weight: Weight,
 }
 
 impl Header {
+    pub(crate) fn is_call(&self) -> bool {
+        !self.one_way
+    }
+
     /// Whether the reply wakes a connection task that serves other calls as well.
     pub(crate) fn wakes_a_lane(&self) -> bool {
         self.is_routed && !self.one_way
@@ -73,6 +112,7 @@ impl Header {
             one_way: true,
             is_routed: false,
             waited: Waited::default(),
+            weight: Weight::default(),
         }
     }
 }
@@ -103,17 +143,18 @@ impl<S: Hosted> Message<S> {
     }
 }
 
-/// Takes the calls out of a mailbox. Tells stay, in their order.
-pub(crate) fn calls_of<S: Hosted>(
+/// Takes the messages that are `wanted` out of a mailbox. The others keep their order.
+pub(crate) fn take_out<S: Hosted>(
     returned: &mut VecDeque<Message<S>>,
     queue: &mut Vec<Message<S>>,
+    wanted: &dyn Fn(&Header) -> bool,
 ) -> Vec<Message<S>> {
-    let is_call = |message: &Message<S>| !message.header.one_way;
-    let (mut calls, others): (VecDeque<_>, VecDeque<_>) =
-        std::mem::take(returned).into_iter().partition(is_call);
+    let is_wanted = |message: &Message<S>| wanted(&message.header);
+    let (mut taken, others): (VecDeque<_>, VecDeque<_>) =
+        std::mem::take(returned).into_iter().partition(is_wanted);
     *returned = others;
-    calls.extend(queue.extract_if(.., |message| is_call(message)));
-    calls.into()
+    taken.extend(queue.extract_if(.., |message| is_wanted(message)));
+    taken.into()
 }
 
 /// How a run that a message starts gets its first poll.
@@ -122,6 +163,8 @@ pub(crate) enum FirstPoll<'a> {
     /// On the caller's stack, if not too deep. The clock was read just before: a turn that starts at once
     /// is checked against that.
     Inline(BootTime),
+    /// By the spawner, for a caller that has just read the clock and must not wait for a turn that may be long.
+    Apart(BootTime),
     /// By the spawner: the sender must not run turns, for example because it is a transport or a timer.
     Spawned,
     /// Together with the other runs of a group.

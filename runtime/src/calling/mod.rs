@@ -1,8 +1,9 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
 //! `refs` sends a `message` through a `binding`, `wait` waits for its `reply`, and `slot` packs its arguments. `origin`
-//! is what a nested call inherits, `tell` sends tells to other nodes, and `detached` calls from outside a turn.
-//! `many` calls several grains at once, and `routed` finds the key in the arguments.
+//! is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
+//! outside a turn, `many` calls several grains at once, `routed` finds the key in the arguments, and `rings` finds calls
+//! that wait for each other.
 //!
 //! For each service `stub-gen` emits a marker type (`Service` + `Hosted`), a zero-size type for each method (`Method`),
 //! the trait that users implement, a message enum, a typed reference (`From<GrainRef<S>>`), and
@@ -13,8 +14,10 @@ pub(crate) mod detached;
 pub(crate) mod many;
 pub(crate) mod message;
 pub(crate) mod origin;
+pub(crate) mod receipt;
 pub(crate) mod refs;
 pub(crate) mod reply;
+pub(crate) mod rings;
 pub(crate) mod routed;
 #[doc(hidden)]
 pub mod slot;

@@ -23,6 +23,8 @@ pub(crate) fn frozen() -> ErrorKind {
 pub(crate) trait Fence: Send + Sync {
     fn now(&self) -> LeaseStatus;
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
+    /// Notes a call that belongs to no turn. The turn that runs now may have made it.
+    fn note_detached_call(&self, now: BootTime);
 }
 
 pub(crate) struct Origin {
@@ -35,11 +37,17 @@ pub(crate) struct Origin {
     pub(crate) epoch: Epoch,
     pub(crate) fence: Weak<dyn Fence>,
     pub(crate) calls: AtomicU32,
+    /// Of those, the ones that are known not to have run.
+    pub(crate) refused: AtomicU32,
+    pub(crate) is_detached: bool,
 }
 
 impl Origin {
     /// The id of this turn's next call: the same if the same request runs the same turn again (R14).
-    pub(crate) fn next_request(&self) -> RequestId {
+    pub(crate) fn next_request(&self, now: BootTime) -> RequestId {
+        if self.is_detached {
+            self.fence.upgrade().inspect(|fence| fence.note_detached_call(now));
+        }
         let n = self.calls.fetch_add(1, Ordering::Relaxed);
         let mut bytes = [0u8; 28];
         bytes[..16].copy_from_slice(&self.request.0.to_le_bytes());

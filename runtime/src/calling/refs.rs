@@ -2,22 +2,26 @@
 //!
 //! Local calls move the value; remote calls encode it once. They differ only in speed.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use millet_core::{
     BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
-    PlatformError, Service, envelope::no_context, limits,
+    PlatformError, Ran, Service, envelope::no_context, limits,
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
-    binding::{Binding, NotDelivered},
-    message::{Context, Header, Message, Trail, check_chain},
+    binding::{Activate, Binding, NotDelivered},
+    message::{Context, FirstPoll, Header, Message, Trail, check_chain},
     origin::{Origin, frozen},
     reply::Answer,
+    tell::Source,
     wait::{Heard, hear, too_late, unanswered},
 };
-use crate::{Hosted, HostedMethod, Reply, checks::LeaseStatus, metrics::meter::Waited};
+use crate::{Hosted, HostedMethod, Reply, backlog::Weight, checks::LeaseStatus, metrics::meter::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
@@ -26,6 +30,8 @@ pub struct GrainRef<S: Hosted> {
     key: Result<Key, PlatformError>,
     origin: Option<Arc<Origin>>,
     limit: Duration,
+    /// No turn runs on the caller's stack.
+    is_apart: bool,
     context: Vec<(String, String)>,
 }
 
@@ -36,6 +42,7 @@ impl<S: Hosted> Clone for GrainRef<S> {
             key: self.key.clone(),
             origin: self.origin.clone(),
             limit: self.limit,
+            is_apart: self.is_apart,
             context: self.context.clone(),
         }
     }
@@ -46,7 +53,12 @@ impl<S: Hosted> GrainRef<S> {
     pub(crate) fn new(binding: Arc<Binding<S>>, key: Key, origin: Option<Arc<Origin>>) -> Self {
         let is_valid = binding.ty.is_ok() && key.kind() == <S as Service>::KEYS;
         let key = if is_valid { Ok(key) } else { Err(no_such_grain(&binding, key)) };
-        Self { binding, key, origin, limit: limits::DEFAULT_DEADLINE, context: Vec::new() }
+        Self { binding, key, origin, limit: limits::DEFAULT_DEADLINE, is_apart: false, context: Vec::new() }
+    }
+
+    /// For one of many calls, whose turns are to use all cores.
+    pub(super) fn apart(self) -> Self {
+        Self { is_apart: true, ..self }
     }
 
     /// Calls made through the result end after `d` (at most [`limits::MAX_DEADLINE`], and at most what is
@@ -77,7 +89,9 @@ impl<S: Hosted> GrainRef<S> {
                 session: o.session,
                 epoch: o.epoch,
                 fence: o.fence.clone(),
-                calls: std::sync::atomic::AtomicU32::new(0),
+                calls: 0.into(),
+                refused: 0.into(),
+                is_detached: true,
             })
         });
         self
@@ -115,7 +129,7 @@ impl<S: Hosted> GrainRef<S> {
         }
         let now = self.binding.deps.clock.boottime();
         let called = {
-            let header = self.header::<M>(to, now, false)?;
+            let header = self.header::<M>(to, now, false).inspect_err(|_| self.note_refused())?;
             match self.leaves_now() {
                 true => self.send::<M>(to, args, header, now),
                 false => Called::Waits(Box::pin(self.send_when_valid::<M>(to, args, header))),
@@ -132,10 +146,23 @@ impl<S: Hosted> GrainRef<S> {
             Called::Waits(answer) => answer.await,
             Called::Away(outcome) => M::decode_result(outcome.await),
         }
-        .map_err(|e| e.at(&to.id()))
+        .map_err(|error| {
+            if error.ran() == Ran::No {
+                self.note_refused();
+            }
+            error.at(&to.id())
+        })
     }
 
-    /// Delivers a call. An idle grain that is active here runs on this stack until its turn first waits.
+    #[cold]
+    fn note_refused(&self) {
+        if let Some(origin) = &self.origin {
+            origin.refused.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Delivers a call. If the method's turns are short, an idle grain that is active here runs on this stack until its
+    /// turn first waits.
     #[inline(always)]
     fn send<'a, M: HostedMethod<Service = S>>(
         &'a self,
@@ -148,10 +175,15 @@ impl<S: Hosted> GrainRef<S> {
         let deadline = header.deadline;
         let (tx, mut rx) = oneshot::channel();
         let message = Message { header, msg: M::into_msg(args, Reply::caller(tx)), bounce: bounce::<M> };
-        let back = match host.ask(to.key, message, now).map(|()| rx.try_recv()) {
+        let delivered = match self.is_apart {
+            false => host.ask(to.key, message, now),
+            true => host.deliver(to.key, message, FirstPoll::Apart(now), Activate::IfPreferred),
+        };
+        let back = match delivered.map(|()| rx.try_recv()) {
             Ok(Ok(Answer::Done(result))) => return Called::Ended(result),
             Ok(Ok(Answer::Back(back))) => Ok(*back),
             Ok(Err(TryRecvError::Empty)) => {
+                host.note_delivery(M::INFO.id, now);
                 return Called::Waits(Box::pin(self.answered_later::<M>(to, rx, deadline, now)));
             }
             Ok(Err(TryRecvError::Closed)) => Err(unanswered().into()),
@@ -210,22 +242,27 @@ impl<S: Hosted> GrainRef<S> {
         header: Header,
     ) -> Called<'static, M> {
         match self.envelope::<M>(to, &args, &header) {
-            Ok(envelope) => Called::Away(self.binding.deps.owners.call(envelope)),
+            Ok(envelope) => Called::Away(self.binding.deps.call_away(envelope)),
             Err(kind) => Called::Ended(Err(to.refused(kind).into())),
         }
     }
 
     /// Sends without waiting for a reply, at most once. `Ok` means that the tell was accepted here or is on its way. A
-    /// later loss is counted and logged (R29). A grain that is active here gets one sender's tells and calls in order. On
-    /// another node, a later call may overtake a tell.
+    /// later loss is counted and logged (R29). One sender's tells to one grain keep their order, unless a node fails. A
+    /// later call may overtake a tell while the grain is found or moves.
     ///
     /// # Errors
     /// Why the tell was refused before it left. It will not run.
     pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
-        let header = self.header::<M>(to, now, true)?;
-        let Some(host) = &self.binding.host else { return self.tell_elsewhere::<M>(to, args, header) };
+        let mut header = self.header::<M>(to, now, true)?;
+        let outbox = &self.binding.deps.outbox;
+        let has_none_away = || outbox.is_quiet(now) || !outbox.has_line(&to.id(), now);
+        let Some(host) = self.binding.host.as_ref().filter(|_| has_none_away()) else {
+            return self.tell_elsewhere::<M>(to, args, header);
+        };
+        header.weight = Weight::of(M::heap_bytes(&args));
         host.tell(to.key, Message::new(header, M::into_msg(args, Reply::nobody()))).or_else(|back| {
             let (args, header) = taken_back::<M>(*back).map_err(|error| error.at(&to.id()))?;
             self.tell_elsewhere::<M>(to, args, header)
@@ -241,7 +278,7 @@ impl<S: Hosted> GrainRef<S> {
         header: Header,
     ) -> Result<(), PlatformError> {
         self.envelope::<M>(to, &args, &header)
-            .and_then(|envelope| self.binding.deps.send_away(envelope, Duration::ZERO))
+            .and_then(|envelope| self.binding.deps.send_away(envelope, Source::Sender))
             .map_err(|kind| to.refused(kind))
     }
 
@@ -254,6 +291,10 @@ impl<S: Hosted> GrainRef<S> {
         now: BootTime,
         one_way: bool,
     ) -> Result<Header, PlatformError> {
+        let request = match &self.origin {
+            Some(origin) => origin.next_request(now),
+            None => self.binding.deps.fresh_request(),
+        };
         let trail = match self.origin.is_none() && self.context.is_empty() {
             true => Trail::default(),
             false => self.trail(to, M::INFO.shared, one_way).map_err(|kind| to.refused(kind))?,
@@ -265,10 +306,6 @@ impl<S: Hosted> GrainRef<S> {
         if deadline <= now && !one_way {
             return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
         }
-        let request = match &self.origin {
-            Some(origin) => origin.next_request(),
-            None => self.binding.deps.fresh_request(),
-        };
         match self.origin.as_ref().filter(|_| one_way).map(|origin| origin.lease_status()) {
             None | Some(LeaseStatus::Valid) => {}
             Some(LeaseStatus::Frozen) => return Err(to.refused(frozen())),
@@ -282,6 +319,7 @@ impl<S: Hosted> GrainRef<S> {
             one_way,
             is_routed: false,
             waited: Waited::default(),
+            weight: Weight::default(),
         })
     }
 

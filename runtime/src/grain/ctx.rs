@@ -6,35 +6,39 @@
 use std::{
     fmt,
     future::Future,
-    pin::Pin,
-    sync::{Arc, OnceLock, Weak, atomic::AtomicU32},
-    task::{Context, Poll},
-    time::Duration,
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+    time::{Duration, SystemTime},
 };
 
 use futures::future::{AbortHandle, Abortable};
 use millet_core::{
-    BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, Method, PlatformError, RequestId,
-    Sender, SessionId,
+    BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId, Sender,
+    SessionId,
 };
+use millet_directory::NoId;
 
 use super::{create::find_resource, timer::TimerHandle};
 use crate::{
-    Detached, Grain, GrainRef, Hosted, Many, Persistent, Reply, Routed, Storable, To,
+    Detached, Grain, GrainOptions, GrainRef, Hosted, Many, Persistent, Routed, Storable, To,
     activation::{Activation, Lease, cold::System, flags::Flag},
     calling::{
         message::{Header, Trail},
         origin::{Fence, Origin},
         routed,
     },
-    checks::LeaseStatus,
     state::{
         persistent::Field as _,
-        saving::{self, Changed, encoded, save, write},
+        saving::{Changed, encoded, save, write},
     },
     tasks::note_woken_task,
     unwind::{caught, caught_now},
 };
+
+/// Between two tries to get an id.
+const ID_PAUSE: Duration = Duration::from_millis(20);
 
 /// A piece of work that runs as an exclusive turn.
 pub(crate) type Work<G> = Box<dyn for<'a> FnOnce(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send>;
@@ -44,9 +48,11 @@ pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture
 
 /// The context of one turn.
 pub struct Ctx<G: Grain> {
-    act: Arc<Activation<G>>,
-    header: Header,
+    pub(super) act: Arc<Activation<G>>,
+    pub(super) header: Header,
     shared: bool,
+    /// The turn has saved, or begun something beside its calls.
+    has_acted: AtomicBool,
     origin: OnceLock<Arc<Origin>>,
 }
 
@@ -68,22 +74,9 @@ impl fmt::Display for EffectKey {
     }
 }
 
-/// The end of a turn. Ready at once if nothing needs saving and the lease is valid.
-#[must_use = "the turn ends when this has ended"]
-pub struct Ending<'a>(Option<BoxFuture<'a, ()>>);
-
-impl Future for Ending<'_> {
-    type Output = ();
-
-    #[inline]
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().map_or(Poll::Ready(()), |ending| ending.as_mut().poll(cx))
-    }
-}
-
 impl<G: Grain> Ctx<G> {
     pub(crate) fn new(act: Arc<Activation<G>>, header: Header, shared: bool) -> Self {
-        Self { act, header, shared, origin: OnceLock::new() }
+        Self { act, header, shared, has_acted: AtomicBool::new(false), origin: OnceLock::new() }
     }
 
     /// Reuses this context for the activation's next exclusive turn.
@@ -91,6 +84,7 @@ impl<G: Grain> Ctx<G> {
     pub(crate) fn next(&mut self, header: Header) {
         self.header = header;
         self.shared = false;
+        *self.has_acted.get_mut() = false;
         self.origin.take();
     }
 
@@ -103,6 +97,20 @@ impl<G: Grain> Ctx<G> {
         self.header.wakes_a_lane()
     }
 
+    pub(super) fn note_act(&self) {
+        self.has_acted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the turn may have had an effect, as far as the runtime sees.
+    pub(super) fn has_acted(&self) -> bool {
+        let has_called = |origin: &Arc<Origin>| {
+            origin.calls.load(Ordering::Relaxed) > origin.refused.load(Ordering::Relaxed)
+        };
+        self.origin.get().is_some_and(has_called)
+            || self.has_acted.load(Ordering::Relaxed)
+            || self.act.has_called_detached_since(self.header.sent)
+    }
+
     fn lease(&self) -> &Lease {
         self.act.lease.get().expect("turns run only on activations that have a lease")
     }
@@ -110,6 +118,59 @@ impl<G: Grain> Ctx<G> {
     /// The grain's key.
     pub fn key(&self) -> &Key {
         &self.act.key
+    }
+
+    /// The key of a grain with `key = int`.
+    ///
+    /// # Panics
+    /// If the type has text keys.
+    #[track_caller]
+    pub fn int_key(&self) -> u64 {
+        match self.key() {
+            Key::Int(key) => *key,
+            Key::Text(_) => panic!("{} has text keys; use `text_key`", self.act.host.ty),
+        }
+    }
+
+    /// The key of a grain with `key = text`.
+    ///
+    /// # Panics
+    /// If the type has integer keys.
+    #[track_caller]
+    pub fn text_key(&self) -> &str {
+        match self.key() {
+            Key::Text(key) => key,
+            Key::Int(_) => panic!("{} has integer keys; use `int_key`", self.act.host.ty),
+        }
+    }
+
+    /// The node's wall clock, in milliseconds. Reminders go by it, and a test can move it.
+    pub fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_millis(self.act.host.deps.clock.wall_ms())
+    }
+
+    /// A number that no node of this cluster issues again. Later ones are mostly higher. It waits only while the node
+    /// has reserved none, as just after its start.
+    ///
+    /// # Errors
+    /// `Unavailable` if the node's session is not valid by the turn's deadline, or its clock is far off.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn new_id(&self) -> Result<u64, PlatformError> {
+        loop {
+            match self.act.host.deps.owners.new_id() {
+                Ok(id) => return Ok(id),
+                Err(NoId::NotReserved { .. } | NoId::NoSession) if self.deadline_left() > 2 * ID_PAUSE => {
+                    tokio::time::sleep(ID_PAUSE).await;
+                }
+                Err(why) => return Err(ErrorKind::Unavailable { what: why.to_string() }.into()),
+            }
+        }
+    }
+
+    /// What [`Grain::options`] has returned.
+    pub fn grain_options(&self) -> &GrainOptions {
+        &self.act.host.options
     }
 
     /// The grain's full name.
@@ -185,6 +246,7 @@ impl<G: Grain> Ctx<G> {
 
     /// A handle for work outside the turn: it calls grains by name, reads the clock and waits for sessions to end.
     pub fn detached(&self) -> Detached {
+        self.note_act();
         let fence: Arc<dyn Fence> = self.act.clone();
         let sender = Sender { session: self.session(), epoch: Some(self.epoch()) };
         Detached { deps: self.act.host.deps.clone(), from: Some((sender, Arc::downgrade(&fence))) }
@@ -208,88 +270,10 @@ impl<G: Grain> Ctx<G> {
                 epoch: self.epoch(),
                 fence: Arc::downgrade(&fence),
                 calls: AtomicU32::new(0),
+                refused: AtomicU32::new(0),
+                is_detached: false,
             })
         })
-    }
-
-    // ------------------------------------------------------------ the end of a turn (generated code)
-
-    /// Ends an exclusive turn: saves what it changed, checks that its output may leave, replies. Called by
-    /// generated code, which waits for the result.
-    ///
-    /// Cancel safety: runs inside the turn, which is never dropped half-way.
-    #[inline]
-    pub fn complete<'a, M: Method>(
-        &'a self,
-        g: &'a mut G,
-        reply: Reply<M>,
-        result: Result<M::Res, M::Error>,
-    ) -> Ending<'a> {
-        if self.act.flags.has(Flag::SaveFailed) || saving::is_dirty(g) {
-            return Ending(Some(Box::pin(self.save_and_reply(g, reply, result))));
-        }
-        self.complete_shared(reply, result)
-    }
-
-    async fn save_and_reply<M: Method>(&self, g: &mut G, reply: Reply<M>, result: Result<M::Res, M::Error>) {
-        if self.act.flags.has(Flag::SaveFailed) {
-            let why = "a save of this turn failed; its state is loaded again".into();
-            return reply.send(Err(self.error(ErrorKind::Unknown { why })));
-        }
-        if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
-            // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
-            let why = match kind {
-                ErrorKind::Unknown { why } => why,
-                kind => format!("a save of this turn failed: {kind}"),
-            };
-            return reply.send(Err(self.error(ErrorKind::Unknown { why })));
-        }
-        self.complete_shared(reply, result).await;
-    }
-
-    /// Ends a shared turn: checks that its output may leave, replies. Called by generated code, which waits
-    /// for the result.
-    #[inline(always)]
-    pub fn complete_shared<M: Method>(
-        &self,
-        reply: Reply<M>,
-        result: Result<M::Res, M::Error>,
-    ) -> Ending<'_> {
-        if self.leaves_at_once(&reply) {
-            reply.send(result.map_err(CallError::App));
-            return Ending(None);
-        }
-        Ending(Some(Box::pin(self.wait_and_reply(reply, result))))
-    }
-
-    /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
-    /// turn is timed.
-    #[inline]
-    fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
-        let waited = self.header.waited.read();
-        if waited.is_none() && reply.is_to_nobody() {
-            return true;
-        }
-        let now = self.act.host.deps.clock.boottime();
-        if let Some(waited) = waited {
-            self.act.host.meter.ended(M::INFO.id, waited, now.since(self.header.sent));
-        }
-        self.act.lease_status_at(now) == LeaseStatus::Valid
-    }
-
-    /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
-    async fn wait_and_reply<M: Method>(&self, reply: Reply<M>, result: Result<M::Res, M::Error>) {
-        reply.send(if self.act.may_leave(self.header.deadline).await {
-            result.map_err(CallError::App)
-        } else {
-            let why =
-                format!("the lease of {} ended while the turn ran; its output was dropped", self.act.id());
-            Err(self.error(ErrorKind::Unknown { why }))
-        });
-    }
-
-    fn error<E>(&self, kind: ErrorKind) -> CallError<E> {
-        CallError::Platform(PlatformError::new(kind).at(&self.act.id()))
     }
 
     // ------------------------------------------------------------ off the turn
@@ -351,6 +335,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     fn ticket(&self, handle: AbortHandle) -> Option<Ticket<G>> {
+        self.note_act();
         let id = self.act.add_work(handle);
         if id.is_none() {
             self.act.host.deps.counters.spawns_refused.add(1);
@@ -359,13 +344,14 @@ impl<G: Grain> Ctx<G> {
         id.map(|id| Ticket { act: Arc::downgrade(&self.act), id })
     }
 
-    /// Runs `fire` as an exclusive turn after `after`, and then `every` so often, counted from the end of
-    /// the turn before: `|g, ctx| Box::pin(async move { … })`. Steps of 10 ms. A timer does not keep its
-    /// activation from being collected (see [`crate::GrainOptions::idle_after`]), and ends with it.
+    /// Runs `fire` as an exclusive turn after `after`, and then `every` so often at a fixed rate:
+    /// `|g, ctx| Box::pin(async move { … })`. [`TimerHandle::late_ticks`] says what becomes of overdue ticks. A timer does
+    /// not keep its activation from being collected (see [`GrainOptions::idle_after`]), and ends with it.
     pub fn timer<F>(&self, after: Duration, every: Option<Duration>, fire: F) -> TimerHandle
     where
         F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
     {
+        self.note_act();
         TimerHandle::of(&self.act, self.act.add_timer(after, every, Box::new(fire), None))
     }
 
@@ -424,6 +410,7 @@ impl<T: Storable> Persistent<T> {
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        ctx.note_act();
         let changed = Changed { slot: self.slot().clone(), version: self.version(), value: encoded(self) };
         let version = save(ctx.activation(), &changed, ctx.deadline()).await;
         self.saved(version.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))?);
@@ -432,6 +419,7 @@ impl<T: Storable> Persistent<T> {
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        ctx.note_act();
         let act = ctx.activation();
         let version =
             write(act, self.slot(), self.version(), None, ctx.deadline()).await.map_err(|kind| {

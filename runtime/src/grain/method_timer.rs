@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{BootTime, ErrorKind, Method, MethodId, PlatformError};
+use millet_core::{ErrorKind, Method, MethodId, PlatformError};
 
 use super::{ctx::Fire, timer::TimerHandle};
 use crate::{
@@ -24,7 +24,8 @@ impl<G: Grain> Ctx<G> {
         every: Option<Duration>,
     ) -> Result<TimerHandle, PlatformError> {
         let args = M::encode_args(&args)?;
-        let call = TimerCall { name: name.to_owned(), method: M::INFO.id.0, args, due: BootTime(0) };
+        let call = TimerCall { name: name.to_owned(), method: M::INFO.id.0, args };
+        self.note_act();
         Ok(set(self.activation(), call, after, every))
     }
 

@@ -1,8 +1,10 @@
-//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `place`), the handle of a `timer`,
+//! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `place`), the `ending` of a turn,
+//! the handle of a `timer`,
 //! `method_timer`s, the `memory` that migrates, and the `exclusive` wrapper.
 
 pub(crate) mod create;
 pub(crate) mod ctx;
+pub(crate) mod ending;
 pub(crate) mod exclusive;
 pub(crate) mod memory;
 pub(crate) mod method_timer;
@@ -65,7 +67,8 @@ pub trait Grain: Sized + Send + Sync + 'static {
         async { Ok(()) }
     }
 
-    /// Runs before an orderly end, not after a panic or a lost lease. Its changes to states are saved.
+    /// Runs before an orderly end, not after a panic or a lost lease. Its changes to states are saved. After a
+    /// minute it is dropped, and the activation ends as after a panic.
     fn deactivate(&mut self, _ctx: &Ctx<Self>, _why: EndReason) -> impl Future<Output = ()> + Send {
         async {}
     }

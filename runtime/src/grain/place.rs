@@ -37,6 +37,7 @@ impl<G: Grain> Ctx<G> {
     fn move_to(&self, to: Option<SessionId>) -> bool {
         let (act, told) = (self.activation(), oneshot::channel().0);
         act.host.options.has_leases()
-            && to.is_some_and(|to| act.push_system(System::Move(Destination { to, told })))
+            && to
+                .is_some_and(|to| act.push_system(System::Move(Destination { to, told, is_optional: false })))
     }
 }

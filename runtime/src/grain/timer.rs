@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use crate::{
     activation::{Activation, Runnable, off_turn::HasTimers},
-    time::slab::SlabKey,
+    time::{rate::LateTicks, slab::SlabKey},
 };
 
 /// A timer of an activation. Dropping the handle leaves it running; it ends with the activation.
@@ -30,6 +30,14 @@ impl TimerHandle {
                 0 => owner.cancel_timer(id),
                 _ => drop(owner.times_left(id, Some(times))),
             }
+        }
+        self
+    }
+
+    /// Says what becomes of ticks that are overdue; without this, [`LateTicks::CatchUp`].
+    pub fn late_ticks(self, late: LateTicks) -> Self {
+        if let Some((owner, id)) = self.live() {
+            owner.set_late_ticks(id, late);
         }
         self
     }

@@ -5,10 +5,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{BootTime, ErrorKind, GrainId, Key};
+use millet_core::{BootTime, ErrorKind, GrainId, Key, MethodId};
 
 use crate::{
-    Grain, Placement,
+    Grain, Hosted as _, Placement,
     activation::{Activation, host::Host, lanes::NotTaken, phase::Event},
     calling::{
         binding::{Activate, Deliver, NotDelivered, Undelivered},
@@ -45,6 +45,10 @@ impl<G: Grain> Host<G> {
                 }
                 Err(NotTaken::Lost(back)) => return Err(Box::new((NotDelivered::Elsewhere, back))),
                 Err(NotTaken::Frozen(back)) => return Err(Box::new((NotDelivered::Refused(frozen()), back))),
+                Err(NotTaken::OverBudget(kind, back)) => {
+                    self.meter.overloaded.add(1);
+                    return Err(Box::new((NotDelivered::Refused(*kind), back)));
+                }
                 Err(NotTaken::Full(act, back)) => {
                     self.meter.overloaded.add(1);
                     let what = format!("the mailbox of {} holds {} messages", act.id(), self.options.mailbox);
@@ -111,6 +115,9 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         message: Message<G::Service>,
         now: BootTime,
     ) -> Result<(), Undelivered<G::Service>> {
+        if !self.meter.is_short(G::Service::info(&message.msg).id) {
+            return self.deliver(key, message, FirstPoll::Apart(now), Activate::IfPreferred);
+        }
         let entry = self.catalog.lock(key);
         // The wait may have outlasted the deadline or the lease (R12).
         let now = if entry.has_waited { self.deps.clock.boottime() } else { now };
@@ -121,6 +128,10 @@ impl<G: Grain> Deliver<G::Service> for Host<G> {
         };
         start_call(act, &*self.deps.spawner, grain, message, now);
         Ok(())
+    }
+
+    fn note_delivery(&self, method: MethodId, since: BootTime) {
+        self.meter.note_if_long(method, self.deps.clock.boottime().since(since));
     }
 
     fn tell(&self, key: &Key, message: Message<G::Service>) -> Result<(), Undelivered<G::Service>> {

@@ -2,21 +2,23 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodInfo, Outcome, PlatformError, Service,
 };
-use millet_directory::Answers;
+use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
 use tokio::sync::oneshot;
 
 use super::AnyHost;
 use crate::{
     Grain, Hosted,
     activation::{Activation, host::Host},
+    backlog::{Charge, LIGHT_BYTES, Weight},
     calling::{
         binding::{Activate, Deliver, NotDelivered},
         message::{FirstPoll, Header, Message, Trail, check_chain},
+        receipt::Receipt,
         reply::WireReply,
+        rings::Waits,
         wait::{Heard, hear, too_late, unanswered},
     },
     metrics::meter::Waited,
@@ -26,14 +28,20 @@ use crate::{
 
 /// Runs an envelope on this node. The message is in the mailbox (or refused) when this returns; the
 /// future waits for the outcome.
-pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
-    let grain = envelope.target.clone();
-    let (deadline, one_way) = (envelope.deadline, envelope.one_way);
+pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, mut envelope: Envelope) -> BoxFuture<'static, Outcome> {
+    let (grain, deadline) = (envelope.target.clone(), envelope.deadline);
     let pushed = host.deps.clock.boottime();
     let (tx, mut rx) = oneshot::channel();
-    match accept(&host, envelope, pushed, tx.into(), FirstPoll::Spawned) {
+    if envelope.one_way {
+        accept_tell(&host, envelope, pushed, Receipt::new(tx.into(), false), FirstPoll::Spawned);
+        let answer =
+            async move { rx.await.unwrap_or_else(|_| fail(unanswered(), &grain)).map_err(|e| e.at(&grain)) };
+        return Box::pin(answer);
+    }
+    let poll =
+        if host.meter.is_short(envelope.method) { FirstPoll::Spawned } else { FirstPoll::Apart(pushed) };
+    match accept(&host, &mut envelope, pushed, (tx.into(), None), poll) {
         Err((kind, _)) => failed(kind, &grain),
-        Ok(()) if one_way => Box::pin(std::future::ready(Ok(Bytes::new()))),
         Ok(()) => Box::pin(async move {
             match hear(&host.deps, &mut rx, deadline).await {
                 Heard::Answer(outcome) => outcome.map_err(|e| e.at(&grain)),
@@ -50,39 +58,64 @@ pub(crate) fn dispatch<G: Grain>(host: Arc<Host<G>>, envelope: Envelope) -> BoxF
 /// As [`dispatch`], but the outcome goes to a connection, which enforces the deadline. A new run joins `runs`.
 pub(crate) fn deliver<G: Grain>(
     host: &Host<G>,
-    envelope: Envelope,
+    mut envelope: Envelope,
     now: BootTime,
     runs: &RunGroup<'_>,
     (lane, id): (&Arc<dyn Answers>, u64),
 ) {
-    let back = WireReply::lane(lane, id);
-    // A tell has arrived when it is in the mailbox.
-    let (reply, sender) = match envelope.one_way {
-        true => (WireReply::nobody(), back),
-        false => (back, WireReply::nobody()),
-    };
-    match accept(host, envelope, now, reply, FirstPoll::With(runs)) {
-        Ok(()) => sender.send(Ok(Bytes::new())),
-        Err((kind, reply)) => {
-            sender.send(Err(PlatformError::new(kind.clone()).into()));
-            reply.send(Err(PlatformError::new(kind).into()));
-        }
+    let reply = WireReply::lane(lane, id);
+    if envelope.one_way {
+        accept_tell(host, envelope, now, Receipt::new(reply, true), FirstPoll::With(runs));
+    } else if let Err((kind, reply)) = accept(host, &mut envelope, now, (reply, None), FirstPoll::With(runs))
+    {
+        reply.send(Err(PlatformError::new(kind).into()));
     }
 }
 
-/// Puts a message into its mailbox. An error returns the reply handle, unless it has been answered already.
+/// A tell has arrived when it is in the mailbox of an activation that has its lease.
+fn accept_tell<G: Grain>(
+    host: &Host<G>,
+    mut envelope: Envelope,
+    now: BootTime,
+    receipt: Receipt,
+    poll: FirstPoll<'_>,
+) {
+    let has_lease = host.options.placement.is_local()
+        || host.catalog.look(&envelope.target.key, |act| act.lease.get().map(drop)).is_some();
+    let shared;
+    let (receipt, kept) = if has_lease {
+        (&receipt, None)
+    } else {
+        shared = Arc::new(receipt);
+        (&*shared, Some(shared.clone()))
+    };
+    match accept(host, &mut envelope, now, (WireReply::nobody(), kept), poll) {
+        Ok(()) if receipt.is_deferred() => {}
+        Ok(()) => receipt.confirm(),
+        Err((kind, _)) => _ = receipt.refuse(&host.deps, &envelope.target, &kind.into()),
+    }
+}
+
+/// Puts a message into its mailbox, and leaves the envelope its target. An error returns the reply handle, unless it has
+/// been answered already.
 fn accept<G: Grain>(
     host: &Host<G>,
-    envelope: Envelope,
+    envelope: &mut Envelope,
     sent: BootTime,
-    reply: WireReply,
+    (reply, receipt): (WireReply, Option<Arc<Receipt>>),
     poll: FirstPoll<'_>,
 ) -> Result<(), (ErrorKind, WireReply)> {
-    let info = match admissible(host, &envelope) {
-        Ok(info) => info,
+    if envelope.method == WHO_WAITS {
+        return say_who_waits(host, &envelope.target, sent, reply);
+    }
+    let (info, charge) = match admissible(host, envelope).and_then(|info| Ok((info, heavy(host, envelope)?)))
+    {
+        Ok(admitted) => admitted,
         Err(kind) => return Err((kind, reply)),
     };
-    let Envelope { target, args, request, deadline, chain, one_way, context, grant, .. } = envelope;
+    let (args, chain) = (std::mem::take(&mut envelope.args), std::mem::take(&mut envelope.chain));
+    let &mut Envelope { ref target, ref context, request, deadline, one_way, grant, .. } = envelope;
+    let weight = Weight::of(args.len());
     let msg = match caught_now(|| G::Service::decode(info.id, args, reply)) {
         Ok(msg) => msg?,
         Err(panic) => {
@@ -92,9 +125,11 @@ fn accept<G: Grain>(
             return Err((kind, WireReply::nobody()));
         }
     };
-    let trail = Trail::new(chain, (!context.is_empty()).then_some(context));
-    let header =
-        Header { sent, deadline, request, trail, one_way, is_routed: true, waited: Waited::default() };
+    let mut trail = Trail::new(chain, (!context.is_empty()).then(|| context.clone()));
+    charge.into_iter().for_each(|charge| trail.keep_charge(charge));
+    receipt.into_iter().for_each(|receipt| trail.keep_receipt(receipt));
+    let waited = Waited::default();
+    let header = Header { sent, deadline, request, trail, one_way, is_routed: true, waited, weight };
     host.deliver(&target.key, Message::new(header, msg), poll, Activate::Yes).map_err(|back| {
         let (why, message) = *back;
         let kind = match why {
@@ -108,6 +143,31 @@ fn accept<G: Grain>(
         message.reject(kind.clone().into());
         (kind, WireReply::nobody())
     })
+}
+
+/// A heavy message is charged before it is decoded, and also if its grain is idle: its turn may be long.
+#[inline]
+fn heavy<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<Option<Charge>, ErrorKind> {
+    let bytes = envelope.args.len();
+    let charge = (bytes > LIGHT_BYTES).then(|| host.deps.backlog.charge(1, bytes));
+    charge.transpose().inspect_err(|_| host.meter.overloaded.add(1))
+}
+
+#[cold]
+fn say_who_waits<G: Grain>(
+    host: &Host<G>,
+    grain: &GrainId,
+    now: BootTime,
+    reply: WireReply,
+) -> Result<(), (ErrorKind, WireReply)> {
+    let waits = match host.catalog.find(&grain.key).filter(|act| act.lease.get().is_some()) {
+        Some(act) => act.waits(now),
+        // The question follows the grain.
+        None if host.options.has_leases() => return Err((ErrorKind::Fenced, reply)),
+        None => Waits::default(),
+    };
+    reply.send(Ok(NodeCall::encode(&waits)));
+    Ok(())
 }
 
 /// The called method, if this node may take the call.

@@ -32,7 +32,7 @@ use crate::{
         panics::drop_caught,
         phase::Event,
     },
-    calling::{binding::Deliver as _, wait::late},
+    calling::{binding::Deliver as _, message::Header, wait::late},
     lifecycle::end,
     tasks::RunGroup,
 };
@@ -103,7 +103,7 @@ impl<G: Grain> AnyHost for Host<G> {
     fn session_frozen(&self, session: SessionId) {
         for part in 0..PARTS {
             for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
-                act.refuse_if_frozen(Activation::take_calls);
+                act.refuse_if_frozen(|act| act.take_where(&Header::is_call));
             }
         }
     }

@@ -18,6 +18,8 @@ pub(crate) trait Placed {
     fn is_bounded(&self) -> bool;
     /// The keys of up to `most` grains that hold a lease, the first from the catalog's part `from`.
     fn keys(&self, most: usize, from: usize) -> Vec<Key>;
+    /// As `keys`, of grains that have no spawned work.
+    fn keys_without_work(&self, most: usize, from: usize) -> Vec<Key>;
     /// Activates a grain without a message, unless it is in quarantine or backoff.
     fn wake_unless_failing(&self, key: &Key);
     /// For how many milliseconds each activation that may be ended early has been idle, if that is `least_ms` or more.
@@ -27,6 +29,13 @@ pub(crate) trait Placed {
 }
 
 impl<G: Grain> Host<G> {
+    fn keys_where(&self, most: usize, from: usize, wanted: &dyn Fn(&Activation<G>) -> bool) -> Vec<Key> {
+        let of_part = |part| {
+            self.catalog.pick(from % PARTS + part, most, |act| act.lease.get().is_some() && wanted(act))
+        };
+        (0..PARTS).flat_map(of_part).take(most).map(|act| act.key.clone()).collect()
+    }
+
     fn sheddable(&self, ages_ms: &RangeInclusive<u32>) -> impl Iterator<Item = (u32, Arc<Activation<G>>)> {
         let now = self.deps.ms(self.deps.clock.boottime());
         let parts = if self.is_bounded && self.idle_ms.is_some() { PARTS } else { 0 };
@@ -52,8 +61,11 @@ impl<G: Grain> Placed for Host<G> {
     }
 
     fn keys(&self, most: usize, from: usize) -> Vec<Key> {
-        let of_part = |part| self.catalog.pick(from % PARTS + part, most, |act| act.lease.get().is_some());
-        (0..PARTS).flat_map(of_part).take(most).map(|act| act.key.clone()).collect()
+        self.keys_where(most, from, &|_| true)
+    }
+
+    fn keys_without_work(&self, most: usize, from: usize) -> Vec<Key> {
+        self.keys_where(most, from, &|act| !act.has_work())
     }
 
     fn wake_unless_failing(&self, key: &Key) {

@@ -26,6 +26,8 @@ use crate::{
 
 /// How long messages wait for the metadata store to move their grain's lease, before they look for it themselves.
 const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+/// A `deactivate` that takes longer is dropped, or its grain could never be called again.
+const DEACTIVATE_LIMIT: Duration = Duration::from_secs(60);
 /// How long the new holder has to confirm that it activates the grain.
 const WAKE_WITHIN: Duration = Duration::from_millis(500);
 
@@ -51,6 +53,7 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
     }
     wait_for_work(act).await;
     give_up(act, false);
+    let _hold = host.deps.hold_tells(act.id());
     // Remove before closing: an operator's write that found a closed activation would neither wait nor start a new one.
     host.catalog.remove(act);
     let (waiting, leftovers) = act.close(event);
@@ -75,7 +78,7 @@ pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>
     watching_mailbox(act, pin!(wait_for_work(act)), || ()).await;
     count_dirty(act, &mut *g, reason);
     drop_caught(act, g);
-    if reason == EndReason::Panicked {
+    if reason == EndReason::Panicked && !act.flags.has(Flag::Excused) {
         act.host.panicked(&act.key, act.host.deps.clock.boottime());
     }
     unregister(act, reason);
@@ -86,6 +89,7 @@ pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>
 pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) {
     let moving = give_up(act, reason == EndReason::Migrated);
     let onward = if reason.loses_claim() { Err(ErrorKind::Fenced) } else { act.host.may_activate(&act.key) };
+    let hold = onward.is_err().then(|| act.host.deps.hold_tells(act.id()));
     let (mut leftovers, mut stranded) = (Leftovers(None), Batch::<G>::new());
     let next = act.host.catalog.succeed(act, |found| {
         let (waiting, left) = act.close(Event::Ended);
@@ -101,6 +105,8 @@ pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) 
     for message in stranded {
         act.refuse(message, kind.clone());
     }
+    drop(hold);
+    next.iter().for_each(Activation::watch);
     let deps = &act.host.deps;
     match (moving, next) {
         (Some(moving), next) => {
@@ -165,9 +171,19 @@ async fn deactivate_and_save<G: Grain>(
     let deps = &act.host.deps;
     let ctx = Ctx::new(act.clone(), Header::background(deps.clock.boottime(), deps.fresh_request()), false);
     // Called inside the block: it may panic before it returns its future.
-    if let Err(panic) = caught(async { g.deactivate(&ctx, reason).await }).await {
-        answer_panic(act, panic, "deactivate");
-        return EndReason::Panicked;
+    let hook = caught(async { tokio::time::timeout(DEACTIVATE_LIMIT, g.deactivate(&ctx, reason)).await });
+    match hook.await {
+        Ok(Ok(())) => {}
+        Ok(Err(_)) => {
+            let why = format!("`deactivate` has not returned within {DEACTIVATE_LIMIT:?}");
+            tracing::error!(grain = %act.id(), why, "the activation ends without its last save");
+            act.host.failed(&act.key, "deactivate", &why);
+            return EndReason::Panicked;
+        }
+        Err(panic) => {
+            answer_panic(act, panic, "deactivate");
+            return EndReason::Panicked;
+        }
     }
     if act.flags.has(Flag::SaveFailed) {
         return EndReason::SaveFailed;
@@ -207,7 +223,7 @@ fn give_up<G: Grain>(act: &Activation<G>, moves: bool) -> Option<Moving> {
         return None;
     }
     match act.take_destination() {
-        Some(Destination { to, told }) if moves => {
+        Some(Destination { to, told, .. }) if moves => {
             Some((deps.owners.move_to(&act.id(), &lease.claim(), to), told))
         }
         // A cancelled move's sender drops after the claim is given up, which tells the operator.

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    BootTime, ErrorKind, Grant, MethodId, SessionId,
+    ErrorKind, Grant, MethodId, SessionId,
     control::{Rule, off},
     limits,
     store::Version,
@@ -142,8 +142,8 @@ pub(super) fn unpack<G: Grain>(
 /// Replaces the method timers that `activate` has set with those of the image.
 pub(super) fn restore_timers<G: Grain>(act: &Arc<Activation<G>>, timers: Vec<PackedTimer>) {
     act.cancel_method_timers();
-    for PackedTimer { name, method, args, after, every, times } in timers {
-        let timer = method_timer::set(act, TimerCall { name, method, args, due: BootTime(0) }, after, every);
+    for PackedTimer { name, method, args, after, every, times, late } in timers {
+        let timer = method_timer::set(act, TimerCall { name, method, args }, after, every).late_ticks(late);
         if let Some(times) = times {
             timer.times(times);
         }

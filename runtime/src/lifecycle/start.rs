@@ -142,7 +142,7 @@ async fn claim<G: Grain>(act: &Activation<G>, now: Option<BootTime>) -> Result<O
     let Claim { session, grant, shard, previous } = claim;
     place.into_iter().for_each(Place::keep);
     act.lease.get_or_init(|| Lease::new(session, grant, shard, number));
-    act.go(Event::Claimed);
+    act.note_claimed();
     Ok(previous)
 }
 

@@ -10,7 +10,10 @@ use std::{
 
 use millet_core::{Distribution, GrainType, Histogram, MethodId, MethodInfo};
 
-use super::stats::Counter;
+use super::{
+    pace::{LONG, Pace},
+    stats::Counter,
+};
 use crate::{
     RuntimeStats,
     stripe::{Apart, STRIPES, stripe},
@@ -86,6 +89,8 @@ pub(crate) struct Meter {
     turns: Box<[Apart<[AtomicU64; LINE]>]>,
     /// By stripe: what turns waited, how long they ran, then the latency of each method.
     times: Box<[Apart<Histogram>]>,
+    /// By slot.
+    paces: Box<[Pace]>,
     pub(crate) activated: Counter,
     pub(crate) activations_failed: Counter,
     pub(crate) fenced_outputs: Counter,
@@ -124,6 +129,7 @@ impl Meter {
             lines,
             turns: (0..STRIPES * lines).map(|_| Apart::default()).collect(),
             times: (0..histograms).map(|_| Apart::default()).collect(),
+            paces: (0..=methods.len()).map(|_| Pace::new()).collect(),
             activated: Counter::default(),
             activations_failed: Counter::default(),
             fenced_outputs: Counter::default(),
@@ -138,6 +144,24 @@ impl Meter {
     pub(crate) fn turn(&self, method: MethodId) -> bool {
         let before = self.counter(stripe(), self.slots.of(method)).fetch_add(1, Ordering::Relaxed);
         before.is_multiple_of(TIMED)
+    }
+
+    /// Whether the method may run on its caller's stack.
+    #[inline]
+    pub(crate) fn is_short(&self, method: MethodId) -> bool {
+        self.paces[self.slots.of(method)].is_short()
+    }
+
+    /// Notes how long a turn ran before it ended or first waited.
+    pub(crate) fn note_pace(&self, method: MethodId, took: Duration) {
+        self.paces[self.slots.of(method)].note(took);
+    }
+
+    /// As `note_pace`, for a time that need not hold a turn at all.
+    pub(crate) fn note_if_long(&self, method: MethodId, took: Duration) {
+        if took > LONG {
+            self.note_pace(method, took);
+        }
     }
 
     /// Counts the start of a background turn.

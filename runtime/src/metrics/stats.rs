@@ -60,6 +60,8 @@ pub struct RuntimeStats {
     pub activations: u64,
     /// Grains in quarantine now.
     pub quarantined: u64,
+    /// Bytes of the messages that wait now, in mailboxes or on their way to other nodes.
+    pub mailbox_bytes: u64,
     /// How many turns have started.
     pub turns: u64,
     /// Outputs (replies, calls, saves) that did not leave because their activation's lease had ended.

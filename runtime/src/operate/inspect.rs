@@ -52,6 +52,16 @@ pub struct GrainPage {
 }
 
 impl Runtime {
+    /// The turns that have run for `least` or longer, the longest first. It needs no thread of the runtime.
+    pub fn long_turns(&self, least: Duration) -> Vec<GrainRow> {
+        let filter = &GrainFilter { running: least, ..GrainFilter::default() };
+        let parts =
+            self.hosts.all().flat_map(|host| (0..PARTS).map(move |part| host.rows(part, None, filter)));
+        let mut rows: Vec<_> = parts.flat_map(|part| part.found).collect();
+        rows.sort_by_key(|row| std::cmp::Reverse(row.running.as_ref().map(|turn| turn.lasts)));
+        rows
+    }
+
     /// The next rows after `after` (`None`: from the beginning), at most `limit`.
     ///
     /// A grain that is active from the first page to the last is on exactly one of them; one that comes,

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, future::join_all, stream};
 use millet_core::{BootTime, GrainId, GrainType, NodeId, SessionId, limits};
-use millet_directory::{Host, NodeCall, Placement, placement::even_out};
+use millet_directory::{Host, NodeCall, Placement, Residents as _, placement::even_out};
 
 use super::steer::hand_over;
 use crate::{Runtime, hosts::AnyHost};
 
 /// How long a round of evening out waits for a node's answer, and for its moves. Those that take longer still happen.
 const ROUND: Duration = Duration::from_secs(1);
+/// After so long a node's reported load shows the grains that it got.
+const LOADS_LAG: Duration = Duration::from_secs(3);
 
 /// Grains of one type that a round of [`Runtime::rebalance`] moves to one node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -70,7 +72,7 @@ impl Runtime {
     }
 
     /// One round of evening out: if this node has more activations than others, it moves up to `most` leased grains to
-    /// them. Returns the moves; a dry run only returns them. Loads must be
+    /// them. Grains with spawned work stay. Returns the moves; a dry run only returns them. Loads must be
     /// [watched](millet_directory::Directory::watch_loads), and take about a second to show a round's effect.
     ///
     /// Cancel safety: moves that have begun go on.
@@ -81,8 +83,10 @@ impl Runtime {
         for host in movable {
             let done: u64 = planned.iter().map(|plan| plan.grains).sum();
             let share = most.saturating_mul(host.len() as u64).div_ceil(total.max(1)).min(most - done);
-            let mut keys = host
-                .keys(usize::try_from(share).unwrap_or(usize::MAX), self.deps.entropy.next_u64() as usize);
+            let mut keys = host.keys_without_work(
+                usize::try_from(share).unwrap_or(usize::MAX),
+                self.deps.entropy.next_u64() as usize,
+            );
             for (to, count) in even_out(&self.hosts_after(host.ty(), &planned), keys.len() as u64) {
                 let taken: u64 =
                     planned.iter().filter(|plan| plan.to == to.node).map(|plan| plan.grains).sum();
@@ -97,14 +101,32 @@ impl Runtime {
         }
         self.deps.counters.rebalance_planned.add(moves.len() as u64);
         if !is_dry_run {
-            join_all(moves.into_iter().map(|(host, key, to)| hand_over(&**host, &key, to, ROUND))).await;
+            self.expect_loads(&planned);
+            join_all(moves.into_iter().map(|(host, key, to)| hand_over(&**host, &key, to, ROUND, true)))
+                .await;
         }
         planned
     }
 
+    /// Reported loads are a second or two old. Without this, the next rounds would make the same moves again.
+    fn expect_loads(&self, planned: &[Rebalanced]) {
+        let until = self.deps.clock.boottime().after(LOADS_LAG);
+        let of_target =
+            |plan: &Rebalanced| self.hosts_after(&plan.ty, planned).into_iter().find(|to| to.node == plan.to);
+        let loads: Vec<_> =
+            planned.iter().filter_map(of_target).map(|to| (to.node, (to.load, until))).collect();
+        self.expected_loads.lock().extend(loads);
+    }
+
     /// The hosts of a type, with the loads that they have after the `planned` moves.
     fn hosts_after(&self, ty: &GrainType, planned: &[Rebalanced]) -> Vec<Host> {
-        let mut hosts = self.deps.owners.hosts(ty);
+        let (mut hosts, now) = (self.deps.owners.hosts(ty), self.deps.clock.boottime());
+        let mut expected = self.expected_loads.lock();
+        expected.retain(|_, (_, until)| now < *until);
+        for host in &mut hosts {
+            let reported = if host.is_local { self.activations() } else { host.load };
+            host.load = reported.max(expected.get(&host.node).map_or(0, |(load, _)| *load));
+        }
         for (host, plan) in (0..hosts.len()).flat_map(|host| planned.iter().map(move |plan| (host, plan))) {
             let host = &mut hosts[host];
             if host.is_local {
@@ -123,9 +145,10 @@ impl Runtime {
     }
 }
 
-/// A rule of the program's own has put its grains where they are.
+/// A rule of the program's own has put its grains where they are. A type that never ends when idle wants its memory kept.
 fn is_movable(host: &dyn AnyHost) -> bool {
     host.is_bounded()
         && host.options().has_leases()
+        && (host.migrates() || host.options().idle_after.is_some())
         && !matches!(host.options().placement, Placement::Rule(_))
 }

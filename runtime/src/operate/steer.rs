@@ -65,7 +65,7 @@ impl Runtime {
         if !host.options().has_leases() {
             return Migrated::Sharded;
         }
-        hand_over(&**host, &grain.key, to, limit).await
+        hand_over(&**host, &grain.key, to, limit, false).await
     }
 
     /// Ends a grain's quarantine, or its backoff after a failed activation. False if it had neither.
@@ -80,9 +80,10 @@ pub(super) fn hand_over(
     key: &Key,
     to: SessionId,
     limit: Duration,
+    is_optional: bool,
 ) -> impl Future<Output = Migrated> + Send + use<> {
     let (told, handed) = oneshot::channel();
-    let is_active = host.move_one(key, Destination { to, told });
+    let is_active = host.move_one(key, Destination { to, told, is_optional });
     async move {
         match tokio::time::timeout(limit, handed).await {
             _ if !is_active => Migrated::NotActive,

@@ -1,4 +1,4 @@
-//! The one task that drives the runtime's timer wheel: 10 ms ticks of the boot clock.
+//! The one task that drives the runtime's timer wheel: ticks of 1 ms of the boot clock.
 
 use std::{
     sync::{Arc, Weak},
@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use super::{slab::SlabKey, wheel::Wheel};
 use crate::tasks::{RunGroup, yield_once};
 
-const TICK_NS: u64 = 10_000_000;
+const TICK_NS: u64 = 1_000_000;
 /// The task looks at the clock at least this often: a machine may have slept.
 const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 /// How many due timers fire, and run their turns, before the next ones.
@@ -33,6 +33,8 @@ pub(crate) enum What {
     Flush,
     /// Time to look for idle activations.
     Sweep,
+    /// Time to look at the messages that wait for an activation.
+    Waiting,
 }
 
 /// An entry of the wheel.

@@ -1,13 +1,13 @@
-//! A hierarchical timer wheel: six levels of 64 slots, O(1) insert and cancel.
+//! A hierarchical timer wheel: seven levels of 64 slots, O(1) insert and cancel.
 //!
 //! Pure: it counts ticks and knows no clock. `timers` drives it. (Varghese and Lauck, 1987; the level
 //! arithmetic follows tokio's.)
 
 use super::slab::{Slab, SlabKey};
 
-const LEVELS: usize = 6;
+const LEVELS: usize = 7;
 const SLOTS: u64 = 64;
-/// The farthest tick ahead, about 21 years at 10 ms. It is one slot less than the wheel's range: a later entry would wrap
+/// The farthest tick ahead, about 137 years at 1 ms. It is one slot less than the wheel's range: a later entry would wrap
 /// into the current slot and hide earlier ones.
 const HORIZON: u64 = (SLOTS - 1) << (6 * (LEVELS - 1));
 const NIL: u32 = u32::MAX;
@@ -121,7 +121,7 @@ impl<T> Wheel<T> {
         }
         let e = self.entry(index);
         (e.prev, e.next) = (NIL, first);
-        e.slot = u16::try_from(head).expect("384 slots");
+        e.slot = u16::try_from(head).expect("448 slots");
         self.occupied[level] |= 1 << slot;
     }
 
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// At 124 days of uptime the highest level goes on by a slot.
+    /// At 795 days of uptime the highest level goes on by a slot.
     #[test]
     fn what_is_never_due_hides_nothing() {
         let start = (1 << (6 * (LEVELS - 1))) - 100;

@@ -35,6 +35,7 @@ pub(crate) async fn readers<G: Grain>(
         Poll::Pending => false,
     };
     act.return_to_mailbox(batch);
+    act.note_readers();
     let mut leads = true;
     let mut open = FuturesUnordered::new();
     poll_fn(|cx| {

@@ -4,7 +4,7 @@
 //! alone; shared turns overlap one another on this one task and never an exclusive one.
 
 use std::{
-    cell::Cell,
+    future::poll_fn,
     pin::pin,
     sync::Arc,
     task::{Context, Waker},
@@ -33,18 +33,13 @@ use crate::{
         end,
         start::{self, Created, Progress},
     },
-    tasks::{note_woken_task, yield_once},
+    tasks::{DEPTH, note_woken_task, yield_once},
     time::slab::SlabKey,
 };
 
 /// The length of [`Step::Gather`]: about ten microseconds. Without it, a stream of tells from another core took up to
 /// twice as long. A yield in its place gains nothing, because it wakes another thread.
 const GATHER_SPINS: u32 = 512;
-
-thread_local! {
-    /// First polls of runs on this thread's stack.
-    static DEPTH: Cell<u32> = const { Cell::new(0) };
-}
 
 impl<G: Grain> Runnable for G {
     type Service = G::Service;
@@ -149,6 +144,7 @@ fn start_here<G: Grain>(
             note_woken_task();
             return spawner.spawn("grain-run", later(act, grain, first));
         }
+        FirstPoll::Apart(_) => return start_apart(act, spawner, grain, first),
         FirstPoll::With(others) => return others.add(later(act, grain, first)),
     };
     match (grain, first) {
@@ -157,6 +153,38 @@ fn start_here<G: Grain>(
         }
         (Some(g), first) => poll_here(spawner, || run(act, g, first)),
         (None, first) => poll_here(spawner, || first_run(act, first, Progress::Unclaimed(Some(now)))),
+    }
+}
+
+/// Spawns the run of a call, and measures its first poll.
+#[inline(never)]
+fn start_apart<G: Grain>(
+    act: Arc<Activation<G>>,
+    spawner: &dyn Spawner,
+    grain: Option<Box<G>>,
+    first: Option<Message<G::Service>>,
+) {
+    let (host, was_idle) = (act.host.clone(), grain.is_some());
+    let mut method = first.as_ref().map(|message| G::Service::info(&message.msg).id);
+    let may_be_long = method.is_some_and(|method| !host.meter.is_short(method));
+    let mut run = later(act, grain, first);
+    let measured = poll_fn(move |cx| {
+        let Some(method) = method.take() else { return run.as_mut().poll(cx) };
+        let began = host.deps.clock.boottime();
+        let polled = run.as_mut().poll(cx);
+        let took = host.deps.clock.boottime().since(began);
+        // An activation that waits has not come to the method.
+        match was_idle || polled.is_ready() {
+            true => host.meter.note_pace(method, took),
+            false => host.meter.note_if_long(method, took),
+        }
+        polled
+    });
+    note_woken_task();
+    spawner.spawn("grain-run", Box::pin(measured));
+    if may_be_long {
+        // A second thread wakes up. If the turn blocks, that one looks after the timers and sockets.
+        spawner.share_woken();
     }
 }
 
@@ -247,7 +275,12 @@ async fn first_run<G: Grain>(
     mut first: Option<Message<G::Service>>,
     progress: Progress<G>,
 ) {
-    let mut return_to_mailbox = || act.return_to_mailbox(&mut first.take().into_iter().collect());
+    let mut return_to_mailbox = || {
+        if let Some(message) = first.take() {
+            act.return_to_mailbox(&mut [message].into());
+            act.watch();
+        }
+    };
     let activated =
         watching_mailbox(&act, pin!(start::activate(&act, progress)), &mut return_to_mailbox).await;
     if activated.is_err() {

@@ -28,10 +28,8 @@ const AHEAD: usize = 16;
 pub(crate) async fn system_lane<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), EndReason> {
     let mut items = act.take_system(AHEAD);
     while let Some(item) = items.pop_front() {
-        if matches!(item, System::Collect(_))
-            && items.iter().any(|other| !matches!(other, System::Collect(_)))
-        {
-            // Collect last: it would drop the other items, and a timer may coincide with every sweep.
+        if item.is_optional_end() && items.iter().any(|other| !other.is_optional_end()) {
+            // It goes last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
             continue;
         }
@@ -58,6 +56,7 @@ async fn system_item<G: Grain>(
             act.keep_guard(guard);
             Err(reason)
         }
+        System::Move(to) if to.is_optional && act.has_work() => Ok(()),
         System::Move(to) => {
             act.set_destination(to);
             Err(EndReason::Migrated)

@@ -15,6 +15,7 @@ use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
     activation::{Activation, flags::Flag, panics::answer_panic},
     calling::{
+        detached::REPEATED_CALL,
         message::{Blocker, Message},
         origin::frozen,
     },
@@ -58,6 +59,9 @@ pub(crate) async fn shared_turn<G: Grain>(
 /// Whether a turn panicked. If so, answers its callers.
 pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
     let Err(panic) = ended else { return false };
+    if ctx.context().iter().any(|(name, _)| name == REPEATED_CALL) {
+        ctx.activation().flags.set(Flag::Excused);
+    }
     answer_panic(ctx.activation(), panic, name);
     true
 }

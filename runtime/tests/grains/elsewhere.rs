@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use millet_core::{ErrorKind, Grant, Ran};
+use millet_core::{Envelope, ErrorKind, Grant, PlatformError, Ran};
 use millet_directory::Residents;
 use millet_testkit::until_async;
 use tokio::sync::Notify;
@@ -108,34 +108,32 @@ async fn r13_what_comes_while_the_work_of_an_outranked_activation_ends_goes_else
     assert_eq!(heard, Ok(Ok(5)), "while its blocking work runs");
 }
 
-/// R13: a tell to a grain that turns out to be elsewhere follows it, from a neighbour and from the wire: its sender
-/// waits for nothing and could not.
+/// R13: a local tell to a grain that turns out to be elsewhere follows it: its sender waits for nothing and could not.
+/// One from the wire goes back to its node, which keeps the order of its tells.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r13_a_tell_follows_its_grain() {
     let (bench, other) = (Bench::of::<A>(), Bench::of::<A>());
     *bench.owners.elsewhere.lock() = Some(other.runtime.clone());
     let moved = ErrorKind::Moved { holder: None, node: None, grant: None };
-    bench.owners.refuse.lock().insert(grain::<A>(1), moved);
+    bench.owners.refuse.lock().insert(grain::<A>(1), moved.clone());
     bench.get::<A>(1).tell_add(4).expect("taken");
-    let mut wire = envelope::<A>(1, "Add", 3);
-    wire.one_way = true;
-    bench.runtime.dispatch(wire).await.expect("taken");
-    until_async("both have run", async || other.get::<A>(1).get().await == Ok(7), LONG).await;
+    let wire = Envelope { one_way: true, ..envelope::<A>(1, "Add", 3) };
+    assert_eq!(bench.runtime.dispatch(wire).await, Err(PlatformError::new(moved).at(&grain::<A>(1)).into()));
+    bench.runtime.tells_sent().await;
+    until_async("the local one has run", async || other.get::<A>(1).get().await == Ok(4), LONG).await;
     assert_eq!((bench.runtime.stats().tells_lost, bench.runtime.activations()), (0, 0));
 }
 
-/// G6: two nodes that each believe the other to have a grain do not send a tell to and fro as fast as they can: one
-/// that came from another node leaves again after a while.
+/// G6: nodes that keep losing a grain do not send its tells to and fro as fast as they can: one that came from another
+/// node leaves again after a while.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn g6_a_tell_that_came_from_another_node_goes_on_after_a_pause() {
     let (bench, other) = (Bench::of::<A>(), Bench::of::<A>());
     *bench.owners.elsewhere.lock() = Some(other.runtime.clone());
-    let moved = ErrorKind::Moved { holder: None, node: None, grant: None };
-    bench.owners.refuse.lock().insert(grain::<A>(1), moved);
-    let mut wire = envelope::<A>(1, "Add", 3);
-    wire.one_way = true;
+    let (_release, _caller) = hold::<A>(&bench).await;
+    bench.runtime.dispatch(Envelope { one_way: true, ..envelope::<A>(1, "Add", 3) }).await.expect("taken");
     let start = Instant::now();
-    bench.runtime.dispatch(wire).await.expect("taken");
+    bench.runtime.outranked(&grain::<A>(1), Grant { generation: 1, index: 9_999 });
     until_async("it has left", async || bench.owners.remote_calls.load(Ordering::SeqCst) == 1, LONG).await;
     assert!(start.elapsed() >= Duration::from_millis(100), "{:?}", start.elapsed());
 }

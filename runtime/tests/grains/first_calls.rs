@@ -11,7 +11,7 @@ use millet_directory::Residents;
 use millet_runtime::{Create, Ctx, Dispatch, Grain, GrainOptions, Persist, Persistent};
 use millet_testkit::until_async;
 
-use crate::common::{Bench, Hooks, Kind, LONG, Msg, Service, TTL, grain, kind};
+use crate::common::{Bench, Hooks, Kind, LONG, Msg, SHORT_TURNS, Service, TTL, grain, kind};
 
 const GRANT: Grant = Grant { generation: 1, index: 50 };
 /// The only key of [`Bare`] that has a state.
@@ -60,12 +60,16 @@ impl Dispatch<Bare> for Service<Bare> {
     }
 }
 
-/// Opens the shard, and runs one turn of grain 0. Calls that leave the node get `NoSuchGrain`.
+/// Opens the shard, and runs turns of grain 0 until they count as short. Calls that leave the node get `NoSuchGrain`.
 async fn opened(bench: Bench, is_plain: bool) -> Arc<Bench> {
     bench.owners.sharded.lock().insert(Bare::NAME.into(), GRANT);
     bench.owners.is_undecided.store(is_plain, Ordering::SeqCst);
     *bench.owners.elsewhere.lock() = Some(Bench::new(|b| b).runtime);
-    assert_eq!(bench.get::<Bare>(0).add(1).await, Ok(1));
+    bench.clock.stop();
+    // The first call may not count: its activation can wait.
+    for _ in 0..=SHORT_TURNS {
+        assert_eq!(bench.get::<Bare>(0).add(0).await, Ok(0));
+    }
     Arc::new(bench)
 }
 
@@ -172,7 +176,11 @@ async fn r12_no_turn_starts_if_create_outlasts_the_session_the_shard_or_the_dead
             in_create(&bench, fault);
             let error = bench.get::<Bare>(1).with_deadline(LONG).add(1).await.expect_err("too late");
             let stats = bench.runtime.stats();
-            assert_eq!((error.ran(), stats.turns, stats.activations_failed), (Ran::No, 1, 0), "{error}");
+            assert_eq!(
+                (error.ran(), stats.turns, stats.activations_failed),
+                (Ran::No, SHORT_TURNS + 1, 0),
+                "{error}"
+            );
         }
     }
 }

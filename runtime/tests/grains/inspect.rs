@@ -131,7 +131,7 @@ async fn a_stuck_grain_is_found_among_ten_thousand() {
     until_async("all have run", async || bench.runtime.stats().turns == 10_000, LONG).await;
     let (turn, release) = hold::<A>(&bench, 77).await;
     for _ in 0..300 {
-        bench.get::<A>(77).tell_add(1).expect("taken");
+        bench.get::<A>(77).with_deadline(Duration::from_secs(60)).tell_add(1).expect("taken");
     }
     bench.clock.skip(Duration::from_secs(30));
     let long = GrainFilter { running: Duration::from_secs(20), ..GrainFilter::default() };

@@ -12,6 +12,7 @@ mod inspect;
 mod life;
 mod off_turn;
 mod orders;
+mod pace;
 mod panics;
 mod readers;
 mod refused;

@@ -4,7 +4,7 @@ use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    account::AccountService,
+    account::{AccountService, TooPoor},
     board::{BoardService, board},
 };
 
@@ -48,5 +48,10 @@ impl Cart {
             eprintln!("the board was not told: {e}");
         }
         Outcome::Paid
+    }
+
+    /// Pays for an order, and leaves every error to the caller.
+    async fn pay(&mut self, ctx: &Ctx<Self>, order: u64, coins: u64) -> Result<(), CallError<TooPoor>> {
+        ctx.get::<AccountService>(ctx.int_key()).pay(order, coins).await
     }
 }

@@ -161,7 +161,7 @@ fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (name, shared, idempotent) = (&m.name, m.shared, m.idempotent || m.shared);
     let id = method_id(name);
     let (args, result) = (args_type(i, m), &m.result);
-    let error = error_type(m);
+    let error = error_type(i, m);
     let codec = codec(i, m);
     quote! {
         impl #root::rt::Method for #ty {
@@ -191,11 +191,23 @@ pub(super) fn args_type(i: &Whole<'_>, m: &Method) -> TokenStream {
     }
 }
 
-pub(super) fn error_type(m: &Method) -> TokenStream {
-    m.error.as_ref().map_or_else(|| quote!(::core::convert::Infallible), |e| quote!(#e))
+/// The method's own error, as callers see it.
+pub(super) fn error_type(i: &Whole<'_>, m: &Method) -> TokenStream {
+    let root = &i.root;
+    match &m.error {
+        None => quote!(::core::convert::Infallible),
+        Some(error) if passes_errors_on(m) => quote!(<#error as #root::rt::passed::Passed>::Own),
+        Some(error) => quote!(#error),
+    }
 }
 
-/// The four functions of `Method`.
+/// Whether its error type is named like one of the platform's.
+pub(super) fn passes_errors_on(m: &Method) -> bool {
+    let Some(syn::Type::Path(error)) = &m.error else { return false };
+    error.path.segments.last().is_some_and(|last| last.ident == "CallError" || last.ident == "PlatformError")
+}
+
+/// The functions of `Method`.
 fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
     let root = &i.root;
     let place = format!("{}.{}", i.name, m.name);
@@ -220,7 +232,12 @@ fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
             )
         }
     };
+    let weigh = if i.encoding == Encoding::Protobuf { quote!(message_bytes) } else { quote!(heap_bytes) };
     quote! {
+        #[inline]
+        fn heap_bytes(args: &Self::Args) -> usize {
+            #root::rt::codec::#weigh(args)
+        }
         fn encode_args(args: &Self::Args) -> ::core::result::Result<#root::rt::Bytes, #root::rt::ErrorKind> {
             #encode_args
         }
@@ -250,6 +267,7 @@ fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
         quote!(#name: match wire.#name { ::core::option::Option::Some(v) => v, ::core::option::Option::None => #missing })
     });
     quote! {
+        #(#root::rt::codec::must_travel::<#types>();)*
         #[allow(unused_imports)]
         use #root::rt::codec::{MissingDefault as _, MissingRequired as _};
         #[derive(#root::rt::serde::Deserialize)]

@@ -6,7 +6,7 @@ use quote::quote;
 
 use super::{
     Whole, allow,
-    caller::{args_type, error_type},
+    caller::{args_type, error_type, passes_errors_on},
     deprecated, docs, method_type,
 };
 use crate::ir::{Args, Host, Method, method_id};
@@ -28,7 +28,7 @@ fn grain_trait(i: &Whole<'_>) -> TokenStream {
     let (root, vis, marker, deprecated) = (&i.root, &i.vis, &i.marker, deprecated(i));
     let line = format!(" A grain that implements `{}`.", i.name);
     let methods = i.methods.iter().map(|m| {
-        let (function, args, result, error) = (&m.function, args_type(i, m), &m.result, error_type(m));
+        let (function, args, result, error) = (&m.function, args_type(i, m), &m.result, error_type(i, m));
         let receiver = if m.shared { quote!(&self) } else { quote!(&mut self) };
         let lines =
             if m.docs.is_empty() { vec![format!("The method `{}.{}`.", i.name, m.name)] } else { m.docs.clone() };
@@ -153,12 +153,15 @@ fn dispatch(i: &Whole<'_>) -> TokenStream {
         Host::Nobody => return quote!(),
     };
     // A shared method may also run as an exclusive turn, so `write` knows all of them.
-    let write = i.methods.iter().map(|m| arm(i, m, &quote!(ctx.complete(g, reply, result).await)));
-    let read = i
-        .methods
-        .iter()
-        .filter(|m| m.shared)
-        .map(|m| arm(i, m, &quote!(ctx.complete_shared(reply, result).await)));
+    let passed = quote!(result.map_err(#root::rt::passed::Passed::split));
+    let write = i.methods.iter().map(|m| match passes_errors_on(m) {
+        true => arm(i, m, &quote!(ctx.complete_passing(g, reply, #passed).await)),
+        false => arm(i, m, &quote!(ctx.complete(g, reply, result).await)),
+    });
+    let read = i.methods.iter().filter(|m| m.shared).map(|m| match passes_errors_on(m) {
+        true => arm(i, m, &quote!(ctx.complete_shared_passing(reply, #passed).await)),
+        false => arm(i, m, &quote!(ctx.complete_shared(reply, result).await)),
+    });
     quote! {
         impl #generics #root::rt::Dispatch<#grain> for #marker {
             async fn write(g: &mut #grain, ctx: &#root::rt::Ctx<#grain>, msg: #msg) {
@@ -207,7 +210,7 @@ fn reference(i: &Whole<'_>) -> TokenStream {
     let (allow, deprecated) = (allow(), deprecated(i));
     let line = format!(" A reference to a grain of type `{}`, wherever it is. Cheap to clone.", i.name);
     let methods = i.methods.iter().map(|m| {
-        let (function, ty, result, error) = (&m.function, method_type(i, m), &m.result, error_type(m));
+        let (function, ty, result, error) = (&m.function, method_type(i, m), &m.result, error_type(i, m));
         let (params, args) = match &m.args {
             Args::Message(ty) if is_unit(ty) => (quote!(), quote!(())),
             Args::Message(ty) => (quote!(, req: #ty), quote!(req)),

@@ -8,7 +8,7 @@ mod store;
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, OnceLock,
         atomic::{AtomicU64, Ordering},
         mpsc,
     },
@@ -34,6 +34,7 @@ pub const LONG: Duration = Duration::from_secs(10);
 pub struct LiveClock {
     start: Instant,
     skipped_ns: AtomicU64,
+    stopped_after: OnceLock<Duration>,
     pub reads: AtomicU64,
 }
 
@@ -42,8 +43,13 @@ impl LiveClock {
         Arc::new(Self {
             start: Instant::now(),
             skipped_ns: AtomicU64::new(1_000_000_000_000),
+            stopped_after: OnceLock::new(),
             reads: AtomicU64::new(0),
         })
+    }
+    /// From now on it only jumps, so every turn is short however busy the machine is.
+    pub fn stop(&self) {
+        self.stopped_after.get_or_init(|| self.start.elapsed());
     }
     pub fn skip(&self, d: Duration) {
         self.skipped_ns.fetch_add(u64::try_from(d.as_nanos()).expect("short"), Ordering::SeqCst);
@@ -53,7 +59,8 @@ impl LiveClock {
 impl Clock for LiveClock {
     fn boottime(&self) -> BootTime {
         self.reads.fetch_add(1, Ordering::Relaxed);
-        let ran = u64::try_from(self.start.elapsed().as_nanos()).expect("short");
+        let ran = self.stopped_after.get().copied().unwrap_or_else(|| self.start.elapsed());
+        let ran = u64::try_from(ran.as_nanos()).expect("short");
         BootTime(self.skipped_ns.load(Ordering::SeqCst) + ran)
     }
     fn monotonic(&self) -> Duration {
@@ -116,6 +123,9 @@ impl Bench {
         self.runtime.get::<Service<K>>(key)
     }
 }
+
+/// So many short turns let a method run on its caller's stack.
+pub const SHORT_TURNS: u64 = 64;
 
 pub fn grain<K: Kind>(key: u64) -> GrainId {
     GrainId::new(GrainType::new(K::NAME).expect("a good name"), key)

@@ -1,0 +1,174 @@
+//! Estimates the memory of a value by walking it as a serializer would, without writing anything.
+
+use std::fmt;
+
+use millet_core::limits;
+use serde::ser::{self, Serialize, Serializer};
+
+/// About how many bytes `value` keeps on the heap; [`limits::MESSAGE_BYTES`] at most, where the walk ends.
+#[inline]
+pub fn heap_bytes<T: Serialize>(value: &T) -> usize {
+    if !std::mem::needs_drop::<T>() {
+        return 0;
+    }
+    let mut scale = Scale(0);
+    // A value that fails weighs what it has shown so far.
+    let _ = value.serialize(&mut scale);
+    scale.0.min(limits::MESSAGE_BYTES)
+}
+
+struct Scale(usize);
+
+#[derive(Debug)]
+struct Stop;
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the walk has ended")
+    }
+}
+
+impl std::error::Error for Stop {}
+
+impl ser::Error for Stop {
+    fn custom<T: fmt::Display>(_: T) -> Self {
+        Self
+    }
+}
+
+type Weighed = Result<(), Stop>;
+
+impl Scale {
+    #[inline]
+    fn add(&mut self, bytes: usize) -> Weighed {
+        self.0 = self.0.saturating_add(bytes);
+        if self.0 < limits::MESSAGE_BYTES { Ok(()) } else { Err(Stop) }
+    }
+
+    /// An item of a list or map: its place there, and what it points to.
+    fn item<T: Serialize + ?Sized>(&mut self, item: &T) -> Weighed {
+        // serde hands over references to most items, so small ones count as eight bytes.
+        self.add(size_of_val(item).max(1))?;
+        item.serialize(self)
+    }
+
+    fn field<T: Serialize + ?Sized>(&mut self, field: &T) -> Weighed {
+        field.serialize(self)
+    }
+}
+
+/// Values that lie in their parent's memory.
+macro_rules! inline {
+    ($($method:ident($($ty:ty),*))*) => {$(
+        #[inline]
+        fn $method(self, $(_: $ty),*) -> Weighed {
+            Ok(())
+        }
+    )*};
+}
+
+/// Values with parts.
+macro_rules! compound {
+    ($($method:ident($($ty:ty),*))*) => {$(
+        #[inline]
+        fn $method(self, $(_: $ty),*) -> Result<Self, Stop> {
+            Ok(self)
+        }
+    )*};
+}
+
+type Name = &'static str;
+
+impl Serializer for &mut Scale {
+    type Ok = ();
+    type Error = Stop;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    inline! {
+        serialize_bool(bool) serialize_char(char) serialize_f32(f32) serialize_f64(f64)
+        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
+        serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
+        serialize_none() serialize_unit() serialize_unit_struct(Name) serialize_unit_variant(Name, u32, Name)
+    }
+
+    compound! {
+        serialize_seq(Option<usize>) serialize_map(Option<usize>) serialize_tuple(usize)
+        serialize_tuple_struct(Name, usize) serialize_tuple_variant(Name, u32, Name, usize)
+        serialize_struct(Name, usize) serialize_struct_variant(Name, u32, Name, usize)
+    }
+
+    fn serialize_str(self, text: &str) -> Weighed {
+        self.add(text.len())
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Weighed {
+        self.add(bytes.len())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Weighed {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Weighed {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: Name,
+        _: u32,
+        _: Name,
+        value: &T,
+    ) -> Weighed {
+        value.serialize(self)
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+}
+
+/// Implements one of serde's traits for parts: each of its methods hands the part to `$weigh`.
+macro_rules! parts {
+    ($($trait:ident { $($method:ident($($ty:ty),*))* } => $weigh:ident)*) => {$(
+        impl ser::$trait for &mut Scale {
+            type Ok = ();
+            type Error = Stop;
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $ty,)* part: &T) -> Weighed {
+                self.$weigh(part)
+            })*
+            fn end(self) -> Weighed {
+                Ok(())
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq { serialize_element() } => item
+    SerializeMap { serialize_key() serialize_value() } => item
+    SerializeTuple { serialize_element() } => field
+    SerializeTupleStruct { serialize_field() } => field
+    SerializeTupleVariant { serialize_field() } => field
+    SerializeStruct { serialize_field(Name) } => field
+    SerializeStructVariant { serialize_field(Name) } => field
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_and_lists_weigh_what_they_hold_up_to_the_limit_of_a_message() {
+        assert_eq!(heap_bytes(&(7_u64, [1_u8; 9])), 0);
+        assert_eq!(heap_bytes(&(7_u64, Some("x".repeat(1_000)))), 1_000);
+        assert!((800..=1_600).contains(&heap_bytes(&vec![0_u64; 100])));
+        assert_eq!(heap_bytes(&vec!["x".repeat(1 << 20); 9]), limits::MESSAGE_BYTES);
+    }
+}

@@ -1,0 +1,120 @@
+//! Looks after the messages that wait behind a long turn: drops those whose deadline has passed, and fails a call that
+//! closes a ring.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use millet_core::{BootTime, ErrorKind};
+
+use super::{Activation, Runnable, cold::Cold, phase::Phase};
+use crate::{
+    calling::{
+        message::{Header, Message, take_out},
+        rings::{self, WaitingCall, Waits},
+    },
+    tasks::RunGroup,
+    time::driver::What,
+};
+
+/// The time between two looks.
+const EVERY: Duration = Duration::from_millis(250);
+/// Behind shorter turns, the run itself soon comes to each message.
+const LONG_TURN: Duration = Duration::from_millis(200);
+
+impl<G: Runnable> Activation<G> {
+    /// For messages that wait without having been queued by a sender.
+    pub(crate) fn watch(self: &Arc<Self>) {
+        if !std::mem::replace(&mut self.inner.lock().is_watched, true) {
+            self.look_later();
+        }
+    }
+
+    /// Notes that the shared turn that has just begun waits, so that others may join it.
+    pub(crate) fn note_readers(&self) {
+        #[expect(clippy::cast_possible_truncation, reason = "the low half")]
+        let since = self.turn.load(Ordering::Acquire) as u32;
+        self.inner.lock().cold().readers_since = Some(since);
+    }
+
+    /// Sets the timer for the next look. The caller has set `is_watched`.
+    #[cold]
+    pub(super) fn look_later(self: &Arc<Self>) {
+        let weak = Arc::downgrade(self);
+        self.host.deps.timers.after(EVERY, weak, What::Waiting);
+    }
+
+    pub(super) fn look_at_waiting(self: Arc<Self>, others: &RunGroup<'_>) {
+        {
+            let mut inner = self.inner.lock();
+            // A run that is under way may hold messages that cannot be seen here.
+            inner.is_watched = !matches!(inner.phase, Phase::Idle | Phase::Gone);
+            if !inner.is_watched {
+                return;
+            }
+        }
+        self.look_later();
+        let Some(blocker) = self.blocker().filter(|blocker| blocker.busy_for >= LONG_TURN) else { return };
+        others.add(Box::pin(async move {
+            let now = self.host.deps.clock.boottime();
+            for message in self.take_where(&|header| header.deadline <= now) {
+                self.host.meter.expired.add(1);
+                self.refuse(message, ErrorKind::DeadlineExceeded { blocker: Some(blocker.to_string()) });
+            }
+            self.break_ring(now).await;
+        }));
+    }
+
+    async fn break_ring(&self, now: BootTime) {
+        let (deps, waits) = (&self.host.deps, self.waits(now));
+        let Some(_searching) = deps.ring_searches.try_acquire().ok().filter(|_| !waits.calls.is_empty())
+        else {
+            return;
+        };
+        let Some((request, chain)) = rings::search(deps, self.id(), waits).await else { return };
+        for message in self.take_where(&|header| header.request == request && !header.one_way) {
+            tracing::warn!(ring = chain, "calls wait for each other's grains; one of them fails");
+            self.refuse(message, ErrorKind::CallCycle { chain: chain.clone() });
+        }
+    }
+
+    /// The oldest calls of other grains that wait here.
+    pub(crate) fn waits(&self, now: BootTime) -> Waits {
+        let turn_ms = self.blocker().map_or(0, |blocker| rings::millis(blocker.busy_for));
+        let inner = self.inner.lock();
+        let readers_since = inner.cold.as_ref().and_then(|cold| cold.readers_since);
+        let busy_ms =
+            readers_since.map_or(turn_ms, |since| self.host.deps.ms(now).wrapping_sub(since).into());
+        let headers = inner.cold.iter().flat_map(|cold| cold.headers());
+        let of_grains =
+            headers.filter(|header| !header.trail.chain().frames().is_empty() && header.deadline > now);
+        let calls = of_grains.take(rings::WIDTH).map(|header| WaitingCall {
+            request: header.request,
+            chain: header.trail.chain().frames().iter().map(|frame| frame.grain.clone()).collect(),
+            waited_ms: rings::millis(now.since(header.sent)),
+        });
+        Waits { busy_ms, calls: calls.collect() }
+    }
+
+    /// Takes the queued and returned messages that are `wanted`.
+    pub(crate) fn take_where(&self, wanted: &dyn Fn(&Header) -> bool) -> Vec<Message<G::Service>> {
+        let mut inner = self.inner.lock();
+        let Some(cold) = inner.cold.as_mut().filter(|cold| cold.headers().any(wanted)) else {
+            return Vec::new();
+        };
+        let has_returned = !cold.returned.is_empty();
+        let taken = take_out(&mut cold.returned, cold.queue.waiting(), wanted);
+        if has_returned {
+            self.note_taken(cold.returned.len());
+        }
+        taken
+    }
+}
+
+impl<G: Runnable> Cold<G> {
+    /// Of the waiting messages, oldest first.
+    fn headers(&self) -> impl Iterator<Item = &Header> {
+        self.returned.iter().chain(self.queue.iter()).map(|message| &message.header)
+    }
+}
