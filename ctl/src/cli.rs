@@ -8,7 +8,7 @@ use crate::{
     global::Global,
     grain, lease, meta, node,
     output::Done,
-    ring, room, sdk,
+    reminder, ring, room, sdk,
     session::Session,
     shell, status, stub, template, top, version,
 };
@@ -54,6 +54,9 @@ pub enum Command {
     /// Rooms of users: which there are, and how many are in them.
     #[command(subcommand)]
     Room(room::Command),
+    /// Reminders: which are set, which fail, and cancelling them.
+    #[command(subcommand)]
+    Reminder(reminder::Command),
     /// Shards of sharded types: who holds them, and moving one.
     #[command(subcommand)]
     Stub(stub::Command),
@@ -104,6 +107,7 @@ impl Command {
                 true
             }
             Self::Client(client) => client.is_read(),
+            Self::Reminder(reminder) => reminder.is_read(),
             Self::Node(node) => node.is_read(),
             Self::Grain(grain) => grain.is_read(),
             Self::Stub(stub) => stub.is_read(),
@@ -120,6 +124,7 @@ impl Command {
             Self::Node(node) => !node.is_read(),
             Self::Grain(grain) => !grain.is_read(),
             Self::Client(client) => !client.is_read(),
+            Self::Reminder(reminder) => !reminder.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
             _ => false,
@@ -139,6 +144,7 @@ impl Command {
             Self::Grain(grain) => grain::run(grain, session).await?.into(),
             Self::Client(client) => client::run(client, session).await?.into(),
             Self::Room(room) => room::run(room, session).await?.into(),
+            Self::Reminder(reminder) => reminder::run(reminder, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),
             Self::Lease(lease) => lease::run(lease, session).await?.into(),
             Self::Ring(ring) => ring::run(ring, session).await?.into(),

@@ -24,6 +24,7 @@ mod meta;
 mod node;
 mod output;
 mod place;
+mod reminder;
 mod ring;
 mod room;
 mod sdk;

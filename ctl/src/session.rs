@@ -7,7 +7,7 @@ use millet_proto::{
     admin::{
         client_service_client::ClientServiceClient, cluster_service_client::ClusterServiceClient,
         grain_service_client::GrainServiceClient, node_service_client::NodeServiceClient,
-        placement_service_client::PlacementServiceClient,
+        placement_service_client::PlacementServiceClient, reminder_service_client::ReminderServiceClient,
     },
     wire::members_client::MembersClient,
 };
@@ -148,6 +148,10 @@ impl Session {
 
     pub async fn clients(&self) -> Result<ClientServiceClient<Link>, Trouble> {
         Ok(ClientServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub async fn reminders(&self) -> Result<ReminderServiceClient<Link>, Trouble> {
+        Ok(ReminderServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub async fn placement(&self) -> Result<PlacementServiceClient<Link>, Trouble> {

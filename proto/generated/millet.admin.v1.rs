@@ -6162,3 +6162,509 @@ pub mod client_service_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// An empty field matches all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReminderFilter {
+    /// The full name of a grain type.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// One grain of that type.
+    #[prost(string, optional, tag = "2")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ReminderFilter {
+    const NAME: &'static str = "ReminderFilter";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReminderFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReminderFilter".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRemindersRequest {
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<ReminderFilter>,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListRemindersRequest {
+    const NAME: &'static str = "ListRemindersRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListRemindersRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListRemindersRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRemindersResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub reminders: ::prost::alloc::vec::Vec<ReminderState>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListRemindersResponse {
+    const NAME: &'static str = "ListRemindersResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListRemindersResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListRemindersResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReminderState {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub method: ::prost::alloc::string::String,
+    /// Milliseconds from now; negative while its call is not answered.
+    #[prost(sint64, tag = "5")]
+    pub due_in_ms: i64,
+    /// `once`, a period, or a cron text with its zone.
+    #[prost(string, tag = "6")]
+    pub schedule: ::prost::alloc::string::String,
+    /// How often its call has failed in a row, since its page was activated.
+    #[prost(uint32, tag = "7")]
+    pub failures: u32,
+}
+impl ::prost::Name for ReminderState {
+    const NAME: &'static str = "ReminderState";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReminderState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReminderState".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelRemindersRequest {
+    /// It must name a type.
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<ReminderFilter>,
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<WriteOptions>,
+}
+impl ::prost::Name for CancelRemindersRequest {
+    const NAME: &'static str = "CancelRemindersRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.CancelRemindersRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.CancelRemindersRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CancelRemindersResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+}
+impl ::prost::Name for CancelRemindersResponse {
+    const NAME: &'static str = "CancelRemindersResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.CancelRemindersResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.CancelRemindersResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod reminder_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Stored calls. Their grains are not activated, and need not exist any more.
+    #[derive(Debug, Clone)]
+    pub struct ReminderServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ReminderServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ReminderServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ReminderServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ReminderServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn list_reminders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRemindersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ReminderService/ListReminders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ReminderService", "ListReminders"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the reminders that match. A call that is on its way still arrives.
+        pub async fn cancel_reminders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CancelRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelRemindersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ReminderService/CancelReminders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ReminderService", "CancelReminders"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod reminder_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ReminderServiceServer.
+    #[async_trait]
+    pub trait ReminderService: std::marker::Send + std::marker::Sync + 'static {
+        async fn list_reminders(
+            &self,
+            request: tonic::Request<super::ListRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRemindersResponse>,
+            tonic::Status,
+        >;
+        /// Removes the reminders that match. A call that is on its way still arrives.
+        async fn cancel_reminders(
+            &self,
+            request: tonic::Request<super::CancelRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CancelRemindersResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Stored calls. Their grains are not activated, and need not exist any more.
+    #[derive(Debug)]
+    pub struct ReminderServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ReminderServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ReminderServiceServer<T>
+    where
+        T: ReminderService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.ReminderService/ListReminders" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRemindersSvc<T: ReminderService>(pub Arc<T>);
+                    impl<
+                        T: ReminderService,
+                    > tonic::server::UnaryService<super::ListRemindersRequest>
+                    for ListRemindersSvc<T> {
+                        type Response = super::ListRemindersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRemindersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ReminderService>::list_reminders(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListRemindersSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ReminderService/CancelReminders" => {
+                    #[allow(non_camel_case_types)]
+                    struct CancelRemindersSvc<T: ReminderService>(pub Arc<T>);
+                    impl<
+                        T: ReminderService,
+                    > tonic::server::UnaryService<super::CancelRemindersRequest>
+                    for CancelRemindersSvc<T> {
+                        type Response = super::CancelRemindersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CancelRemindersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ReminderService>::cancel_reminders(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CancelRemindersSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ReminderServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.ReminderService";
+    impl<T> tonic::server::NamedService for ReminderServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

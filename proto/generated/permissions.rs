@@ -43,4 +43,6 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.admin.v1.ClientService/PushEvent", 2),
 ("/millet.admin.v1.ClientService/ListRooms", 1),
 ("/millet.admin.v1.ClientService/GetRoom", 1),
+("/millet.admin.v1.ReminderService/ListReminders", 1),
+("/millet.admin.v1.ReminderService/CancelReminders", 3),
 ];

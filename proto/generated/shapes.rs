@@ -284,4 +284,10 @@ Shape { name: "millet.admin.v1.ListRoomsResponse", request: false, fields: &[Fie
 Shape { name: "millet.admin.v1.RoomState", request: false, fields: &[Field { number: 3, repeated: true, packs: false, message: None },] },
 Shape { name: "millet.admin.v1.GetRoomRequest", request: true, fields: &[] },
 Shape { name: "millet.admin.v1.GetRoomResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(282) },Field { number: 6, repeated: true, packs: false, message: None },] },
+Shape { name: "millet.admin.v1.ReminderFilter", request: false, fields: &[] },
+Shape { name: "millet.admin.v1.ListRemindersRequest", request: true, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(285) },] },
+Shape { name: "millet.admin.v1.ListRemindersResponse", request: false, fields: &[Field { number: 1, repeated: true, packs: false, message: Some(288) },] },
+Shape { name: "millet.admin.v1.ReminderState", request: false, fields: &[] },
+Shape { name: "millet.admin.v1.CancelRemindersRequest", request: true, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(285) },Field { number: 2, repeated: false, packs: false, message: Some(163) },] },
+Shape { name: "millet.admin.v1.CancelRemindersResponse", request: false, fields: &[Field { number: 1, repeated: false, packs: false, message: Some(164) },] },
 ];

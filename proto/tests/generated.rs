@@ -52,7 +52,7 @@ fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-const FILES: [&str; 15] = [
+const FILES: [&str; 16] = [
     "common",
     "meta",
     "raft",
@@ -68,6 +68,7 @@ const FILES: [&str; 15] = [
     "millet/admin/v1/node",
     "millet/admin/v1/grain",
     "millet/admin/v1/placement",
+    "millet/admin/v1/reminder",
 ];
 
 /// The service `Peer` once more, with frames that the transport reads and writes itself (`src/frame.rs`).

@@ -4,7 +4,9 @@
 //! due.** A child makes that time earlier by a call, before it stores an earlier reminder. Only its answer to a wake
 //! makes the time later, and never later than a call has asked for since that wake began.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
+use millet_core::limits;
 
 use crate::table::{Id, NEVER, Table};
 
@@ -14,6 +16,8 @@ const WAKE_EVERY_MS: u64 = 500;
 const RETRY_MS: u64 = 250;
 /// The longest wait for a reminder's call, and for a wake: all below that child would be late by it.
 const LONGEST_MS: (u64, u64) = (60_000, 1_000);
+/// How often the time for a call doubles: up to 64 minutes.
+const DOUBLINGS: u32 = 6;
 
 /// A call that a page makes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -29,6 +33,8 @@ struct Attempt {
     rests_ms: Option<Range<u64>>,
     /// In a row.
     failures: u32,
+    /// Of those, the calls whose time ran out.
+    timeouts: u32,
 }
 
 #[derive(Default)]
@@ -90,11 +96,24 @@ impl Agenda {
         };
         let attempt = self.attempts.entry(job).or_default();
         let wait_ms = (RETRY_MS << attempt.failures.min(16)).min(longest_ms).max(least_ms);
-        *attempt = Attempt {
-            rests_ms: Some(now_ms..now_ms + wait_ms),
-            failures: attempt.failures.saturating_add(1),
-        };
+        attempt.rests_ms = Some(now_ms..now_ms + wait_ms);
+        attempt.failures = attempt.failures.saturating_add(1);
         attempt.failures
+    }
+
+    pub fn failures(&self, job: &Job) -> u32 {
+        self.attempts.get(job).map_or(0, |attempt| attempt.failures)
+    }
+
+    /// The time that a reminder's call gets. It doubles whenever it has run out, so that a slow method succeeds at last.
+    pub fn time_for(&self, job: &Job) -> Duration {
+        limits::MAX_DEADLINE
+            * (1 << self.attempts.get(job).map_or(0, |attempt| attempt.timeouts.min(DOUBLINGS)))
+    }
+
+    /// The call may have run for all of its time.
+    pub fn timed_out(&mut self, job: &Job) {
+        self.attempts.entry(job.clone()).and_modify(|attempt| attempt.timeouts += 1);
     }
 
     /// The job has changed: it rests no longer.
@@ -106,7 +125,7 @@ impl Agenda {
     pub fn woken(&mut self, child: u64, next_ms: u64, now_ms: u64) -> u64 {
         self.attempts.insert(
             Job::Wake(child),
-            Attempt { rests_ms: Some(now_ms..now_ms + WAKE_EVERY_MS), failures: 0 },
+            Attempt { rests_ms: Some(now_ms..now_ms + WAKE_EVERY_MS), ..Attempt::default() },
         );
         let wake_ms = self.wakes.entry(child).or_insert(NEVER);
         *wake_ms = next_ms.min(*wake_ms);

@@ -6,24 +6,29 @@
 //!
 //! - `reminder`, `reminded`, `schedule`: what grains use. `repeat`, `cron`: when a reminder is due next.
 //! - `table`: what a page stores. `agenda`: what it does next. Both are pure.
-//! - `page`: the grain.
+//! - `page`: the grain. `calls`: what the pages of a node share. `search`: what operators use.
 
 mod agenda;
+mod calls;
 mod cron;
 mod page;
 mod reminded;
 mod reminder;
 mod repeat;
 mod schedule;
+mod search;
 mod table;
 
 use std::time::Duration;
 
+pub use calls::{Calls, Counted};
 pub use page::{Page, PageRef, PageService, SHARDS, roots};
 pub use reminded::Reminded;
 pub use reminder::{RemindCtx, Reminder, ReminderInfo};
 pub use repeat::Missed;
 pub use schedule::Schedule;
+pub use search::{Found, Search};
+pub use table::Wanted;
 
 /// Rounded up: nothing may be early.
 fn millis(span: Duration) -> u64 {

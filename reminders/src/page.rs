@@ -1,22 +1,27 @@
 //! The grain `millet.Reminders`: stores one page, and makes its calls off its turns. A page waits within a turn only for
 //! its parent, so no two wait for each other.
 
-use std::{fmt::Display, time::Duration};
+use std::{fmt::Display, pin::pin, sync::Arc, time::Duration};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use millet_client::codec;
 use millet_core::{
-    CallError, Epoch, ErrorKind, GrainId, GrainType, Key, Method as _, MethodId, Outcome, Service as _,
+    AppError, CallError, Epoch, ErrorKind, GrainId, GrainType, Key, Method as _, MethodId, Outcome, Ran,
+    Service as _,
     control::{Rule, off},
     envelope::no_context,
+    error::beginning,
     limits,
 };
-use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, TimerHandle};
+use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, StoredCall, TimerHandle};
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::{
     agenda::{Agenda, Job},
+    calls::{Calls, Counted},
     millis, reminded,
     repeat::Timing,
-    table::{self, Change, Changed, Id, NEVER, Row, Table},
+    table::{self, Change, Changed, Id, NEVER, Row, Table, Terms, Wanted},
 };
 
 /// Shards of the type.
@@ -26,6 +31,10 @@ const FLUSH: Duration = Duration::from_secs(1);
 /// A page that nobody has called for this long leaves memory. Longer than the longest wait after a failure, which it
 /// would forget.
 const IDLE: Duration = Duration::from_secs(90);
+/// A call that takes longer leaves its place to the next, so that grains which hang hold up no others for long.
+const PLACE_FOR: Duration = Duration::from_secs(5);
+/// See [`Counted::Late`].
+const LATE_MS: u64 = 10_000;
 
 pub(crate) fn id(key: u64) -> GrainId {
     GrainId::new(GrainType::new(PageService::NAME).expect("the macro has checked the name"), key)
@@ -42,6 +51,7 @@ pub struct Page {
     table: Persistent<Table>,
     agenda: Agenda,
     timer: Option<TimerHandle>,
+    calls: Arc<Calls>,
 }
 
 impl Grain for Page {
@@ -58,6 +68,7 @@ impl Grain for Page {
             table: c.state::<Table>("page").write_behind(FLUSH),
             agenda: Agenda::default(),
             timer: None,
+            calls: c.resource(),
         }
     }
 
@@ -74,14 +85,17 @@ impl Page {
         id: Id,
         by: Epoch,
         change: Change,
+        terms: Terms,
     ) -> Result<Changed, String> {
         let mut changed = Changed::Below;
         if !self.table.sends_on(self.key, &id) {
             let (mut table, due_ms) = (self.table.clone(), change.due_ms());
-            changed = table.change(self.key, (id.clone(), by), change, now_ms(ctx));
+            changed = table.change_on(self.key, (id.clone(), by), (change, terms), now_ms(ctx));
             if changed == Changed::Done {
                 self.ask_parent(ctx, due_ms).await?;
-                self.agenda.renewed(&Job::Remind(id));
+                if table.row(&id).map(|row| row.series) != self.table.row(&id).map(|row| row.series) {
+                    self.agenda.renewed(&Job::Remind(id));
+                }
             }
             if table != *self.table {
                 *self.table = table;
@@ -100,6 +114,14 @@ impl Page {
     /// A grain's reminders on this page, and the pages below that may have more.
     async fn list(&self, _ctx: &Ctx<Self>, grain: GrainId) -> (Vec<Row>, Vec<u64>) {
         self.table.of_grain(self.key, grain)
+    }
+
+    /// The wanted reminders on this page with their failures, and the pages below that may have more.
+    async fn find(&self, _ctx: &Ctx<Self>, wanted: Wanted) -> (Vec<(Row, u32)>, Vec<u64>) {
+        let rows = self.table.rows.iter().filter(|row| wanted.matches(&row.id));
+        let rows = rows.map(|row| (row.clone(), self.agenda.failures(&Job::Remind(row.id.clone()))));
+        let children = self.table.children.iter().map(|child| child.key);
+        (rows.collect(), children.filter(|child| wanted.may_lie_below(*child)).collect())
     }
 
     /// Begins what is due. Returns when to wake this page next.
@@ -139,7 +161,7 @@ impl Page {
         let now_ms = now_ms(ctx);
         for job in self.agenda.begin(&self.table, now_ms) {
             let begun = match &job {
-                Job::Remind(id) => self.remind(ctx, id, now_ms),
+                Job::Remind(id) => self.remind_in_turn(ctx, id, now_ms),
                 Job::Wake(child) => Self::wake_child(ctx, *child),
             };
             begun.unwrap_or_else(|why| self.failed(ctx, job, 0, why));
@@ -151,38 +173,100 @@ impl Page {
         }
     }
 
-    fn remind(&mut self, ctx: &Ctx<Self>, id: &Id, now_ms: u64) -> Result<(), String> {
-        let row = self.table.rows.iter().find(|row| row.id == *id).expect("jobs are made from rows");
-        let timing = row.timing.catch_up(now_ms)?;
-        let (job, series, next) = (Job::Remind(id.clone()), row.series, timing.next()?);
-        if timing.is_skipped(next.as_ref(), now_ms) {
+    /// Makes the call when the node has a place for it.
+    fn remind_in_turn(&mut self, ctx: &Ctx<Self>, id: &Id, now_ms: u64) -> Result<(), String> {
+        let places = self.calls.places(&id.grain.ty);
+        if let Ok(place) = places.clone().try_acquire_owned() {
+            return self.remind(ctx, id, now_ms, Some(place));
+        }
+        let id = id.clone();
+        spawned(ctx.spawn(places.acquire_owned(), move |page, ctx, place| {
+            page.remind(ctx, &id, now_ms, place.ok())
+                .unwrap_or_else(|why| page.failed(ctx, Job::Remind(id), 0, why));
+            page.run(ctx);
+        }))
+    }
+
+    /// Goes by the time at which the job began: a wait for its place makes no time a missed one.
+    fn remind(
+        &mut self,
+        ctx: &Ctx<Self>,
+        id: &Id,
+        began_ms: u64,
+        place: Option<OwnedSemaphorePermit>,
+    ) -> Result<(), String> {
+        let job = Job::Remind(id.clone());
+        // It may have been changed while it waited for its place.
+        let Some(row) = self.table.row(id).filter(|row| row.timing.due_ms <= began_ms) else {
+            self.agenda.done(&job);
+            return Ok(());
+        };
+        let timing = row.timing.catch_up(began_ms)?;
+        let (series, next) = (row.series, timing.next()?);
+        if timing.is_skipped(next.as_ref(), began_ms) {
             self.agenda.done(&job);
             self.table.advance(series, next);
             return Ok(());
+        }
+        if now_ms(ctx).saturating_sub(timing.due_ms) > LATE_MS {
+            self.calls.note(Counted::Late);
         }
         let (out, to) = (ctx.detached(), (id.grain.clone(), MethodId::of(&row.call.method)));
         let args = BASE64_STANDARD.decode(&row.call.args).map_err(|e| e.to_string())?.into();
         let (request, context) =
             (reminded::request(id, series, timing.count), reminded::context(id, series, &timing));
-        let call = async move { out.call_as(request, to, args, context, limits::DEFAULT_DEADLINE).await };
-        spawned(ctx.spawn(call, move |page, ctx, outcome| page.reminded(ctx, job, (series, next), outcome)))
+        let call = StoredCall {
+            request,
+            version: self.table.terms(series).version.or(Some(1)),
+            within: self.agenda.time_for(&job),
+        };
+        let answer = async move {
+            let began = out.clock().boottime();
+            let outcome = keeping(place, out.call_stored(call, to, args, context)).await;
+            // The callee ends a call a little before its deadline.
+            (outcome, out.clock().boottime().since(began) > call.within / 2)
+        };
+        let id = id.clone();
+        spawned(ctx.spawn(answer, move |page, ctx, answer| page.reminded(ctx, id, (series, next), answer)))
     }
 
     fn reminded(
         &mut self,
         ctx: &Ctx<Self>,
-        job: Job,
+        id: Id,
         (series, next): (u64, Option<Timing>),
-        outcome: Outcome,
+        (outcome, was_slow): (Outcome, bool),
     ) {
+        let job = Job::Remind(id.clone());
+        let Some(method) =
+            self.table.row(&id).filter(|row| row.series == series).map(|row| row.call.method.clone())
+        else {
+            self.agenda.done(&job);
+            return self.run(ctx);
+        };
+        self.calls.note(match &outcome {
+            Ok(_) => Counted::Done,
+            Err(CallError::App(_)) => Counted::Refused,
+            Err(CallError::Platform(_)) => Counted::Failed,
+        });
         match outcome {
-            _ if self.table.rows.iter().all(|row| row.series != series) => self.agenda.done(&job),
             Err(CallError::Platform(error)) if !off(Rule::Remind) => {
-                // Quicker repeats of a panic would put the whole grain into quarantine.
+                if was_slow && error.ran() == Ran::Unknown {
+                    self.agenda.timed_out(&job);
+                }
+                // Every panic ends the grain's activation, with all that it has in memory.
                 let has_panicked = matches!(error.kind(), ErrorKind::Panicked { .. });
-                self.failed(ctx, job, if has_panicked { millis(limits::PANIC_WINDOW) } else { 0 }, error);
+                let least_ms = if has_panicked { millis(limits::PANIC_WINDOW) } else { 0 };
+                self.failed(ctx, job, least_ms, format!("{method}: {error}"));
             }
-            Ok(_) | Err(_) => {
+            Err(CallError::App(error)) if self.table.terms(series).repeats_errors => {
+                self.failed(ctx, job, 0, format!("{method}: {}", shown(&error)));
+            }
+            answer @ (Ok(_) | Err(_)) => {
+                if let Err(CallError::App(error)) = answer {
+                    let (Id { grain, name }, error) = (id, shown(&error));
+                    tracing::warn!(%grain, name, method, error, "a reminder's method returned an error; it is not repeated");
+                }
                 self.agenda.done(&job);
                 self.table.advance(series, next);
             }
@@ -213,15 +297,38 @@ impl Page {
     fn failed(&mut self, ctx: &Ctx<Self>, job: Job, least_ms: u64, error: impl Display) {
         let failures = self.agenda.failed(job.clone(), least_ms, now_ms(ctx));
         match job {
+            _ if !failures.is_power_of_two() => {}
             Job::Remind(Id { grain, name }) => {
-                tracing::warn!(%grain, name, %error, failures, "a reminder's call failed and will be repeated");
+                let error = error.to_string();
+                tracing::warn!(%grain, name, error, failures, "a reminder's call failed and will be repeated");
             }
-            Job::Wake(child) if failures.is_power_of_two() => {
+            Job::Wake(child) => {
                 tracing::warn!(grain = %id(child), %error, failures, "a page of reminders did not answer; they are late");
             }
-            Job::Wake(_) => {}
         }
     }
+}
+
+/// Awaits a call, and keeps its place for [`PLACE_FOR`] at most.
+async fn keeping(place: Option<OwnedSemaphorePermit>, call: impl Future<Output = Outcome>) -> Outcome {
+    let mut call = pin!(call);
+    let in_time = tokio::time::timeout(PLACE_FOR, &mut call).await;
+    drop(place);
+    match in_time {
+        Ok(outcome) => outcome,
+        Err(_) => call.await,
+    }
+}
+
+/// The beginning of a method's own error, for the log.
+fn shown(error: &AppError) -> String {
+    let text = match error {
+        AppError::Encoded(bytes) => {
+            codec::decode_named::<serde_json::Value>(bytes, "").ok().map(|json| json.to_string())
+        }
+        AppError::Refusal(_) => None,
+    };
+    beginning(&text.unwrap_or_else(|| error.to_string()), 512).to_owned()
 }
 
 fn now_ms(ctx: &Ctx<Page>) -> u64 {

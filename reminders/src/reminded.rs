@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::{repeat::Timing, table::Id};
 
 /// Callers outside the cluster cannot write context.
-const KEY: &str = "millet-reminder";
+const KEY: &str = millet_runtime::REPEATED_CALL;
 
 /// The time of a reminder that a turn is called for. A repeated call has the same `series` and `count`, and a call for a
 /// later time of that name has a higher `(series, count)`.

@@ -10,7 +10,7 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use millet_core::{
     CallError, Epoch, ErrorKind, Method, PlatformError, Service, envelope::no_context, limits,
 };
-use millet_runtime::{Ctx, Detached, Grain};
+use millet_runtime::{Ctx, Detached, Grain, Placement};
 
 use crate::{
     page::{
@@ -20,7 +20,7 @@ use crate::{
     reminded::{self, Reminded},
     repeat::{Missed, Repeat, Timing},
     schedule::Schedule,
-    table::{Call, Change, Changed, Id, Row},
+    table::{Call, Change, Changed, Id, Row, Terms},
 };
 
 /// Bytes of a reminder's name, and of its encoded arguments: each save of a page writes all of its reminders.
@@ -30,13 +30,13 @@ const ARGUMENT_BYTES: usize = 1024;
 /// Gives [`Ctx`] its reminders. The futures borrow nothing, so they may be spawned.
 pub trait RemindCtx<G: Grain> {
     /// Has the grain's method `M` called at the times of `schedule`. Replaces a reminder of the same name, and returns
-    /// when it is stored.
+    /// when it is stored. A periodic one with the same call and schedule keeps the calls that it owes, so `activate` may set it.
     ///
     /// Each call is made at least once: it is repeated until the method has answered.
     ///
     /// # Errors
-    /// `TooLarge` for a name over 128 bytes or arguments over 1 KiB; `BadArgument` for a wrong schedule; else as any
-    /// call. A repeat replaces the reminder, and so begins a new series.
+    /// `TooLarge` for a name over 128 bytes or arguments over 1 KiB; `BadArgument` for a wrong schedule, and in a
+    /// pool; else as any call. A repeat may begin a new series.
     ///
     /// Cancel safety: the reminder may be set or not.
     fn remind<M: Method<Service = G::Service>>(
@@ -75,7 +75,16 @@ impl<G: Grain> RemindCtx<G> for Ctx<G> {
 
     fn reminder(&self, name: impl Into<String>) -> Reminder<G::Service> {
         let id = Id { grain: self.grain(), name: name.into() };
-        Reminder { id, by: self.epoch(), out: self.detached(), service: PhantomData }
+        let options = self.grain_options();
+        Reminder {
+            is_being_called: self.reminded().is_some_and(|reminded| reminded.name == id.name),
+            id,
+            by: self.epoch(),
+            out: self.detached(),
+            version: Some(*options.versions.end()).filter(|version| *version != 1),
+            is_of_a_worker: matches!(options.placement, Placement::Pool(_)),
+            service: PhantomData,
+        }
     }
 
     fn reminders(&self) -> impl Future<Output = Result<Vec<ReminderInfo>, PlatformError>> + Send + 'static {
@@ -124,6 +133,10 @@ pub struct Reminder<S> {
     id: Id,
     by: Epoch,
     out: Detached,
+    version: Option<u32>,
+    is_of_a_worker: bool,
+    /// The turn that made this serves the reminder's call.
+    is_being_called: bool,
     service: PhantomData<fn() -> S>,
 }
 
@@ -159,7 +172,8 @@ impl<S: Service> Reminder<S> {
     ///
     /// Cancel safety: the reminder may be changed or not.
     pub async fn change(&self, schedule: Schedule) -> Result<bool, PlatformError> {
-        self.store(Change::Reschedule(self.timing(schedule)?)).await
+        let terms = self.terms(&schedule);
+        self.store((Change::Reschedule(self.timing(schedule)?), terms)).await
     }
 
     /// Removes the reminder, if it is set. A call that is on its way still arrives.
@@ -169,14 +183,19 @@ impl<S: Service> Reminder<S> {
     ///
     /// Cancel safety: the reminder may be removed or not.
     pub async fn cancel(&self) -> Result<(), PlatformError> {
-        self.store(Change::Cancel).await.map(drop)
+        self.store((Change::Cancel, Terms::default())).await.map(drop)
     }
 
     fn setting<M: Method<Service = S>>(
         &self,
         args: &M::Args,
         schedule: Schedule,
-    ) -> Result<Change, PlatformError> {
+    ) -> Result<(Change, Terms), PlatformError> {
+        if self.is_of_a_worker {
+            let why = "a pool's workers have no lasting identity, and so no reminders; let a grain with a key keep the \
+                       reminder and call the pool";
+            return Err(ErrorKind::BadArgument { why: why.into() }.into());
+        }
         let args = M::encode_args(args)?;
         for (what, bytes, limit) in
             [("name", self.id.name.len(), NAME_BYTES), ("arguments", args.len(), ARGUMENT_BYTES)]
@@ -187,59 +206,73 @@ impl<S: Service> Reminder<S> {
             }
         }
         let call = Call { method: M::INFO.name.to_owned(), args: BASE64_STANDARD.encode(args) };
-        Ok(Change::Set(call, self.timing(schedule)?))
+        let terms = self.terms(&schedule);
+        Ok((Change::Set(call, self.timing(schedule)?), terms))
+    }
+
+    fn terms(&self, schedule: &Schedule) -> Terms {
+        // The method is paying what the reminder owes, so there its times begin anew.
+        let is_relative = schedule.is_relative() && !self.is_being_called;
+        Terms { version: self.version, repeats_errors: schedule.repeats_errors, is_relative }
     }
 
     fn timing(&self, schedule: Schedule) -> Result<Timing, PlatformError> {
         schedule.begin(self.out.clock().wall_ms()).map_err(|why| ErrorKind::BadArgument { why }.into())
     }
 
-    /// False if there was no reminder to change.
-    async fn store(&self, change: Change) -> Result<bool, PlatformError> {
-        let args = ChangeArgs { id: self.id.clone(), by: self.by, change };
-        for key in self.id.path() {
-            match self.ask::<ChangeMethod>(key, &args).await? {
-                Changed::Done => return Ok(true),
-                Changed::NotFound => return Ok(false),
-                Changed::Fenced => return Err(ErrorKind::Fenced.into()),
-                Changed::Below => {}
-            }
-        }
-        Err(ErrorKind::Overloaded {
-            retry_after: Duration::from_secs(1),
-            what: "the table of reminders".into(),
-        }
-        .into())
+    async fn store(&self, change: (Change, Terms)) -> Result<bool, PlatformError> {
+        store(&self.out, (self.id.clone(), self.by), change).await
     }
 
     /// The grain's reminders on the pages for which `reads` holds.
     async fn list(&self, reads: impl Fn(u64) -> bool) -> Result<Vec<ReminderInfo>, PlatformError> {
         let (mut keys, mut found) = (Vec::from_iter(self.id.path().next()), Vec::new());
         while let Some(key) = keys.pop() {
-            let (rows, children) = self.ask::<List>(key, &ListArgs { grain: self.id.grain.clone() }).await?;
+            let (rows, children) =
+                ask::<List>(&self.out, key, &ListArgs { grain: self.id.grain.clone() }).await?;
             found.extend(rows.into_iter().map(ReminderInfo::from));
             keys.extend(children.into_iter().filter(|child| reads(*child)));
         }
         found.sort_by(|a: &ReminderInfo, b| a.name.cmp(&b.name));
         Ok(found)
     }
+}
 
-    async fn ask<M: Method<Error: Display>>(
-        &self,
-        key: u64,
-        args: &M::Args,
-    ) -> Result<M::Res, PlatformError> {
-        let (to, args) = ((page::id(key), M::INFO.id), M::encode_args(args)?);
-        let outcome = self.out.call(to, args, no_context(), limits::DEFAULT_DEADLINE).await;
-        M::decode_result(outcome).map_err(|error| match error {
-            CallError::App(why) => ErrorKind::Unknown { why: format!("storing a reminder: {why}") }.into(),
-            CallError::Platform(error) if matches!(error.kind(), ErrorKind::NoSuchGrain { .. }) => {
-                ErrorKind::Unavailable {
-                    what: "no node keeps reminders; build the nodes with .reminders()".into(),
-                }
-                .into()
-            }
-            CallError::Platform(error) => error,
-        })
+/// False if there was no reminder to change.
+pub(crate) async fn store(
+    out: &Detached,
+    (id, by): (Id, Epoch),
+    (change, terms): (Change, Terms),
+) -> Result<bool, PlatformError> {
+    let args = ChangeArgs { id, by, change, terms };
+    for key in args.id.path() {
+        match ask::<ChangeMethod>(out, key, &args).await? {
+            Changed::Done => return Ok(true),
+            Changed::NotFound => return Ok(false),
+            Changed::Fenced => return Err(ErrorKind::Fenced.into()),
+            Changed::Below => {}
+        }
     }
+    Err(ErrorKind::Overloaded { retry_after: Duration::from_secs(1), what: "the table of reminders".into() }
+        .into())
+}
+
+/// Calls the page `key`.
+pub(crate) async fn ask<M: Method<Error: Display>>(
+    out: &Detached,
+    key: u64,
+    args: &M::Args,
+) -> Result<M::Res, PlatformError> {
+    let (to, args) = ((page::id(key), M::INFO.id), M::encode_args(args)?);
+    let outcome = out.call(to, args, no_context(), limits::DEFAULT_DEADLINE).await;
+    M::decode_result(outcome).map_err(|error| match error {
+        CallError::App(why) => ErrorKind::Unknown { why: format!("storing a reminder: {why}") }.into(),
+        CallError::Platform(error) if matches!(error.kind(), ErrorKind::NoSuchGrain { .. }) => {
+            ErrorKind::Unavailable {
+                what: "no node keeps reminders; build the nodes with .reminders()".into(),
+            }
+            .into()
+        }
+        CallError::Platform(error) => error,
+    })
 }

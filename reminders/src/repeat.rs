@@ -61,6 +61,20 @@ impl Timing {
         Ok(Self { due_ms, count: self.count + passed, ..self.clone() })
     }
 
+    /// Whether a reminder that is set anew to `other` has the same times, so that it keeps those it owes. Times that count
+    /// from now begin anew unless one is owed: that is how a grain puts a reminder off.
+    pub fn goes_on_as(&self, other: &Self, is_relative: bool, now_ms: u64) -> bool {
+        (&self.repeat, self.missed) == (&other.repeat, other.missed)
+            && match self.repeat {
+                Repeat::Never => false,
+                Repeat::Cron(_) => true,
+                Repeat::EveryMs(_) if is_relative => self.due_ms <= now_ms,
+                Repeat::EveryMs(every) => {
+                    self.due_ms.checked_sub(other.due_ms) == (self.count - 1).checked_mul(every)
+                }
+            }
+    }
+
     /// Whether this time gets no call. `next` may have passed too, if `catch_up` has not got to the end.
     pub fn is_skipped(&self, next: Option<&Self>, now_ms: u64) -> bool {
         let is_overtaken = next.is_some_and(|next| next.due_ms <= now_ms);

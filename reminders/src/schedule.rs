@@ -22,6 +22,7 @@ pub struct Schedule {
     first: First,
     repeat: Repeat,
     missed: Missed,
+    pub(crate) repeats_errors: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,21 +33,25 @@ enum First {
 }
 
 impl Schedule {
+    fn new(first: First, repeat: Repeat) -> Self {
+        Self { first, repeat, missed: Missed::default(), repeats_errors: false }
+    }
+
     /// Once, this long after the reminder is set.
     pub fn after(time: Duration) -> Self {
-        Self { first: First::After(time), repeat: Repeat::Never, missed: Missed::default() }
+        Self::new(First::After(time), Repeat::Never)
     }
 
     /// Once, at this time. A time in the past counts as missed.
     pub fn at(time: SystemTime) -> Self {
-        Self { first: First::At(time), repeat: Repeat::Never, missed: Missed::default() }
+        Self::new(First::At(time), Repeat::Never)
     }
 
     /// At the times of a cron text such as `0 6 * * MON`, in a time zone such as `Europe/Berlin`. A sixth field, in front,
     /// names seconds. `millet-lite` needs its feature `cron` for this.
     pub fn cron(text: impl Into<String>, zone: impl Into<String>) -> Self {
         let cron = Cron { text: text.into(), zone: zone.into() };
-        Self { first: First::Cron(cron.clone()), repeat: Repeat::Cron(cron), missed: Missed::default() }
+        Self::new(First::Cron(cron.clone()), Repeat::Cron(cron))
     }
 
     /// After its first time, it is due so often: a second or more.
@@ -59,23 +64,32 @@ impl Schedule {
         Self { missed, ..self }
     }
 
+    /// A call is repeated until the method returns `Ok`. Without this, its `Err` is logged and counts as the answer.
+    pub fn repeat_on_error(self) -> Self {
+        Self { repeats_errors: true, ..self }
+    }
+
+    pub(crate) fn is_relative(&self) -> bool {
+        matches!(self.first, First::After(_))
+    }
+
     /// Its first time. An error says what is wrong with it.
     pub(crate) fn begin(self, now_ms: u64) -> Result<Timing, String> {
         if matches!(self.repeat, Repeat::EveryMs(..SHORTEST_MS)) {
             return Err("a reminder's period is at least 1s; use a timer for less".into());
         }
-        let due_ms = match self.first {
-            // `now_ms` is rounded down.
-            First::After(time) => (now_ms + 1).saturating_add(millis(time)),
-            First::At(time) => time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
-            First::Cron(cron) if cron.text.len() + cron.zone.len() > CRON_BYTES => {
-                return Err(format!("a cron text and its zone may have {CRON_BYTES} bytes together"));
-            }
-            First::Cron(cron) => cron
-                .times(now_ms)?
-                .next()
-                .ok_or_else(|| format!("the cron text {:?} names no time in the next 40 years", cron.text))?,
-        };
+        let due_ms =
+            match self.first {
+                // `now_ms` is rounded down.
+                First::After(time) => (now_ms + 1).saturating_add(millis(time)),
+                First::At(time) => time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis),
+                First::Cron(cron) if cron.text.len() + cron.zone.len() > CRON_BYTES => {
+                    return Err(format!("a cron text and its zone may have {CRON_BYTES} bytes together"));
+                }
+                First::Cron(cron) => cron.checked()?.times(now_ms)?.next().ok_or_else(|| {
+                    format!("the cron text {:?} names no time in the next 40 years", cron.text)
+                })?,
+            };
         if let (Repeat::EveryMs(every), Missed::All) = (&self.repeat, self.missed)
             && now_ms.saturating_sub(due_ms) / every > MISSED_AT_FIRST
         {

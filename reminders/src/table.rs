@@ -154,6 +154,53 @@ impl Change {
     }
 }
 
+/// What goes with a [`Change`] that sets times. The first builds with reminders send none of it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Terms {
+    /// The version of the interface that the call was written for; `None` for the first.
+    pub version: Option<u32>,
+    /// The method's own error counts as a failure.
+    pub repeats_errors: bool,
+    /// The first time counts from now, so it does not tell whether the schedule is the one that is set.
+    pub is_relative: bool,
+}
+
+/// Which reminders an operator means.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct Wanted {
+    /// `None`: of all types.
+    pub ty: Option<GrainType>,
+    /// Grains of that type; empty: all.
+    pub keys: Vec<Key>,
+    /// `None`: of any name.
+    pub name: Option<String>,
+}
+
+impl Wanted {
+    fn grains(&self) -> Vec<Id> {
+        let id =
+            |key: &Key| Some(Id { grain: GrainId::new(self.ty.clone()?, key.clone()), name: String::new() });
+        self.keys.iter().filter_map(id).collect()
+    }
+
+    pub(crate) fn roots(&self) -> Vec<u64> {
+        ROOTS.rev().filter(|root| self.may_lie_below(*root)).collect()
+    }
+
+    /// Whether the page `key`, or one below it, may have such reminders.
+    pub(crate) fn may_lie_below(&self, key: u64) -> bool {
+        let grains = self.grains();
+        grains.is_empty() || level(key) > BY_GRAIN || grains.iter().any(|id| id.path().any(|own| own == key))
+    }
+
+    pub(crate) fn matches(&self, Id { grain, name }: &Id) -> bool {
+        self.ty.as_ref().is_none_or(|ty| *ty == grain.ty)
+            && (self.keys.is_empty() || self.keys.contains(&grain.key))
+            && self.name.as_ref().is_none_or(|wanted| wanted == name)
+    }
+}
+
 /// A page's answer to a [`Change`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Changed {
@@ -172,9 +219,59 @@ pub struct Table {
     pub children: Vec<Child>,
     /// Series that this page has begun.
     series: u64,
+    /// Series, version and `repeats_errors` of the rows that have either. Not in the rows: builds without this skip a
+    /// field, but fail on a longer row.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    terms: Vec<(u64, Option<u32>, bool)>,
 }
 
 impl Table {
+    pub fn row(&self, id: &Id) -> Option<&Row> {
+        self.rows.iter().find(|row| row.id == *id)
+    }
+
+    pub fn terms(&self, series: u64) -> Terms {
+        let stored = self.terms.iter().find(|(of, ..)| *of == series);
+        stored
+            .map(|&(_, version, repeats_errors)| Terms { version, repeats_errors, is_relative: false })
+            .unwrap_or_default()
+    }
+
+    /// As [`change`](Self::change). A reminder that is set again with the same call and times stays as it is, with the
+    /// calls that it owes.
+    pub fn change_on(
+        &mut self,
+        key: u64,
+        (id, by): (Id, Epoch),
+        (change, mut terms): (Change, Terms),
+        now_ms: u64,
+    ) -> Changed {
+        if let (Change::Reschedule(_), Some(row)) = (&change, self.row(&id)) {
+            terms.version = self.terms(row.series).version;
+        }
+        let is_same = |row: &&mut Row| {
+            matches!(&change, Change::Set(call, timing) if row.id == id && row.by <= by && row.call == *call
+                && row.timing.goes_on_as(timing, terms.is_relative, now_ms))
+        };
+        let changed = match self.rows.iter_mut().find(is_same) {
+            Some(row) => {
+                row.by = by;
+                Changed::Done
+            }
+            None => self.change(key, (id.clone(), by), change, now_ms),
+        };
+        if changed == Changed::Done {
+            let series = self.row(&id).map(|row| row.series);
+            self.terms
+                .retain(|(of, ..)| Some(*of) != series && self.rows.iter().any(|row| row.series == *of));
+            let is_plain = terms.version.is_none() && !terms.repeats_errors;
+            self.terms.extend(
+                series.filter(|_| !is_plain).map(|series| (series, terms.version, terms.repeats_errors)),
+            );
+        }
+        changed
+    }
+
     /// Whether the page `key` has nothing to do with this reminder but to send it on.
     pub fn sends_on(&self, key: u64, id: &Id) -> bool {
         self.rows.iter().all(|row| row.id != *id)
@@ -215,7 +312,10 @@ impl Table {
         let Some(at) = self.rows.iter().position(|row| row.series == series) else { return };
         match next {
             Some(next) => self.rows[at].timing = next,
-            None => drop(self.rows.remove(at)),
+            None => {
+                self.rows.remove(at);
+                self.terms.retain(|(of, ..)| *of != series);
+            }
         }
     }
 

@@ -107,6 +107,9 @@ macro_rules! include_grains {
 #[cfg(feature = "node")]
 pub use millet_runtime::states;
 
+/// What a periodic timer does with ticks that are overdue.
+#[cfg(feature = "node")]
+pub use millet_runtime::LateTicks;
 /// What the hooks of a migration fill and read.
 #[cfg(feature = "node")]
 pub use millet_runtime::PackedMemory;

@@ -3,9 +3,13 @@
 //! A [`Cluster`] opens no port and writes no file. Under `#[tokio::test(start_paused = true)]` its clock jumps ahead
 //! whenever all nodes are idle, so a failover or a timer takes no real time. docs/testing.md has examples.
 
+mod calendar;
 mod player;
 
-use std::time::Duration;
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use millet_core::Key;
 pub use millet_edge::bot::{Failure, Heard};
@@ -17,7 +21,10 @@ use crate::{
     Memory, Node, NodeBuilder, StartError,
     config::Config,
     node::Departure,
-    world::{World, in_process},
+    world::{
+        World,
+        in_process::{self, RuntimeClock},
+    },
 };
 pub use player::Player;
 
@@ -31,10 +38,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Cluster {
     /// `None`: crashed or left.
     nodes: Vec<Option<Running>>,
-    describe: Box<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>,
+    describe: Describe,
     memory: Memory,
     world: World,
+    clock: Arc<RuntimeClock>,
 }
+
+type Describe = Box<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
 
 struct Running {
     /// First, so that the node's tasks take no step while it is dropped.
@@ -51,9 +61,29 @@ impl Cluster {
         nodes: usize,
         describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
-        let world = in_process::shared();
+        Self::start_in(in_process::shared(None), nodes, Box::new(describe)).await
+    }
+
+    /// As [`start`](Self::start), with the nodes' wall clocks set to `date`.
+    ///
+    /// # Errors
+    /// As [`NodeBuilder::start`].
+    pub async fn start_at(
+        date: SystemTime,
+        nodes: usize,
+        describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
+    ) -> Result<Self, StartError> {
+        let wall_ms = calendar::millis(date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
+        Self::start_in(in_process::shared(Some(wall_ms)), nodes, Box::new(describe)).await
+    }
+
+    async fn start_in(
+        (world, clock): (World, Arc<RuntimeClock>),
+        nodes: usize,
+        describe: Describe,
+    ) -> Result<Self, StartError> {
         let memory = Memory::start(&world, &Config::default());
-        let mut cluster = Self { nodes: Vec::new(), describe: Box::new(describe), memory, world };
+        let mut cluster = Self { nodes: Vec::new(), describe, memory, world, clock };
         for _ in 0..nodes {
             cluster.add().await?;
         }

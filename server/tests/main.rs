@@ -13,13 +13,17 @@ mod memory_bound;
 mod node;
 mod observe;
 mod otlp;
+mod overload;
 mod peer;
 mod places;
 #[path = "cluster/player.rs"]
 mod player;
 mod refusals;
+mod reminder_faults;
 mod reminders;
 mod security;
 mod state;
+mod tells;
 mod traces;
+mod trades;
 mod values;

@@ -82,6 +82,40 @@ async fn g3_the_grains_of_a_node_that_dies_answer_elsewhere() {
     cluster.end().await;
 }
 
+/// Shows G3b, G4a and G4b. `failover_ms_max` of the demo measures the time.
+#[tokio::test(flavor = "multi_thread")]
+async fn g4_the_death_of_the_metadata_leader_moves_its_grains_and_leaves_all_others_alone() {
+    let mut cluster = Cluster::start().await;
+    let leader = async || cluster.nodes.iter().position(|node| node.stats().now().leads);
+    let victim = cluster.nodes.remove(until_some("a member leads", leader, LIMIT).await);
+    let (_, lost_session) = victim.get::<BumperService>(0).bump().await.expect("answered");
+    let (a, b) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let (_, session) = a.get::<BumperService>(1).bump().await.expect("answered");
+    assert_eq!(b.get::<BumperService>(1).bump().await, Ok((2, session)));
+    drop(victim);
+    let moved = async {
+        let (bumps, session) =
+            until_ok("it answers elsewhere", async || a.get::<BumperService>(0).bump().await, LIMIT).await;
+        assert!(session != lost_session && bumps == 1);
+    };
+    let undisturbed = async {
+        for (bumps, from) in (3..).zip([a, b].into_iter().cycle()) {
+            assert_eq!(
+                from.get::<BumperService>(1).bump().await,
+                Ok((bumps, session)),
+                "the same activation"
+            );
+            // tidy: sleep: the pace of the load
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+    tokio::select! {
+        () = moved => {}
+        () = undisturbed => {}
+    }
+    cluster.end().await;
+}
+
 /// `--init` stays in a unit file for ever. With one disk lost, the majority depends on this node's start.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_made_the_cluster_starts_again_although_another_founder_is_empty() {

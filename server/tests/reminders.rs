@@ -119,7 +119,7 @@ impl Bell {
     async fn ring_slowly(&self, ctx: &Ctx<Self>) {
         self.ring(ctx).await;
         if self.0.0.lock().len() == 1 {
-            pass(11 * SECOND).await;
+            pass(61 * SECOND).await;
         }
     }
 
@@ -329,7 +329,7 @@ async fn only_the_turn_that_is_reminded_is_told_so() {
 async fn r14_a_call_that_fails_is_repeated_with_the_same_numbers_and_effect_key() {
     let tower = Tower::start(1).await;
     tower.bell(1).set_odd("slow".into(), String::new()).await.expect("set");
-    pass(30 * SECOND).await;
+    pass(70 * SECOND).await;
     let [first, second] = &tower.log.0.lock()[..] else { panic!("not two calls") };
     assert_eq!((&first.reminded, &first.effect), (&second.reminded, &second.effect));
 }

@@ -10,6 +10,7 @@ use millet_proto::{
         grain_service_server::{GrainService, GrainServiceServer},
         node_service_server::{NodeService, NodeServiceServer},
         placement_service_server::{PlacementService, PlacementServiceServer},
+        reminder_service_server::ReminderServiceServer,
         *,
     },
     backup::Writer,
@@ -36,6 +37,7 @@ pub async fn start() -> String {
         .add_service(GrainServiceServer::new(Fake))
         .add_service(PlacementServiceServer::new(Fake))
         .add_service(ClientServiceServer::new(Fake))
+        .add_service(ReminderServiceServer::new(Fake))
         .add_service(MembersServer::new(Fake))
         .serve_with_incoming(TcpListenerStream::new(listener));
     tokio::spawn(serve);

@@ -60,6 +60,14 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "client push ann mail @/no/such/file.json",
         ],
     ),
+    ("reminder-list", &["* reminder list inn"]),
+    (
+        "reminder-cancel",
+        &[
+            "* reminder cancel inn/7 --name rent --operation-id c-1",
+            "reminder cancel inn --dry-run --operation-id c-2",
+        ],
+    ),
     ("room-list", &["* room list", "room list --after everybody"]),
     ("room-show", &["* room show lobby"]),
     (

@@ -2,12 +2,16 @@
 //! node does can delay a keepalive (R5, R21). If the node's runtime stands still, the keeper stops renewing
 //! and ends the process (R26).
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, Weak},
+};
 
-use millet_core::{SessionLease, model::NodeInfo};
+use millet_core::{SessionLease, limits, model::NodeInfo};
 use millet_directory::{
     Directory, Keeper, KeeperEvent, KeeperIdentity, KeeperLink, KeeperSettings, keeper_loop,
 };
+use millet_runtime::Runtime;
 
 use crate::world::World;
 
@@ -39,4 +43,11 @@ pub fn start(
             .await;
     };
     world.threads.run("millet-keeper", Box::pin(body), Box::new(|| ()))
+}
+
+/// Names the turns that may be blocking the node's threads, for the watchdog's last words.
+pub(crate) fn suspects(runtime: &Weak<Runtime>) -> String {
+    let rows = runtime.upgrade().map(|runtime| runtime.long_turns(limits::WATCHDOG / 2)).unwrap_or_default();
+    let turns = rows.iter().filter_map(|row| Some((&row.grain, row.running.as_ref()?))).take(16);
+    turns.map(|(grain, turn)| format!("; {grain}.{} has run for {:?}", turn.what, turn.lasts)).collect()
 }

@@ -196,7 +196,7 @@ settings! {
         /// Longest random election timeout in milliseconds. A metadata failover takes two to three of
         /// these; three must fit into a session's validity.
         election_max_ms: u64 = 600_u64;
-        /// Milliseconds after which a metadata leader that hears no quorum steps down.
+        /// Milliseconds for which a metadata leader that hears no quorum pauses its heartbeats.
         quorum_probe_ms: u64 = 1300_u64;
     }
 }
@@ -215,6 +215,9 @@ settings! {
         max_activations: u64 = 0_u64;
         /// Resident bytes above which the node takes no more activations, and ends idle ones early; 0: no bound.
         max_memory_bytes: u64 = 0_u64;
+        /// Bytes of all messages that wait, in mailboxes or on their way to other nodes; 0: 256 MiB, or an eighth of the
+        /// process's memory limit if that is less.
+        max_mailbox_bytes: u64 = 0_u64;
         /// Whether the node moves leased grains to nodes with fewer: `off`, `on`, or `dry-run`, which only logs the moves.
         rebalance: String = "off";
         /// The most grains that it moves away for that in a second.
@@ -284,7 +287,7 @@ settings! {
         /// Milliseconds after which a caller's connection is ended at the latest, each after another time from half of
         /// it on, and without a lost call; 0: never.
         api_connection_age_ms: u64 = 600_000_u64;
-        /// Threads that run grains; 0: as many as cores.
+        /// Threads that run grains; 0: as many as cores, and at least two.
         worker_threads: u64 = 0_u64;
         /// How the `millet` program logs on standard error: `text` for people, `json` for collectors.
         log: String = "text";

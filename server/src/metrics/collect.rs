@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak, atomic::AtomicU64, atomic::Ordering};
 use millet_core::NodeId;
 use millet_directory::Directory;
 use millet_raft_meta::Member;
+use millet_reminders::{Calls, Counted};
 use millet_runtime::{Runtime, TypeFigures};
 
 use super::{Exposition, Metric};
@@ -115,12 +116,20 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
     out.number(Metric::DirtyDropped, stats.dirty_dropped);
     out.number(Metric::TellsLost, stats.tells_lost);
     out.number(Metric::TellsRefused, stats.tells_overloaded);
+    out.number(Metric::MailboxBytes, stats.mailbox_bytes);
     out.number(Metric::SpawnsRefused, stats.spawns_refused);
     out.number(Metric::ActivationsDeclined, stats.declined);
     out.number(Metric::ActivationsShed, stats.shed);
     out.number(Metric::MigratedIn, stats.migrated_in);
     out.number(Metric::ImagesLost, stats.images_lost);
     out.number(Metric::RebalancePlanned, stats.rebalance_planned);
+    let calls = runtime.resource::<Calls>().unwrap_or_default();
+    for (outcome, what) in
+        [("done", Counted::Done), ("refused", Counted::Refused), ("failed", Counted::Failed)]
+    {
+        out.labelled(Metric::ReminderCalls, &[outcome], calls.count(what));
+    }
+    out.number(Metric::RemindersLate, calls.count(Counted::Late));
 }
 
 fn grain_type(out: &mut Exposition, figures: &TypeFigures) {

@@ -126,6 +126,12 @@ metrics! {
         "Accepted tells that were lost with their activation.";
     TellsRefused = Counter "millet_tells_overloaded_total" []
         "Tells refused because too many were on their way to other nodes.";
+    MailboxBytes = Gauge "millet_mailbox_bytes" []
+        "Bytes of the messages that wait, in mailboxes or on their way to other nodes.";
+    ReminderCalls = Counter "millet_reminder_calls_total" ["outcome"]
+        "Calls of reminders: done, refused with the method's own error, or failed and to be repeated.";
+    RemindersLate = Counter "millet_reminder_late_calls_total" []
+        "Calls of reminders that began more than ten seconds after they were due.";
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
 

@@ -1,10 +1,15 @@
 //! Puts a node together, on any World: the same steps in production and in the simulator.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use millet_core::{BoxFuture, SessionLease, model::NodeInfo};
 use millet_directory::{Directory, KeeperSettings, Residents};
 use millet_raft_meta::AddressBook;
+use millet_runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -103,6 +108,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         ttl: config.ttl(),
         directory: parts.directory.clone(),
         residents: parts.residents,
+        runtime: Arc::downgrade(&parts.runtime),
         transport: transport.clone(),
         info: parts.info,
         launcher: launcher.clone().map(|launcher| (launcher, stores.members().to_vec())),
@@ -157,6 +163,7 @@ struct Finish {
     ttl: Duration,
     directory: Arc<Directory>,
     residents: Arc<dyn Residents>,
+    runtime: Weak<Runtime>,
     transport: Arc<Transport>,
     info: NodeInfo,
     /// With the metadata members.
@@ -177,7 +184,9 @@ impl Finish {
         self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));
         self.directory.start();
         let settings = KeeperSettings { ttl: self.ttl };
-        keeper::start(&self.world, &self.directory, self.info, settings, link, begins)
+        let (fatal, runtime) = (self.world.fatal.clone(), self.runtime);
+        let fatal = Arc::new(move |why: String| fatal(why + &keeper::suspects(&runtime)));
+        keeper::start(&World { fatal, ..self.world }, &self.directory, self.info, settings, link, begins)
             .map_err(|source| StartError::System { what: "the keeper's thread", source })
     }
 }

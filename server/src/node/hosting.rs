@@ -3,7 +3,9 @@
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
 use bytes::Bytes;
-use millet_core::{AppError, ClientMark, ErrorKind, GrainType, Service, ServiceInfo, labels, world::Threads};
+use millet_core::{
+    AppError, ClientMark, ErrorKind, GrainType, Service, ServiceInfo, labels, limits, world::Threads,
+};
 use millet_directory::Known;
 use millet_edge::{
     budget::Budget,
@@ -11,7 +13,7 @@ use millet_edge::{
 };
 use millet_edge_grains::{Room, Shared, User};
 use millet_gateway::{InterfaceError, Interfaces, JsonMethod, KeyOf};
-use millet_reminders::Page;
+use millet_reminders::{Calls, Page};
 use millet_runtime::{Routed, RuntimeBuilder, Site};
 
 use super::StartError;
@@ -95,7 +97,11 @@ impl Hosting {
         let has_clients = self.has_clients() || node.is_gateway();
         let builder = self.steps.into_iter().fold(builder, |builder, step| step(builder));
         let only_calls = node.is_gateway() && !node.has_role("worker");
-        let builder = builder.site(Site {
+        let mailbox_bytes = match usize::try_from(node.max_mailbox_bytes).unwrap_or(usize::MAX) {
+            0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
+            bytes => bytes,
+        };
+        let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
             labels: labels::parse(&node.labels).expect("the settings were checked"),
             only_calls,
             max_activations: (node.max_activations > 0).then_some(node.max_activations),
@@ -109,7 +115,11 @@ impl Hosting {
             let grace = std::time::Duration::from_millis(node.client_grace_ms);
             builder = builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams.clone()));
         }
-        if has_clients || self.wants_reminders { builder.grain::<Page>() } else { builder }
+        if has_clients || self.wants_reminders {
+            builder.grain::<Page>().resource(Calls::default())
+        } else {
+            builder
+        }
     }
 }
 

@@ -5,7 +5,10 @@ use std::{
     collections::BTreeMap,
     io,
     net::{Ipv4Addr, SocketAddr},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{Context, Poll},
     time::Duration,
 };
@@ -25,13 +28,14 @@ const PIPE_BYTES: usize = 256 * 1024;
 /// Connections that wait to be accepted.
 const BACKLOG: usize = 1024;
 
-/// A clock and a network on the runtime that runs this.
+/// A clock and a network on the runtime that runs this. The wall clock begins at `wall_ms`, or at today's date.
 ///
 /// # Panics
 /// Outside of a tokio runtime.
-pub(crate) fn shared() -> World {
-    let clock = RuntimeClock { began: Instant::now(), boot: OsClock.boottime(), wall_ms: OsClock.wall_ms() };
-    World { clock: Arc::new(clock), net: Arc::new(Pipes::default()), ..World::here() }
+pub(crate) fn shared(wall_ms: Option<u64>) -> (World, Arc<RuntimeClock>) {
+    let wall_ms = wall_ms.unwrap_or_else(|| OsClock.wall_ms()).into();
+    let clock = Arc::new(RuntimeClock { began: Instant::now(), boot: OsClock.boottime(), wall_ms });
+    (World { clock: clock.clone(), net: Arc::new(Pipes::default()), ..World::here() }, clock)
 }
 
 /// One process in that world. Dropping the guard ends all of its tasks where they stand.
@@ -49,10 +53,17 @@ pub(crate) fn process(shared: &World) -> (World, DropGuard) {
     (world, life.drop_guard())
 }
 
-struct RuntimeClock {
+pub(crate) struct RuntimeClock {
     began: Instant,
     boot: BootTime,
-    wall_ms: u64,
+    wall_ms: AtomicU64,
+}
+
+impl RuntimeClock {
+    /// Sets the wall clock forward. Sessions, deadlines and timers go by the other clocks.
+    pub(crate) fn skip_to(&self, wall_ms: u64) {
+        self.wall_ms.fetch_add(wall_ms.saturating_sub(self.wall_ms()), Ordering::Relaxed);
+    }
 }
 
 impl Clock for RuntimeClock {
@@ -65,7 +76,8 @@ impl Clock for RuntimeClock {
     }
 
     fn wall_ms(&self) -> u64 {
-        self.wall_ms + u64::try_from(self.began.elapsed().as_millis()).unwrap_or_default()
+        self.wall_ms.load(Ordering::Relaxed)
+            + u64::try_from(self.began.elapsed().as_millis()).unwrap_or_default()
     }
 }
 

@@ -169,9 +169,13 @@ impl Threads for OsThreads {
     }
 }
 
-/// The settings of the pool that runs turns and serves the lanes of calls: one thread a core.
+/// The settings of the pool that runs turns and serves the lanes of calls: one thread a core. With only one, a turn that
+/// blocks would end the node, and then each node that its grain goes to.
 pub fn grain_pool() -> tokio::runtime::Builder {
     let mut pool = tokio::runtime::Builder::new_multi_thread();
+    if OsThreads.cores() == 1 {
+        pool.worker_threads(2);
+    }
     pool.enable_all().thread_name("millet-grains").on_thread_park(super::busy_poll::on_idle);
     pool
 }

@@ -17,7 +17,7 @@ use millet_proto::admin::WriteOptions;
 use tonic::transport::Channel;
 
 /// A connection to this node's admin listener.
-async fn admin(node: &Node) -> Channel {
+pub async fn admin(node: &Node) -> Channel {
     let addr = node.addresses().admin.expect("listens").to_string();
     Dial::new(World::here().net).connect(&addr).await.expect("connects")
 }

@@ -31,6 +31,7 @@ mod peers;
 mod pins;
 mod placement;
 mod rebalance;
+mod reminder;
 mod ring;
 mod write;
 
@@ -42,7 +43,7 @@ use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
         grain_service_server::GrainServiceServer, node_service_server::NodeServiceServer,
-        placement_service_server::PlacementServiceServer,
+        placement_service_server::PlacementServiceServer, reminder_service_server::ReminderServiceServer,
     },
     wire::{inspect_server::InspectServer, members_server::MembersServer},
 };
@@ -149,6 +150,7 @@ impl Admin {
             .add_service(NodeServiceServer::new(node::Service(self.clone())))
             .add_service(PlacementServiceServer::new(placement::Service(self.clone())))
             .add_service(ClientServiceServer::new(client::Service(self.clone())))
+            .add_service(ReminderServiceServer::new(reminder::Service(self.clone())))
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
         Ok(millet_gateway::add_reflection(routes, sets)?)
