@@ -14,7 +14,7 @@ pub struct Timing {
     pub election_min: Duration,
     /// Longest random election timeout.
     pub election_max: Duration,
-    /// A leader that hears no quorum for this long steps down. At least leader lease + longest election:
+    /// A leader that hears no quorum pauses its heartbeats for this long. At least leader lease + longest election:
     /// else a leader without quorum, heard by a bridge node, keeps everybody from electing (openraft #2080).
     pub quorum_probe: Duration,
 }

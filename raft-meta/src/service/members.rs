@@ -64,7 +64,8 @@ async fn change(shared: &Shared, request: impl Wished) -> Result<Response<wire::
             "change {} of members was given up: member {} is in no group",
             begun.change, begun.member
         ))),
-        Some(_) => answer(true, "every group has it".into()),
+        Some(true) => answer(true, format!("change {} was given up; it has changed no group", begun.change)),
+        Some(false) => answer(true, "every group has it".into()),
         // Who leaves is told so when the change has ended, and may never apply its end.
         None if is_own && shared.has_left() => answer(true, "every group has it".into()),
         None => answer(false, format!("change {} goes on; ask for the status", begun.change)),
