@@ -28,6 +28,25 @@ impl Token {
     };
 }
 
+/// What the memory image of a moving activation is stamped with.
+#[deprecated(note = "nothing in Millet takes or returns it; migration checks its images by itself")]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct ImageStamp {
+    /// The token it ran under.
+    pub epoch: Epoch,
+    /// The version it had loaded or saved last.
+    pub version: Version,
+}
+
+#[expect(deprecated, reason = "its own methods")]
+impl ImageStamp {
+    /// Whether the image may be used under a grant that replaced `previous` by a move, where `open` returned `opened`
+    /// (R23).
+    pub fn fits(&self, previous: Option<Grant>, opened: Version) -> bool {
+        previous == Some(self.epoch.grant) && opened == self.version
+    }
+}
+
 /// A grain's stored value.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Stored {

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   podSelector:
     matchLabels:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   maxUnavailable: 1
   selector:
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   # More would take the majority of three.
   maxUnavailable: 1
@@ -75,9 +75,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
     grafana_dashboard: "1"
 data:
   game-millet.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":0},\"id\":1,\"targets\":[{\"expr\":\"count(millet_node_info{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"all\",\"refId\":\"A\"},{\"expr\":\"sum(millet_node_ready{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"ready\",\"refId\":\"B\"}],\"title\":\"Nodes ready\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":0},\"id\":2,\"targets\":[{\"expr\":\"sum by (type) (millet_activations{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{type}}\",\"refId\":\"A\"}],\"title\":\"Activations by type\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":8},\"id\":3,\"targets\":[{\"expr\":\"sum by (type, method) (rate(millet_grain_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}}.{{method}}\",\"refId\":\"A\"}],\"title\":\"Calls a second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":8},\"id\":4,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, type, method) (rate(millet_grain_latency_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])))\",\"legendFormat\":\"{{type}}.{{method}}\",\"refId\":\"A\"}],\"title\":\"Latency, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":16},\"id\":5,\"targets\":[{\"expr\":\"sum by (type) (rate(millet_grain_run_seconds_sum{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])) / sum by (type) (rate(millet_grain_run_seconds_count{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m]))\",\"legendFormat\":\"{{type}} runs\",\"refId\":\"A\"},{\"expr\":\"sum by (type) (rate(millet_grain_mailbox_wait_seconds_sum{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])) / sum by (type) (rate(millet_grain_mailbox_wait_seconds_count{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m]))\",\"legendFormat\":\"{{type}} waits\",\"refId\":\"B\"}],\"title\":\"Waiting in mailboxes and running, mean\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":16},\"id\":6,\"targets\":[{\"expr\":\"sum by (type) (rate(millet_grain_expired_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} expired\",\"refId\":\"A\"},{\"expr\":\"sum by (type) (rate(millet_grain_fenced_outputs_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} fenced\",\"refId\":\"B\"},{\"expr\":\"sum by (type) (rate(millet_grain_overloaded_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} overloaded\",\"refId\":\"C\"}],\"title\":\"Calls refused or lost a second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":24},\"id\":7,\"targets\":[{\"expr\":\"millet_session_validity_seconds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Validity of sessions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":24},\"id\":8,\"targets\":[{\"expr\":\"millet_raft_is_leader{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Metadata leader\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":32},\"id\":9,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(millet_raft_log_sync_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Log sync, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":32},\"id\":10,\"targets\":[{\"expr\":\"millet_raft_apply_lag_entries{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Log entries not applied\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":40},\"id\":11,\"targets\":[{\"expr\":\"process_resident_memory_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":40},\"id\":12,\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"CPU, cores\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":48},\"id\":13,\"targets\":[{\"expr\":\"millet_client_sessions{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Clients logged in\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":48},\"id\":14,\"targets\":[{\"expr\":\"sum(rate(millet_client_gaps_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"gaps\",\"refId\":\"A\"},{\"expr\":\"sum by (kind) (rate(millet_client_logins_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{kind}}\",\"refId\":\"B\"},{\"expr\":\"sum by (reason) (rate(millet_client_refusals_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m])) \\u003e 0\",\"legendFormat\":\"{{reason}}\",\"refId\":\"C\"}],\"title\":\"Clients' logins, gaps and refusals a second\",\"type\":\"timeseries\"}],\"refresh\":\"10s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"Millet: game-millet\",\"uid\":\"play-game-millet\"}"
@@ -92,9 +92,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local
@@ -114,9 +114,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -135,9 +135,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   type: ClusterIP
   selector:
@@ -155,9 +155,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -177,9 +177,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: game-millet-gateway }
   minReplicas: 2
@@ -201,9 +201,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   # For their names alone, which certificates can hold; they keep nothing.
   serviceName: game-millet-peers
@@ -251,7 +251,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: node
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -339,9 +339,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   replicas: 3
   serviceName: game-millet-peers
@@ -391,7 +391,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -472,9 +472,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -498,7 +498,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400,game-millet-1.game-millet-peers.play.svc.cluster.local:7400,game-millet-2.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -525,9 +525,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   secretName: game-millet-tls
   duration: 2160h
@@ -578,7 +578,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.0
+    image: millet-realm:0.1.1
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -610,7 +610,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.0
+    image: millet-realm:0.1.1
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -658,9 +658,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -686,7 +686,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--ca","/tls/ca.crt","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

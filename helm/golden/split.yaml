@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   podSelector:
     matchLabels:
@@ -34,9 +34,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   # More would take the majority of three.
   maxUnavailable: 1
@@ -55,9 +55,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   maxUnavailable: 25%
   selector:
@@ -74,9 +74,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
     grafana_dashboard: "1"
 data:
   game-millet.json: "{\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":0},\"id\":1,\"targets\":[{\"expr\":\"count(millet_node_info{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"all\",\"refId\":\"A\"},{\"expr\":\"sum(millet_node_ready{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"ready\",\"refId\":\"B\"}],\"title\":\"Nodes ready\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":0},\"id\":2,\"targets\":[{\"expr\":\"sum by (type) (millet_activations{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{type}}\",\"refId\":\"A\"}],\"title\":\"Activations by type\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":8},\"id\":3,\"targets\":[{\"expr\":\"sum by (type, method) (rate(millet_grain_calls_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}}.{{method}}\",\"refId\":\"A\"}],\"title\":\"Calls a second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":8},\"id\":4,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, type, method) (rate(millet_grain_latency_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])))\",\"legendFormat\":\"{{type}}.{{method}}\",\"refId\":\"A\"}],\"title\":\"Latency, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":16},\"id\":5,\"targets\":[{\"expr\":\"sum by (type) (rate(millet_grain_run_seconds_sum{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])) / sum by (type) (rate(millet_grain_run_seconds_count{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m]))\",\"legendFormat\":\"{{type}} runs\",\"refId\":\"A\"},{\"expr\":\"sum by (type) (rate(millet_grain_mailbox_wait_seconds_sum{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])) / sum by (type) (rate(millet_grain_mailbox_wait_seconds_count{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m]))\",\"legendFormat\":\"{{type}} waits\",\"refId\":\"B\"}],\"title\":\"Waiting in mailboxes and running, mean\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":16},\"id\":6,\"targets\":[{\"expr\":\"sum by (type) (rate(millet_grain_expired_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} expired\",\"refId\":\"A\"},{\"expr\":\"sum by (type) (rate(millet_grain_fenced_outputs_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} fenced\",\"refId\":\"B\"},{\"expr\":\"sum by (type) (rate(millet_grain_overloaded_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m]))\",\"legendFormat\":\"{{type}} overloaded\",\"refId\":\"C\"}],\"title\":\"Calls refused or lost a second\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":24},\"id\":7,\"targets\":[{\"expr\":\"millet_session_validity_seconds{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Validity of sessions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":24},\"id\":8,\"targets\":[{\"expr\":\"millet_raft_is_leader{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Metadata leader\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"s\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":32},\"id\":9,\"targets\":[{\"expr\":\"histogram_quantile(0.99, sum by (le, pod) (rate(millet_raft_log_sync_seconds_bucket{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[5m])))\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Log sync, p99\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":32},\"id\":10,\"targets\":[{\"expr\":\"millet_raft_apply_lag_entries{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{group}} {{pod}}\",\"refId\":\"A\"}],\"title\":\"Log entries not applied\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":40},\"id\":11,\"targets\":[{\"expr\":\"process_resident_memory_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Memory\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"fieldConfig\":{\"defaults\":{\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":40},\"id\":12,\"targets\":[{\"expr\":\"rate(process_cpu_seconds_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[1m])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"CPU, cores\",\"type\":\"timeseries\"}],\"refresh\":\"10s\",\"schemaVersion\":39,\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"Millet: game-millet\",\"uid\":\"play-game-millet\"}"
@@ -91,9 +91,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -112,9 +112,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   type: ClusterIP
   selector:
@@ -132,9 +132,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -154,9 +154,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   scaleTargetRef: { apiVersion: apps/v1, kind: StatefulSet, name: game-millet-worker }
   minReplicas: 3
@@ -179,9 +179,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   replicas: 5
   serviceName: game-millet-peers
@@ -231,7 +231,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet", "run"]
           ports:
@@ -321,9 +321,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   # For their names alone, which certificates can hold; they keep nothing.
   serviceName: game-millet-peers
@@ -371,7 +371,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: node
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -458,9 +458,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -484,7 +484,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400,game-millet-1.game-millet-peers.play.svc.cluster.local:7400,game-millet-2.game-millet-peers.play.svc.cluster.local:7400,game-millet-3.game-millet-peers.play.svc.cluster.local:7400,game-millet-4.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -511,9 +511,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   secretName: game-millet-tls
   duration: 2160h
@@ -542,9 +542,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   groups:
     - name: game-millet
@@ -635,9 +635,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
 spec:
   selector:
     matchLabels:
@@ -682,7 +682,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.0
+    image: millet-realm:0.1.1
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -719,7 +719,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.0
+    image: millet-realm:0.1.1
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -752,7 +752,7 @@ spec:
     - grain
     - deactivate
     - realm.Player/1
-    image: millet-realm:0.1.0
+    image: millet-realm:0.1.1
     imagePullPolicy: IfNotPresent
     name: before-1
     resources:
@@ -807,9 +807,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.1.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.0
+    helm.sh/chart: millet-0.1.1
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -835,7 +835,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.0
+          image: millet-realm:0.1.1
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--ca","/tls/ca.crt","--token-file","/token/token","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

@@ -18,6 +18,7 @@ mod markdown;
 mod mutants;
 mod new_project;
 mod parallel;
+mod paths;
 mod sbom;
 mod sim;
 mod skew;
@@ -33,6 +34,7 @@ const USAGE: [&str; 15] = [
     bless::USAGE,
     "       cargo xtask tidy [--save]
        cargo xtask features
+       cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--json] [--keep]
        cargo xtask torture --controls
        cargo xtask sbom",
@@ -61,6 +63,8 @@ fn main() -> ExitCode {
         ["check", options @ ..] => check::run(&root(), options),
         ["bless", options @ ..] => bless::run(&root(), options),
         ["features"] => features::run(&root()),
+        ["paths"] => paths::run(&root(), false),
+        ["paths", "--save"] => paths::run(&root(), true),
         ["sim", options @ ..] => sim::run(&root(), options),
         ["tidy"] => tidy::report(&root()),
         ["tidy", "--save"] => tidy::write(&root()).and_then(|()| tidy::report(&root())),

@@ -28,6 +28,12 @@ impl KeeperClient {
         Self { channels: Channels::new(cluster, members, dial) }
     }
 
+    /// Which member is thought to lead, by position.
+    #[deprecated(note = "the keeper sends to every member")]
+    pub fn likely_leader(&self) -> usize {
+        self.channels.leader()
+    }
+
     /// How many members can be addressed.
     pub fn members(&self) -> usize {
         self.channels.len()

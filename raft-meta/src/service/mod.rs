@@ -72,6 +72,26 @@ impl Services {
             .add_service(SteerServer::new(steer::Service(shared())))
     }
 
+    /// Serves them alone on connections that the caller accepts, until `incoming` ends.
+    ///
+    /// Cancel safety: dropping the future closes every connection.
+    #[deprecated(note = "use `add_to`, with a server of your own")]
+    pub async fn serve<S, IO, E>(self, incoming: S) -> Result<(), tonic::transport::Error>
+    where
+        S: futures::Stream<Item = Result<IO, E>>,
+        IO: tokio::io::AsyncRead
+            + tokio::io::AsyncWrite
+            + tonic::transport::server::Connected
+            + Unpin
+            + Send
+            + 'static,
+        IO::ConnectInfo: Clone + Send + Sync + 'static,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        let routes = self.add_to(Routes::default());
+        tonic::transport::Server::builder().add_routes(routes).serve_with_incoming(incoming).await
+    }
+
     /// What administrators ask for, for a listener of their own.
     pub fn administration(self) -> impl Members {
         members::Service(self.shared)

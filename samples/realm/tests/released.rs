@@ -12,9 +12,6 @@ use millet::{client::Client, world::World};
 use millet_raft_meta::backup::{NewMember, restore};
 use millet_testkit::{process::Process, skip, until_ok};
 
-/// Builds whose data is in `released/`.
-const BUILDS: [&str; 1] = ["7b89c40"];
-
 /// One node on a data directory; killed when dropped.
 struct Node(Process);
 
@@ -56,40 +53,47 @@ fn plain(answer: &str) -> serde_json::Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_released_builds_have_written_opens_whole() {
-    let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    for build in BUILDS {
-        for engine in ["sled", "redb"] {
-            let dir = tempfile::tempdir().expect("a folder");
-            let archive = home.join(format!("{build}-{engine}.tar.xz"));
-            let unpacked = Command::new("tar").arg("-xJf").arg(&archive).current_dir(dir.path()).status();
-            if !unpacked.is_ok_and(|status| status.success()) {
-                return skip("what_released_builds_have_written_opens_whole", "tar and xz");
-            }
-            let wanted = std::fs::read_to_string(dir.path().join(format!("{engine}.answers")))
-                .expect("in the archive");
-            let wanted: Vec<_> = wanted.lines().map(plain).collect();
-            let ports = millet_testkit::free_addresses(3);
-            let node = Node::start(&dir.path().join(engine), engine, &ports[0]);
-            assert_eq!(answers(&ports[0]).await, wanted, "{build}, {engine}");
-            drop(node);
+async fn what_the_first_release_has_written_opens_whole() {
+    opens_whole("7b89c40").await;
+}
 
-            let restored = dir.path().join("restored");
-            let world = World::here();
-            let new = NewMember {
-                dir: restored.clone(),
-                addr: ports[1].clone(),
-                name: String::new(),
-                ttl: Duration::ZERO,
-                generation: None,
-                disk: world.disk.clone(),
-                threads: world.threads.clone(),
-                entropy: world.entropy.clone(),
-                clock: world.clock.clone(),
-            };
-            restore(&dir.path().join(format!("{engine}.backup")), &new).expect("a whole backup");
-            let _node = Node::start(&restored, engine, &ports[2]);
-            assert_eq!(answers(&ports[2]).await, wanted, "the backup of {build}, {engine}");
+#[tokio::test(flavor = "multi_thread")]
+async fn what_the_second_release_has_written_opens_whole() {
+    opens_whole("342b9e6").await;
+}
+
+async fn opens_whole(build: &str) {
+    let home = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    for engine in ["sled", "redb"] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let archive = home.join(format!("{build}-{engine}.tar.xz"));
+        let unpacked = Command::new("tar").arg("-xJf").arg(&archive).current_dir(dir.path()).status();
+        if !unpacked.is_ok_and(|status| status.success()) {
+            return skip("opens_whole", "tar and xz");
         }
+        let wanted =
+            std::fs::read_to_string(dir.path().join(format!("{engine}.answers"))).expect("in the archive");
+        let wanted: Vec<_> = wanted.lines().map(plain).collect();
+        let ports = millet_testkit::free_addresses(3);
+        let node = Node::start(&dir.path().join(engine), engine, &ports[0]);
+        assert_eq!(answers(&ports[0]).await, wanted, "{build}, {engine}");
+        drop(node);
+
+        let restored = dir.path().join("restored");
+        let world = World::here();
+        let new = NewMember {
+            dir: restored.clone(),
+            addr: ports[1].clone(),
+            name: String::new(),
+            ttl: Duration::ZERO,
+            generation: None,
+            disk: world.disk.clone(),
+            threads: world.threads.clone(),
+            entropy: world.entropy.clone(),
+            clock: world.clock.clone(),
+        };
+        restore(&dir.path().join(format!("{engine}.backup")), &new).expect("a whole backup");
+        let _node = Node::start(&restored, engine, &ports[2]);
+        assert_eq!(answers(&ports[2]).await, wanted, "the backup of {build}, {engine}");
     }
 }

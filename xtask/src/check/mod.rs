@@ -24,8 +24,8 @@ pub const USAGE: &str =
   tests    cargo test --workspace; `lints` and `tests` run where no part is named
   demo     the demo without a loss, with a crash and with a graceful leave
   clients  the TypeScript SDK, pomelo's clients, players on real nodes
-  proof    models, simulation and torture, each with its controls
-  deploy   the operator's first hour and the chart
+  proof    the parts `simulation` (models and seeds) and `faults` (real disks and processes), each with its controls
+  deploy   the programs of the releases, the operator's first hour and the chart
   long     all that .ci/run leaves out
   --since  `quick` compares with this commit; else with the upstream branch, else with HEAD
   --fast   the same as `quick --skip test`
@@ -62,6 +62,7 @@ impl<'a> Plan<'a> {
                     parts.push("quick");
                     skip.push("test");
                 }
+                "proof" => parts.extend(["simulation", "faults"]),
                 _ => parts.push(word),
             }
         }
@@ -184,8 +185,10 @@ mod tests {
         let test = commands.map(str::trim).find(|command| command.starts_with("cargo test")).unwrap();
         let parts =
             PARTS.iter().map(|(name, _)| name).filter(|name| !["quick", "tests", "long"].contains(name));
-        for command in parts.map(|part| format!("cargo xtask check {part}")).chain([test.to_owned()]) {
-            assert!(ci.lines().any(|line| !line.starts_with('#') && line.ends_with(&command)), "{command}");
-        }
+        let commands: Vec<_> = ci.lines().filter(|line| !line.starts_with('#')).collect();
+        assert!(commands.iter().any(|line| line.ends_with(test)), "{test}");
+        let named = commands.iter().filter_map(|line| Some(line.split_once("cargo xtask check ")?.1));
+        let named: Vec<_> = named.flat_map(str::split_whitespace).collect();
+        parts.for_each(|part| assert!(named.contains(part), "{part}"));
     }
 }

@@ -32,14 +32,15 @@ const fn step(name: &'static str, script: &'static str) -> Step {
     Step { name, action: Action::Shell(script) }
 }
 
-/// The parts by name. `.ci/run` runs all but `quick` and `long`.
-pub const PARTS: [(&str, &[Step]); 8] = [
+/// The parts by name; `proof` stands for `simulation` and `faults`. `.ci/run` runs all but `quick` and `long`.
+pub const PARTS: [(&str, &[Step]); 9] = [
     ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged }]),
     ("lints", LINTS),
     ("tests", &[step("test", "cargo test --workspace --no-fail-fast")]),
     ("demo", DEMO),
     ("clients", CLIENTS),
-    ("proof", PROOF),
+    ("simulation", SIMULATION),
+    ("faults", FAULTS),
     ("deploy", DEPLOY),
     ("long", LONG),
 ];
@@ -59,6 +60,7 @@ const LINTS: &[Step] = &[
         "doc",
         "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp",
     ),
+    step("paths", "cargo xtask paths"),
     Step { name: "deny", action: Action::Deny },
 ];
 
@@ -78,18 +80,11 @@ const CLIENTS: &[Step] = &[
     step("logins", r#""$BUILT/realm" logins --races 100 --json"#),
 ];
 
-const PROOF: &[Step] = &[
+/// Nothing here goes by a real clock, so it may run beside other work.
+const SIMULATION: &[Step] = &[
     BUILD,
-    step("models", "cargo test --package millet-model --all-targets"),
-    step(
-        "tools",
-        "cargo test --all-targets -p millet-workload -p millet-sim -p millet-torture -p millet-benches",
-    ),
-    // Without the suites that try a fault at every step.
-    step(
-        "storage",
-        "cargo test --package millet-raft-meta --test storage -- golden:: old_damage:: log_ full:: kill::g2_the_log",
-    ),
+    step("build-tests", "cargo test --quiet --workspace --benches --no-run"),
+    step("models", "cargo test --benches --package millet-model --package millet-sim"),
     // One control each for fencing, durability, players, and a run that is empty.
     step(
         "sim-controls",
@@ -97,12 +92,26 @@ const PROOF: &[Step] = &[
     ),
     step("sim", "cargo xtask sim --as-tests --seeds 1..5"),
     step("sim-players", "cargo xtask sim --as-tests --seeds 1..3 --players"),
+];
+
+const FAULTS: &[Step] = &[
+    BUILD,
+    step("tools", "cargo test --benches -p millet-workload -p millet-torture -p millet-benches"),
+    // Without the suites that try a fault at every step.
+    step(
+        "storage",
+        "cargo test --package millet-raft-meta --test storage -- golden:: old_damage:: log_damage:: full:: kill::g2_the_log",
+    ),
     step("torture", "cargo xtask torture --seconds 60"),
     step("torture-controls", "cargo xtask torture --controls"),
     step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
 ];
 
-const DEPLOY: &[Step] = &[step("first-hour", "cargo xtask first-hour"), step("chart", "cargo xtask chart")];
+const DEPLOY: &[Step] = &[
+    step("released", "cargo test --benches --package millet-released"),
+    step("first-hour", "cargo xtask first-hour"),
+    step("chart", "cargo xtask chart"),
+];
 
 const LONG: &[Step] = &[
     BUILD,

@@ -96,7 +96,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
     Ok(found)
 }
 
-/// Reads every text file below `dir`, leaving out what cargo and git keep.
+/// Reads every text file below `dir`, leaving out what cargo and git keep, and code that is not written by hand today.
 pub fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
     let mut tree = Tree::new();
     for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
@@ -105,6 +105,7 @@ pub fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
         if name == "target"
             || name == "node_modules"
             || path.ends_with("proto/generated")
+            || path.ends_with("testkit/released/programs")
             || (name.starts_with('.') && !matches!(name.as_str(), ".ci" | ".cargo" | ".github"))
         {
             continue;

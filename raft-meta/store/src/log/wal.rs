@@ -76,6 +76,12 @@ impl Wal {
         self.shared.failure()
     }
 
+    /// How many segment files there are now.
+    #[deprecated(note = "list the log's folder")]
+    pub fn segment_count(&self) -> usize {
+        self.shared.with(|memory| memory.segments.len())
+    }
+
     fn fetch(&self, located: Located) -> io::Result<LogEntry> {
         match located {
             Located::Here(entry) => Ok(entry),
