@@ -37,7 +37,7 @@ use tokio::sync::Semaphore;
 use tonic::{Code, Status, body::Body};
 
 use crate::{
-    frame::{Answer, Unread, discard, names_encoding, read_one, read_unframed},
+    frame::{Answer, Unread, awaits_continue, discard, names_encoding, read_one, read_unframed},
     headers::{Form, HOW, KEY, KEY_BIN, REQUEST},
     interfaces::{Interfaces, Method, Types},
     json,
@@ -134,6 +134,7 @@ impl Inner {
         let (head, body) = request.into_parts();
         let reads_whole = head.headers.contains_key(WHOLE);
         let is_unframed = head.extensions.get::<Unframed>().is_some();
+        let sends_no_body = awaits_continue(&head.headers);
         let mut body = pin!(body);
         match self.call(head, body.as_mut(), (form, is_unframed)).await {
             Ok(message) if is_unframed => Response::new(Body::new(Full::new(message))),
@@ -144,7 +145,7 @@ impl Inner {
             }
             Err(told) => {
                 // Whoever waits for the end of a deadline gets the answer at once.
-                if told.status.code() != Code::DeadlineExceeded {
+                if told.status.code() != Code::DeadlineExceeded && !sends_no_body {
                     discard(body).await;
                 }
                 let whole = told.cut.as_ref().filter(|_| is_unframed).cloned();
@@ -265,10 +266,10 @@ impl Method {
     fn arguments(&self, message: Bytes, form: Form) -> Result<Bytes, ErrorKind> {
         match (form, &self.types) {
             (Form::Json, _) => {
-                let text = std::str::from_utf8(&message).map_err(|e| ErrorKind::BadArgument {
-                    why: format!("{}: the JSON is {e}", self.info.name),
+                let text = millet_core::text::read(&message).map_err(|e| ErrorKind::BadArgument {
+                    why: format!("{}: the JSON {e}", self.info.name),
                 })?;
-                self.args_from_json(text)
+                self.args_from_json(&text)
             }
             (Form::Binary, Types::Protobuf { input, .. }) => match validate::check(input, &message) {
                 Ok(()) => Ok(message),

@@ -63,9 +63,25 @@ pub async fn discard(body: impl Body<Data = Bytes>) {
     let _late = tokio::time::timeout(REST.1, rest).await;
 }
 
+/// As [`discard`], unless the client waits to be asked for its body.
+pub async fn discard_request(request: http::Request<impl Body<Data = Bytes>>) {
+    if !awaits_continue(request.headers()) {
+        discard(request.into_body()).await;
+    }
+}
+
+/// Whether the client sends its body only when asked. To [`discard`] it would ask for it (RFC 9110, section 10.1.1).
+pub(crate) fn awaits_continue(headers: &HeaderMap) -> bool {
+    headers
+        .get(http::header::EXPECT)
+        .is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
+}
+
 /// Whether the headers of a request name an encoding for its messages.
 pub(crate) fn names_encoding(headers: &HeaderMap) -> bool {
-    headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity")
+    headers
+        .get("grpc-encoding")
+        .is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity"))
 }
 
 /// Reads the one message of a unary call; nothing is allocated for what is merely announced. `hold` is told

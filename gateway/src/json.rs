@@ -191,6 +191,15 @@ pub(crate) mod tests {
         let error = m.args_from_json(r#"{"scor": 3}"#).expect_err("a typing error").to_string();
         assert!(error.contains("unknown field \"scor\"; known: who, score, note"), "{error}");
         assert!(m.args_from_json("[7]").expect_err("no object").to_string().contains("one JSON object"));
+        let error = m.args_from_json("// note\n{}").expect_err("a comment").to_string();
+        assert!(error.contains("found \"// note"), "{error}");
+    }
+
+    #[test]
+    fn the_refusal_of_deep_json_is_short_and_names_its_cause() {
+        let deep = format!("{{\"who\":{}{}}}", "[".repeat(1001), "]".repeat(1001));
+        let error = method(Types::Named(&["who"])).args_from_json(&deep).expect_err("too deep").to_string();
+        assert!(error.len() < 300 && error.contains("more than 1000 deep"), "{error}");
     }
 
     /// MessagePack says more than JSON: integer map keys, bytes, numbers that are none.

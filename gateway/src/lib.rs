@@ -34,7 +34,7 @@ mod validate;
 
 pub use api::{API_CALLS, Api};
 pub use calm::{CONTROL_FRAMES, CONTROL_FRAMES_PER_SECOND, Calm};
-pub use frame::discard;
+pub use frame::{discard, discard_request};
 pub use health::{Health, health_service};
 pub use interfaces::{Interface, InterfaceError, Interfaces, KeyOf};
 pub use json_caller::{JsonCall, JsonCaller};

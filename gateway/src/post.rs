@@ -22,7 +22,10 @@ use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use tonic::{Code, body::Body};
 use tower::{Layer, Service};
 
-use crate::{frame::discard, headers::HOW};
+use crate::{
+    frame::{awaits_continue, discard},
+    headers::HOW,
+};
 use answer::Failure;
 
 /// Marks a request whose body is the message itself. Its answer is too, or has a status in its headers and may have the
@@ -32,7 +35,8 @@ pub(crate) struct Unframed;
 
 /// What a page may send.
 const ALLOWED_HEADERS: &str = "authorization, content-type, connect-protocol-version, connect-timeout-ms, millet-key, \
-                               millet-key-bin, millet-request-id, traceparent, tracestate, x-user-agent";
+                               millet-key-bin, millet-request-id, traceparent, tracestate, x-user-agent, \
+                               baggage, sentry-trace";
 /// What it may read.
 const EXPOSED_HEADERS: &str = "millet-error-kind, millet-error-grain, retry-after";
 /// Seconds for which a browser may remember that; Chromium keeps it no longer.
@@ -106,6 +110,7 @@ where
                 let answered = self.inner.call(Request::from_parts(head, body));
                 async move { Ok(answer::rewrite(answered.await?, form).await) }.boxed()
             }
+            Err(response) if awaits_continue(&head.headers) => std::future::ready(Ok(response)).boxed(),
             Err(response) => discard(body).map(|()| Ok(response)).boxed(),
         };
         Either::Right(answer.map(|answer| answer.map(|response| for_page(response, page))).boxed())

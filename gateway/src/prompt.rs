@@ -34,8 +34,9 @@ pub const HTTP1_ANSWER: Duration = Duration::from_secs(10);
 pub const HTTP1_HEAD: usize = 8 * 1024;
 /// How a request of HTTP/1.1 begins where one is let through.
 const GETS: [&[u8]; 2] = [b"GET ", b"HEAD "];
-/// The same where calls are posted. A browser asks with OPTIONS first; GET and HEAD are told how to call.
-const POSTS: [&[u8]; 4] = [b"POST ", b"OPTIONS ", b"GET ", b"HEAD "];
+/// The same where calls are posted. A browser asks with OPTIONS first; the other methods are told how to call. An empty
+/// line may stand before a request (RFC 9112, section 2.2).
+const POSTS: [&[u8]; 8] = [b"POST ", b"OPTIONS ", b"GET ", b"HEAD ", b"PUT ", b"PATCH ", b"DELETE ", b"\r\n"];
 
 /// What a connection says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,8 +86,8 @@ impl<IO> Prompt<IO> {
         Self { verbs: &GETS, ..self }
     }
 
-    /// Lets a connection through that begins with POST, OPTIONS, GET or HEAD over HTTP/1.1, if that head comes in the same
-    /// time. It may carry more requests, and ends when its client has taken nothing of an answer for [`HTTP1_ANSWER`].
+    /// Lets a connection through that begins with a request of HTTP/1.1, if its head, or [`HTTP1_HEAD`] of it, comes in the
+    /// same time. It may carry more requests, and ends when its client has taken nothing of an answer for [`HTTP1_ANSWER`].
     #[must_use]
     pub fn or_post(self, opened: impl FnOnce(Opening) + Send + 'static) -> Self {
         Self { verbs: &POSTS, opened: Some(Box::new(opened)), ..self }
@@ -127,11 +128,13 @@ impl<IO> Prompt<IO> {
         let mut head = before;
         for byte in bytes {
             head += 1;
-            if head > HTTP1_HEAD {
+            let is_long = head > HTTP1_HEAD;
+            if is_long && self.verbs == GETS {
                 return Err(Reject::Garbage);
             }
-            // An empty line ends it. hyper takes a line end without its carriage return too.
-            let is_end = *byte == b'\n' && self.seen > 0;
+            // An empty line ends it. hyper takes a line end without its carriage return too. It also reads the rest of a
+            // long head, as it does for later requests, and answers 431 at its own limit.
+            let is_end = is_long || *byte == b'\n' && self.seen > 0;
             self.seen = match (byte, self.seen) {
                 (b'\n', _) => 1,
                 (b'\r', 1) => 2,
@@ -360,6 +363,19 @@ mod tests {
             (late.expect_err("not taken").kind(), rejects.count(Reject::Silent)),
             (io::ErrorKind::TimedOut, 1)
         );
+    }
+
+    #[tokio::test]
+    async fn a_first_request_gets_as_far_as_a_later_one() {
+        let long = format!("POST / HTTP/1.1\r\ncookie: {}\r\n\r\n", "x".repeat(HTTP1_HEAD));
+        for head in
+            ["PUT / HTTP/1.1\r\n\r\n", "DELETE / HTTP/1.1\r\n\r\n", "\r\nPOST / HTTP/1.1\r\n\r\n", &long]
+        {
+            let (_client, server, _) = pair();
+            let mut server = server.or_post(drop);
+            assert_eq!(server.check(head.as_bytes()), Ok(()), "{head:.20}");
+            assert!(server.waiting.is_none(), "{head:.20}");
+        }
     }
 
     #[tokio::test]

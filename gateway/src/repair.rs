@@ -19,7 +19,7 @@ use millet_core::{CallError, ErrorKind, limits};
 use millet_proto::status::{fit, to_status};
 use tonic::{Code, Status};
 
-use crate::{frame::discard, questions::replace, timeout};
+use crate::{frame::discard_request, questions::replace, timeout};
 
 /// The layer. One per listener: it numbers the panics it has seen.
 #[derive(Clone, Debug)]
@@ -80,7 +80,7 @@ where
     fn call(&mut self, request: Request<A>) -> Self::Future {
         let refuse = |request: Request<A>, response| {
             let answer = async move {
-                discard(request.into_body()).await;
+                discard_request(request).await;
                 Ok(response)
             };
             answer.boxed()

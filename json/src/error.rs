@@ -13,6 +13,8 @@ use serde::{
 const SHOWN: usize = 40;
 /// Characters of a member's name that a path has.
 const NAMED: usize = 80;
+/// Steps that a message shows of each end of a long path. Texts of errors are cut, and the cause comes last.
+const ENDS: usize = 4;
 
 /// What went wrong, and where.
 pub struct Error(Box<Inner>);
@@ -90,23 +92,40 @@ impl Error {
 
     /// Where it is, as in `hero.bag[3].count`; empty: in the value itself.
     pub fn path(&self) -> String {
-        let mut path = String::new();
-        for step in self.0.path.iter().rev() {
-            match step {
-                Step::Member(name) if path.is_empty() => path.push_str(name),
-                Step::Member(name) => path.extend([".", name]),
-                Step::Item(at) => drop(write!(path, "[{at}]")),
-            }
-        }
-        path
+        written(&self.0.path)
     }
+
+    fn short_path(&self) -> String {
+        let steps = &self.0.path;
+        match steps.len() > 3 * ENDS {
+            true => format!("{}…{}", written(&steps[steps.len() - ENDS..]), written(&steps[..ENDS])),
+            false => written(steps),
+        }
+    }
+}
+
+fn written(steps: &[Step]) -> String {
+    let mut path = String::new();
+    for step in steps.iter().rev() {
+        match step {
+            Step::Member(name) if path.is_empty() => path.push_str(name),
+            Step::Member(name) => path.extend([".", name]),
+            Step::Item(at) => drop(write!(path, "[{at}]")),
+        }
+    }
+    path
 }
 
 impl Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let path = self.path();
+        let path = self.short_path();
         match &self.0.what {
             What::Said(what) if path.is_empty() => f.write_str(what),
+            // A value that is copied without a type reports the error again at each level.
+            What::Said(what) if what.starts_with('…') => f.write_str(what),
+            What::Said(what) if what.starts_with("field ") && what.matches(": field ").count() >= ENDS => {
+                write!(f, "… {what}")
+            }
             What::Said(what) => write!(f, "field {path}: {what}"),
             What::Missing { field, .. } if path.is_empty() => write!(f, "field {field} is missing"),
             What::Missing { field, .. } => write!(f, "field {path}.{field} is missing"),

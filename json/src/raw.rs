@@ -110,7 +110,8 @@ fn many<'a, T>(
 pub(crate) fn members(text: &str) -> Result<Vec<(String, &str)>, Error> {
     let mut cursor = Cursor::new(text);
     if cursor.peek()? != b'{' {
-        return Err(Error::new("expected an object"));
+        let found = crate::error::text(&text[cursor.at..]);
+        return Err(Error::new(format!("expected an object, found {found}")));
     }
     let members = many(&mut cursor, b'}', |cursor| {
         let name = cursor.key()?.into_owned();

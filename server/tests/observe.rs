@@ -209,7 +209,7 @@ async fn connections_are_counted_by_port_and_refusals_by_reason() {
     until_async("it has gone", async || open("api").await == 0.0, LIMIT).await;
     assert!(open("admin").await >= 1.0, "whoever asks");
 
-    say(api, "PUT / HTTP/1.1\r\n\r\n").await;
+    say(api, "CONNECT / HTTP/1.1\r\n\r\n").await;
     say(addr(&node), "HELO there\r\n\r\n").await;
     until_async("it spoke HTTP/1", async || refused("api", "spoke_http1").await == 1.0, LIMIT).await;
     until_async("it spoke nothing", async || refused("admin", "garbage").await == 1.0, LIMIT).await;

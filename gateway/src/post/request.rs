@@ -19,8 +19,10 @@ pub(super) fn rewrite(head: &mut Parts) -> Result<Form, Failure> {
             Failure::early(Code::Unimplemented, message).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE)
         );
     };
-    if head.headers.get(header::CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
-        let message = "the body is compressed; send it with content-encoding identity";
+    let encoding = head.headers.get(header::CONTENT_ENCODING);
+    if encoding.is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
+        let message =
+            "the body is compressed; turn the client's compression off, or send content-encoding identity";
         return Err(Failure::early(Code::Unimplemented, message.into()));
     }
     if head.uri.query().is_some() {

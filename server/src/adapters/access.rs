@@ -78,7 +78,7 @@ fn said(kind: ErrorKind, text: &str) -> Status {
 
 /// Answers a request that is not let in.
 pub(super) async fn turned_away<E>(request: Request<Body>, status: Status) -> Result<Response<Body>, E> {
-    millet_gateway::discard(request.into_body()).await;
+    millet_gateway::discard_request(request).await;
     Ok(status.into_http())
 }
 

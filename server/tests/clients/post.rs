@@ -5,6 +5,10 @@ use std::path::Path;
 use millet::{Node, core::Service as _};
 use millet_testkit::skip;
 use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 
 use super::{Duel, TOKEN, api, node, run, says, secured};
 
@@ -96,6 +100,38 @@ async fn a_wrong_post_is_told_what_to_do_and_runs_nothing() {
         assert!(got == status && is_told && error["ran"] == "no", "{more:?} {path}: {got} {error}");
     }
     assert_eq!(node.stats().now().turns, 0);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_request_is_answered_whatever_is_odd_about_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let node = node(dir.path(), |_| {}).await;
+    let request = |verb: &str, more: &str, body: &[u8]| {
+        let head = format!("host: node\r\nconnection: close\r\n{more}content-length: {}", body.len());
+        [format!("{verb} /clients.Shop/a/greet HTTP/1.1\r\n{head}\r\n\r\n").as_bytes(), body].concat()
+    };
+    let (good, cookie) = (br#"{"name": "Ada"}"#, |bytes| format!("cookie: {}\r\n", "x".repeat(bytes)));
+    let announced = "POST /clients.Shop/a/greet HTTP/1.1\r\nhost: node\r\nconnection: close\r\nexpect: 100-continue\r\n\
+                     content-length: 5000000\r\n\r\n";
+    for (request, status, words) in [
+        (request("POST", &cookie(8_300), good), 200, "hello"),
+        (request("POST", &cookie(40_000), good), 431, ""),
+        (request("PUT", "", good), 405, "only POST"),
+        (request("\r\nPOST", "", good), 200, "hello"),
+        (request("POST", "content-encoding: Identity\r\n", good), 200, "hello"),
+        (request("POST", "", b"\xff\xfe{\0}\0"), 400, "UTF-16"),
+        (announced.into(), 429, "1048576"),
+    ] {
+        let (mut socket, mut answer) =
+            (TcpStream::connect(api(&node)).await.expect("it listens"), String::new());
+        socket.write_all(&request).await.expect("sent");
+        let _reset = socket.read_to_string(&mut answer).await;
+        assert!(
+            answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(words),
+            "{status}: {answer}"
+        );
+    }
     node.shutdown().await;
 }
 
