@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::{
     exit::{Exit, Trouble, one_line},
     json,
-    text::clean,
+    text::{self, clean, columns},
 };
 
 /// What standard output looks like.
@@ -136,7 +136,7 @@ impl Grid {
     pub fn lines(&self, picked: &[usize], headers: bool) -> String {
         let head: Vec<String> = self.columns.iter().map(|(name, _)| (*name).to_owned()).collect();
         let rows = headers.then_some(&head).into_iter().chain(&self.rows);
-        let length = |row: &Vec<String>, i: usize| row[i].chars().count();
+        let length = |row: &Vec<String>, i: usize| columns(&row[i]);
         let width = |i: usize| rows.clone().map(|row| length(row, i)).max().unwrap_or(0);
         let widths: Vec<usize> = picked.iter().map(|i| width(*i)).collect();
         rows.clone()
@@ -152,14 +152,14 @@ impl Grid {
 }
 
 fn cell(text: &str) -> String {
-    if text.is_empty() { "-".into() } else { clean(text) }
+    if text.is_empty() { "-".into() } else { text::name(text) }
 }
 
 /// One line of cells with their widths.
 pub fn line<'a>(cells: impl Iterator<Item = (&'a str, usize)>) -> String {
     let mut text = String::new();
     for (cell, width) in cells {
-        text.push_str(&format!("{cell:<width$}  "));
+        text.extend([cell, &" ".repeat(width.saturating_sub(columns(cell)) + 2)]);
     }
     text.truncate(text.trim_end().len());
     text.push('\n');

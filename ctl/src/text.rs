@@ -77,17 +77,39 @@ pub fn yes(is: bool) -> String {
     if is { "yes" } else { "no" }.into()
 }
 
-/// Without control characters: names and reasons come from elsewhere, and a terminal obeys some of them.
+/// With escapes for the characters that a terminal obeys or does not show: names and reasons come from elsewhere.
 pub fn clean(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        if c.is_control() {
+        if c.is_control() || is_unseen(c) {
             out.extend(c.escape_default());
         } else {
             out.push(c);
         }
     }
     out
+}
+
+/// As [`clean`], for a name that stands alone. Blanks at its ends are shown too.
+pub fn name(text: &str) -> String {
+    let (rest, inner) = (text.trim_start_matches(' '), text.trim_matches(' '));
+    let blanks = |count| "\\u{20}".repeat(count);
+    [blanks(text.len() - rest.len()), clean(inner), blanks(rest.len() - inner.len())].concat()
+}
+
+/// Characters that change the direction of text, take no room, or pass for a blank. Most are in Unicode's
+/// `Default_Ignorable_Code_Point`. The selectors that choose an emoji's form stay.
+fn is_unseen(c: char) -> bool {
+    c.is_whitespace() && c != ' '
+        || matches!(c,
+            '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}'
+            | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{2800}' | '\u{3164}'
+            | '\u{fe00}'..='\u{fe0d}' | '\u{feff}' | '\u{ffa0}' | '\u{fff0}'..='\u{fffb}' | '\u{e0000}'..='\u{e0fff}')
+}
+
+/// The columns of a terminal that a text takes.
+pub fn columns(text: &str) -> usize {
+    unicode_width::UnicodeWidthStr::width(text)
 }
 
 /// What people write for a span: `5m`, `250ms`, `1.5h`, or seconds.
@@ -148,6 +170,21 @@ mod tests {
         for bad in ["", "0", "-1", "soon", "5 m", "1e9", "NaN", "m"] {
             assert!(parse_span(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn names_that_differ_look_different() {
+        for (id, shown) in [
+            ("bob ", r"bob\u{20}"),
+            (" b b", r"\u{20}b b"),
+            ("bob\u{200b}", r"bob\u{200b}"),
+            ("\u{202e}bob\u{2028}", r"\u{202e}bob\u{2028}"),
+            ("b\u{a0}b", r"b\u{a0}b"),
+            ("Zoë 中😀", "Zoë 中😀"),
+        ] {
+            assert_eq!(name(id), shown);
+        }
+        assert_eq!(crate::output::line([("中", 4), ("a", 1)].into_iter()), "中    a\n");
     }
 
     #[test]
