@@ -2,7 +2,10 @@
 //! `MILLET_LOG` in the syntax of `RUST_LOG`. And where spans of turns go, in builds with the feature `otlp`.
 //! Programs with a subscriber of their own do not need this.
 
-use std::io::IsTerminal as _;
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    io::IsTerminal as _,
+};
 
 use tracing_subscriber::{
     EnvFilter, Layer, Registry, fmt::MakeWriter, layer::SubscriberExt as _, util::SubscriberInitExt as _,
@@ -29,6 +32,8 @@ pub struct Logging {
 
 /// Starts to log as `node.log` says, on standard error, with colours where that is a terminal. Spans go to `node.otlp_endpoint`, if there is one,
 /// once [`Logging::serve`] runs. The first call in a process counts.
+///
+/// Panics become lines of this log. A program that wants a panic hook of its own sets it afterwards.
 pub fn start(config: &Config) -> Logging {
     let filter = EnvFilter::try_from_env("MILLET_LOG").unwrap_or_else(|_| DEFAULT.into());
     let is_colourful =
@@ -37,8 +42,25 @@ pub fn start(config: &Config) -> Logging {
     let (logging, spans) = spans(config);
     let layers: Vec<Boxed> = std::iter::once(lines).chain(spans).collect();
     // An error says that the program logs already.
-    let _ = tracing_subscriber::registry().with(layers).try_init();
+    if tracing_subscriber::registry().with(layers).try_init().is_ok() {
+        log_panics();
+    }
     logging
+}
+
+/// Rust's own hook prints the message as it is. It may hold a user's text, with line ends and terminal codes.
+fn log_panics() {
+    std::panic::set_hook(Box::new(|panic| {
+        let (text, at) =
+            (panic.payload_as_str().unwrap_or_default(), panic.location().map(ToString::to_string));
+        let (at, trace) = (at.unwrap_or_default(), Backtrace::capture());
+        let trace = (trace.status() == BacktraceStatus::Captured).then(|| trace.to_string());
+        if tracing::enabled!(tracing::Level::ERROR) {
+            tracing::error!(panic = text, backtrace = trace, "a thread panicked at {at}");
+        } else {
+            eprintln!("a thread panicked at {at}: {text:?}");
+        }
+    }));
 }
 
 fn lines<W>(format: &str, to: W, is_colourful: bool, filter: EnvFilter) -> Boxed
@@ -143,6 +165,27 @@ mod tests {
         assert_eq!(line["message"], "said \"so\"\n", "{json}");
         assert_eq!(line["span"]["grain"], "t.T/7", "{json}");
         assert_eq!(logged("json", "error"), "", "filtered");
+    }
+
+    #[test]
+    fn a_panic_with_a_users_text_is_one_line_of_the_log() {
+        if millet_testkit::ran_in_own_process() {
+            return;
+        }
+        let logged = ["text", "json"].map(|format| {
+            let page = Page::default();
+            let to = page.clone();
+            log_panics();
+            with(vec![lines(format, move || to.clone(), false, "info".into())], || {
+                let _panicked = std::panic::catch_unwind(|| panic!("no item {}", "x\nERROR forged\u{1b}[2J"));
+            });
+            drop(std::panic::take_hook());
+            String::from_utf8(page.0.lock().clone()).expect("text")
+        });
+        for text in logged {
+            assert!(text.contains("forged") && text.contains("logs.rs"), "{text}");
+            assert!(text.lines().count() == 1 && !text.contains('\u{1b}'), "{text}");
+        }
     }
 
     #[cfg(feature = "otlp")]
