@@ -57,7 +57,7 @@ pub fn decode_message<T: prost::Message + Default>(args: Bytes, place: &str) -> 
 pub fn encode_message_result<T: prost::Message>(result: Result<T, Refusal>, place: &str) -> Outcome {
     match result {
         Ok(v) if v.encoded_len() > limits::MESSAGE_BYTES => {
-            Err(unsent(too_large("result", v.encoded_len(), place)))
+            Err(unsent(too_large(LARGE_RESULT, v.encoded_len(), place)))
         }
         Ok(v) => Ok(v.encode_to_vec().into()),
         Err(refusal) => Err(CallError::App(AppError::Refusal(refusal))),
@@ -211,6 +211,14 @@ pub fn event_json<T: Serialize>(event: &T) -> Result<String, String> {
     millet_json::write(event, millet_json::Form::Sent).map_err(|e| e.to_string())
 }
 
+/// An event from that JSON.
+///
+/// # Errors
+/// Why the JSON does not fit the type.
+pub fn event_from_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
+    millet_json::parse(json).map_err(|e| e.to_string())
+}
+
 /// The error for a method id that an interface does not have.
 pub fn no_such_method(interface: &str, method: MethodId, known: &[MethodInfo]) -> ErrorKind {
     let known: Vec<&str> = known.iter().map(|m| m.name).collect();
@@ -224,10 +232,21 @@ fn too_large(what: &str, bytes: usize, place: &str) -> ErrorKind {
 }
 
 /// The turn ran, but its result cannot be sent: the caller must not take this for "did not run".
-fn unsent<E>(kind: ErrorKind) -> CallError<E> {
-    CallError::Platform(PlatformError::new(ErrorKind::Unknown {
-        why: format!("the turn ran, but its result cannot be sent: {kind}"),
-    }))
+fn unsent<E>(mut kind: ErrorKind) -> CallError<E> {
+    if let ErrorKind::TooLarge { what, .. } = &mut kind {
+        *what = what.replacen("arguments", LARGE_RESULT, 1);
+    }
+    CallError::Platform(PlatformError::new(ErrorKind::Unknown { why: format!("{UNSENT}{kind}") }))
+}
+
+/// How the error of a result that cannot be sent begins, and what it calls one that is too large.
+const UNSENT: &str = "the turn ran, but its result cannot be sent: ";
+const LARGE_RESULT: &str = "result";
+
+/// Whether the error says that a method has run, and that its result is too large for a message.
+pub fn is_result_too_large(kind: &ErrorKind) -> bool {
+    let ErrorKind::Unknown { why } = kind else { return false };
+    why.strip_prefix(UNSENT).is_some_and(|cause| cause.contains(&format!("{LARGE_RESULT} of ")))
 }
 
 fn unreadable<E>(place: &str, why: &dyn std::fmt::Display) -> CallError<E> {

@@ -30,11 +30,15 @@ impl Place {
     /// For a client that shows a position. It gets nothing from before the place that it was given (E27).
     #[must_use]
     pub fn resumed(self, shown: Position) -> Self {
-        let earliest = match self {
+        Self::At(shown.max(self.earliest()))
+    }
+
+    /// The member gets nothing up to this position.
+    pub(crate) fn earliest(self) -> Position {
+        match self {
             Self::At(since) | Self::Newest(since) => since,
             Self::Before(since, count) => back(since, count),
-        };
-        Self::At(shown.max(earliest))
+        }
     }
 
     /// Finds the place in the copy. The member gets the gap, if any, and then what follows the position. `None`: the

@@ -11,6 +11,7 @@
 //! - [`hub`]: a member's place in such a copy.
 //! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
 //! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call.
+//! - [`proxy`]: the address of a client behind a proxy.
 //!
 //! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
 
@@ -23,6 +24,7 @@ pub mod link;
 pub mod listen;
 pub mod login;
 pub mod protocol;
+pub mod proxy;
 mod reason;
 pub mod routes;
 pub mod stream;

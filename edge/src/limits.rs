@@ -12,8 +12,12 @@ pub const ANSWER_BYTES: usize = 1024 * 1024;
 pub const UPGRADE_BYTES: usize = 16 * 1024;
 /// A user's id: `bad_user`. OpenID Connect allows as much for `sub`.
 pub const USER_BYTES: usize = 255;
-/// A room's name: `BadKey`. The positions in all rooms of a session must fit into one packet.
-pub const ROOM_BYTES: usize = 64;
+/// A room's name: `BadKey`.
+pub const ROOM_BYTES: usize = 128;
+/// The names of one session's rooms together: its positions in all of them must fit into one packet.
+pub const ROOM_NAMES_BYTES: usize = 32 * 1024;
+/// Rooms that a session has left, and whose last messages a client that resumes still gets. Older ones are a gap.
+pub const DEPARTURES: usize = 16;
 /// Rooms of one session (E32).
 pub const ROOMS: usize = 512;
 /// The reason of a kick; it is stored.
@@ -25,6 +29,10 @@ pub const SECRETS: usize = 16;
 pub const CALL_DEADLINE: Duration = Duration::from_secs(5);
 /// After this time such a call cannot start any more: its deadline, and what the rates of two clocks may differ by (R9).
 pub const CALL_SETTLED: Duration = CALL_DEADLINE.saturating_add(Duration::from_millis(1250));
+/// A kicked client gets what was sent before the kick for this long. The rest is a gap.
+pub const LAST_MESSAGES: Duration = Duration::from_secs(4);
+/// The clocks of a token's issuer and of a node may differ by this much.
+pub(crate) const LEEWAY: Duration = Duration::from_secs(30);
 /// A JOINED or LEFT method that fails so often is given up, with an error in the log. That takes over half a minute.
 pub const HOOK_TRIES: u8 = 12;
 /// A call that has waited in its connection for longer is not made: `busy`.

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use crate::{
     Farewell, limits,
     login::{Login, Rooms},
-    stream::{Append, Appended},
+    stream::{Append, Appended, Position},
 };
 pub use crate::{
     connection_id::{ConnectionId, Stage},
@@ -143,6 +143,7 @@ requests! {
     Attach: "attach" -> ();
     // To gateways.
     ToConnection: "connection" -> Stage;
+    Ordered: "connection" -> Stage;
     ToStream: "append" -> Appended;
     Count: "count" -> u64;
     ListClients: "clients" -> Vec<ClientRow>;
@@ -172,6 +173,29 @@ pub struct ToConnection {
     pub number: u64,
     /// What the connection is told to do.
     pub order: Order,
+}
+
+/// A [`ToConnection`] with details. A gateway that does not know them passes over them.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Ordered {
+    /// The connection's number at its gateway.
+    pub number: u64,
+    /// What the connection is told to do.
+    pub order: Order,
+    /// For [`Order::End`]: the client gets its streams up to these positions before the farewell.
+    #[serde(default)]
+    pub last: Vec<(StreamName, Position)>,
+    /// For [`Order::Admit`]: how long the session outlives a connection.
+    #[serde(default)]
+    pub grace_ms: Option<u64>,
+}
+
+impl Ordered {
+    /// An order without details.
+    pub fn new(to: ConnectionId, order: Order) -> Self {
+        Self { number: to.number, order, last: Vec::new(), grace_ms: None }
+    }
 }
 
 /// What a connection can be told. Each may come late or twice.

@@ -47,12 +47,12 @@ reasons! {
     AnswerTooLarge = "answer_too_large", false, "the call ran, but its answer is over the limit of 1 MiB";
     TooManyCalls = "too_many_calls", true, "too many calls wait for their answers; reading has stopped until some have ended";
     Flood = "flood", true, "packets come faster than node.client_packets_per_second; reading slows down";
-    BadToken = "bad_token", false, "the token is not signed with the clients' key, has no exp, or is not valid yet";
+    BadToken = "bad_token", false, "the token is not valid; the gateway's log says why";
     TokenAudience = "token_audience", false, "the token is for another audience";
     TokenExpired = "token_expired", true, "the token has expired; get a new one";
-    TokenRevoked = "token_revoked", false, "the user was kicked; a token needs an iat after that";
-    BadUser = "bad_user", false, "a user's id has 1 to 255 bytes and must be a valid key of the user's grains";
-    OtherUser = "other_user", false, "this connection has a login already; connect again for another one";
+    TokenRevoked = "token_revoked", false, "the user was kicked; get a token whose iat is in a later second";
+    BadUser = "bad_user", false, "a user's id (sub) is text of 1 to 255 bytes and must be a valid key of the user's grains";
+    OtherUser = "other_user", false, "the token or the login is another user's; connect again for that user";
     OldSecret = "old_secret", false, "the secret is not that of the user's current connection";
     SessionEnded = "session_ended", true, "the session cannot be resumed; log in again";
     Replaced = "replaced", false, "the user has logged in elsewhere";
@@ -82,7 +82,7 @@ impl Reason {
 pub struct Farewell {
     /// Why it ends.
     pub reason: Reason,
-    /// The application's own words, for a kick.
+    /// The application's own words, for a kick. For another reason, what was refused.
     pub text: Option<String>,
 }
 
@@ -95,9 +95,15 @@ impl From<Reason> for Farewell {
 impl Farewell {
     pub(crate) fn json(&self) -> Value {
         let mut body = self.reason.json();
-        body["reason"] = self.text.as_deref().unwrap_or(self.reason.name()).into();
+        body["reason"] = self.reason.name().into();
+        match &self.text {
+            Some(text) if self.reason == Reason::Kicked => body["reason"] = text.as_str().into(),
+            Some(text) => body["message"] = format!("{}: {text}", self.reason.message()).into(),
+            None => {}
+        }
         body["reconnect"] = self.reason.invites_back().into();
-        if matches!(self.reason, Reason::AddressLimit | Reason::Full) {
+        // Issuers write whole seconds, so a token from the second of a kick counts as older.
+        if matches!(self.reason, Reason::AddressLimit | Reason::Full | Reason::TokenRevoked) {
             body["retry_after_ms"] = 1000.into();
         }
         body

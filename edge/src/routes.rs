@@ -24,6 +24,11 @@ pub trait Codec: Send + Sync {
 
     /// The method's own error as JSON.
     fn error(&self, error: &AppError) -> Value;
+
+    /// Whether the error says that the method has run, and that its result was too large to leave its node.
+    fn is_result_too_large(&self, _error: &ErrorKind) -> bool {
+        false
+    }
 }
 
 /// One method that clients may call.

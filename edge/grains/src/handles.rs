@@ -5,7 +5,8 @@
 
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
+use millet_client::codec::event_from_json;
 use millet_core::{
     BootTime, CallError, ErrorKind, Event, Method, PlatformError, envelope::no_context,
     limits::DEFAULT_DEADLINE,
@@ -14,14 +15,17 @@ use millet_edge::{
     limits,
     login::Membership,
     protocol::{Attach, ConnectionId, Count, EVERYBODY, Order, Stage, StreamName, ToConnection, context},
-    stream::Message,
+    stream::{Message, Position},
 };
 use millet_runtime::{Ctx, Detached, Grain};
+use serde::de::DeserializeOwned;
 
 use crate::{Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user};
 
 /// A join waits this long for the user's gateway, so that a count right after it is right. The join holds either way.
 const JOIN_WAIT: Duration = Duration::from_secs(1);
+/// A leave or a kick waits this long to learn how far a room is. Then it goes on, and the client hears a gap there.
+const HEAD_WAIT: Duration = Duration::from_secs(2);
 /// A message that its stream has no room for is offered again after this time.
 const OFFER_AGAIN: Duration = Duration::from_millis(5);
 /// The longest window of a room: messages must leave before its tail drops them.
@@ -35,8 +39,16 @@ pub trait ClientCtx {
     /// A user, for this turn.
     fn user(&self, id: impl Display) -> UserHandle;
 
-    /// A room, for this turn. Every session is in the room `everybody`.
+    /// A room, for this turn.
+    ///
+    /// The name `everybody` means [`ClientCtx::everybody`], unless a client may have chosen it: in a client's call to a
+    /// grain with that key, or from a user with that id, the handle refuses to publish and to configure.
     fn room(&self, name: impl Display) -> RoomHandle;
+
+    /// The room that every session is in, for this turn.
+    fn everybody(&self) -> RoomHandle {
+        RoomHandle { is_reserved: false, ..self.room(EVERYBODY) }
+    }
 }
 
 impl<G: Grain> ClientCtx for Ctx<G> {
@@ -49,7 +61,11 @@ impl<G: Grain> ClientCtx for Ctx<G> {
     }
 
     fn room(&self, name: impl Display) -> RoomHandle {
-        RoomHandle { calls: Calls::of(self), name: name.to_string().into() }
+        let (name, client) = (name.to_string(), self.client());
+        let is_reserved = name == EVERYBODY
+            && client.entry(context::CONNECTION).or(client.user()).is_some()
+            && (self.key().to_string() == name || client.user() == Some(EVERYBODY));
+        RoomHandle { calls: client.calls, name: name.into(), is_reserved }
     }
 }
 
@@ -128,8 +144,9 @@ impl UserHandle {
         self.send(Message::checked(event, json)?).await
     }
 
-    /// Ends the user's session, and returns when that is stored. The client is told the reason. Its secret, and tokens
-    /// issued until now, no longer count. False if there was no session.
+    /// Ends the user's session, and returns when that is stored. A connected client gets what was pushed to
+    /// it and published in its rooms before, and then the reason. Its secret, and tokens issued until now, no longer
+    /// count. False if there was no session.
     ///
     /// # Errors
     /// `TooLarge` for a reason over 1 KiB.
@@ -142,7 +159,8 @@ impl UserHandle {
             }
             .into());
         }
-        self.calls.call::<user::Kick>(&self.name, user::KickArgs { reason }).await
+        let rooms = self.heads().await;
+        self.calls.call::<user::Kick>(&self.name, user::KickArgs { reason, rooms }).await
     }
 
     /// How the user stands.
@@ -151,6 +169,19 @@ impl UserHandle {
     /// `BadKey` for an id that no user can have.
     pub async fn status(&self) -> Result<UserStatus, PlatformError> {
         self.calls.call::<user::Status>(&self.name, user::StatusArgs {}).await
+    }
+
+    /// How far the rooms of a connected user are. Those that do not answer in time are left out.
+    async fn heads(&self) -> Vec<(StreamName, Position)> {
+        let calls = self.calls.hurried();
+        let status = calls.call::<user::Status>(&self.name, user::StatusArgs {}).await;
+        let Some(UserStatus { rooms, .. }) = status.ok().filter(|status| status.gateway.is_some()) else {
+            return Vec::new();
+        };
+        let names: Vec<_> =
+            rooms.into_iter().chain([EVERYBODY.into()]).map(|room| StreamName::Room(room.into())).collect();
+        let heads = join_all(names.iter().map(|name| calls.head(name))).await;
+        names.into_iter().zip(heads).filter_map(|(name, head)| Some((name, head?))).collect()
     }
 
     async fn send(&self, message: Message) -> Result<bool, PlatformError> {
@@ -172,26 +203,36 @@ impl UserHandle {
 pub struct RoomHandle {
     calls: Calls,
     name: Arc<str>,
+    /// The name is `everybody`, and a client may have chosen it.
+    is_reserved: bool,
 }
 
 impl RoomHandle {
     /// A handle that belongs to no turn: for spawned work, with `ctx.detached()`.
     pub fn new(out: Detached, name: impl Display) -> Self {
-        Self { calls: Calls { out, deadline: BootTime::NEVER }, name: name.to_string().into() }
+        Self {
+            calls: Calls { out, deadline: BootTime::NEVER },
+            name: name.to_string().into(),
+            is_reserved: false,
+        }
     }
 
     /// Lets a user in until the session ends. The user hears everything that is published after this has returned.
     /// False if the user has no session. It is safe to repeat.
     ///
     /// # Errors
-    /// `BadArgument` for `everybody`, and for a session that has 512 rooms.
+    /// `BadArgument` for `everybody`, and for a session that has 512 rooms, or 32 KiB of their names.
     pub async fn join(&self, user: impl Display) -> Result<bool, PlatformError> {
         let user = self.member(user)?;
         let RoomStatus { head, options, gateways } = self.status().await?;
         let membership =
             Membership { room: self.name.clone(), since: head, history: options.history, joined: 0 };
         let full = || ErrorKind::BadArgument {
-            why: format!("a session has at most {} rooms; leave one", limits::ROOMS),
+            why: format!(
+                "a session has at most {} rooms, with {} bytes of names; leave one",
+                limits::ROOMS,
+                limits::ROOM_NAMES_BYTES
+            ),
         };
         let changed =
             self.calls.call::<user::Join>(&user, user::JoinArgs { membership }).await?.ok_or_else(full)?;
@@ -205,13 +246,15 @@ impl RoomHandle {
         Ok(changed.has_session)
     }
 
-    /// Lets a user out. The user hears nothing that is published after this has returned. It is safe to repeat.
+    /// Lets a user out. The user hears everything that was published before this call, or a gap, and nothing that is
+    /// published after it has returned. It is safe to repeat.
     ///
     /// # Errors
     /// `BadArgument` for `everybody`; `Unknown` if the user's gateway has not confirmed it in time.
     pub async fn leave(&self, user: impl Display) -> Result<(), PlatformError> {
         let (user, room) = (self.member(user)?, self.name.to_string());
-        let changed = self.calls.call::<user::Leave>(&user, user::LeaveArgs { room }).await?;
+        let until = self.calls.hurried().head(&StreamName::Room(self.name.clone())).await;
+        let changed = self.calls.call::<user::Leave>(&user, user::LeaveArgs { room, until }).await?;
         let Some(connection) = changed.connection else { return Ok(()) };
         let told = self.calls.order(connection, Order::Rooms(changed.rooms), DEFAULT_DEADLINE).await;
         told.map(drop).map_err(|e| {
@@ -222,7 +265,8 @@ impl RoomHandle {
     /// Sends all members an event, and returns when it has its place in the room's stream.
     ///
     /// # Errors
-    /// `TooLarge` for JSON over 63 KiB. `Overloaded` if gateways are behind until the turn's deadline.
+    /// `TooLarge` for JSON over 63 KiB. `Overloaded` if gateways are behind until the turn's deadline. `BadKey` for
+    /// an `everybody` that a client has chosen ([`ClientCtx::room`]).
     pub async fn publish<E: Event>(&self, event: &E) -> Result<(), PlatformError> {
         self.send(message(event)?).await
     }
@@ -233,6 +277,17 @@ impl RoomHandle {
     /// Also `BadArgument` for the name, or for text that is no JSON.
     pub async fn publish_json(&self, event: &str, json: &str) -> Result<(), PlatformError> {
         self.send(Message::checked(event, json)?).await
+    }
+
+    /// The events of type `E` among the messages that a new member would get ([`RoomOptions::history`]), oldest first.
+    ///
+    /// # Errors
+    /// `BadArgument` if one has the event's name and does not fit its type.
+    pub async fn history<E: Event + DeserializeOwned>(&self) -> Result<Vec<E>, PlatformError> {
+        let messages = self.call::<room::History>(room::HistoryArgs {}).await?;
+        let events = messages.iter().filter(|message| message.name() == E::NAME);
+        let unfit = |why| ErrorKind::BadArgument { why: format!("the event {}: {why}", E::NAME) }.into();
+        events.map(|message| event_from_json(message.json()).map_err(unfit)).collect()
     }
 
     /// How many members are connected. Each gateway that follows the room is asked.
@@ -252,6 +307,7 @@ impl RoomHandle {
     /// # Errors
     /// `BadArgument` for a window over a second.
     pub async fn configure(&self, options: RoomOptions) -> Result<(), PlatformError> {
+        self.may_change()?;
         if options.window_ms > WINDOW_MS {
             return Err(
                 ErrorKind::BadArgument { why: format!("a room's window is at most {WINDOW_MS} ms") }.into()
@@ -263,12 +319,19 @@ impl RoomHandle {
     /// How the room stands.
     ///
     /// # Errors
-    /// `BadKey` for a name that is empty or over 64 bytes.
+    /// `BadKey` for a name that is empty or over 128 bytes.
     pub async fn status(&self) -> Result<RoomStatus, PlatformError> {
         self.call::<room::Status>(room::StatusArgs {}).await
     }
 
+    fn may_change(&self) -> Result<(), ErrorKind> {
+        let why =
+            || format!("{EVERYBODY} is reserved; use another room, or ctx.everybody() to reach all sessions");
+        if self.is_reserved { Err(ErrorKind::BadKey { why: why() }) } else { Ok(()) }
+    }
+
     async fn send(&self, message: Message) -> Result<(), PlatformError> {
+        self.may_change()?;
         while self.call::<room::Publish>(room::PublishArgs { message: message.clone() }).await?
             == Published::Later
         {
@@ -322,6 +385,18 @@ impl Calls {
             .into(),
             _ => error,
         })
+    }
+
+    /// For calls that must leave time for the one behind them.
+    fn hurried(&self) -> Self {
+        Self {
+            out: self.out.clone(),
+            deadline: self.out.clock().boottime().after(HEAD_WAIT.min(self.left() / 2)),
+        }
+    }
+
+    async fn head(&self, room: &StreamName) -> Option<Position> {
+        self.call::<room::Status>(room, room::StatusArgs {}).await.ok().map(|status| status.head)
     }
 
     /// Before a message is offered again.

@@ -3,7 +3,7 @@
 //! - `user`: `millet.User`, the session and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
 //! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
-//! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`.
+//! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`, `ctx.everybody()`.
 //!
 //! The rules are in the pure parts of `millet-edge`.
 

@@ -36,7 +36,7 @@ impl RoomOptions {
     }
 
     /// Gives a new member so many of the newest messages, as far as they fit into 16 KiB. A crash of the room's node
-    /// loses them.
+    /// loses them. A page that was reloaded is no new member: give it [`RoomHandle::history`](crate::RoomHandle::history).
     #[must_use]
     pub fn history(self, messages: u32) -> Self {
         Self { history: messages, ..self }
@@ -115,6 +115,12 @@ impl Room {
             *self.options = options;
             self.apply_options();
         }
+    }
+
+    /// The messages that a new member would get.
+    async fn history(&self, _ctx: &Ctx<Self>) -> Vec<Message> {
+        let tail = &self.outlet.owner.tail;
+        tail.after(tail.head().offset.saturating_sub(self.options.history.into())).cloned().collect()
     }
 
     /// How it stands.

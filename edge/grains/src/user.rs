@@ -15,7 +15,7 @@ use millet_edge::{
     Farewell,
     login::{Done, Job, Login, Membership, Presence, Record, Rooms, Session},
     protocol::{self, ConnectionId, StreamName},
-    stream::{Image, Message},
+    stream::{Image, Message, Position},
 };
 use millet_reminders::{RemindCtx as _, Reminder};
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
@@ -61,6 +61,8 @@ pub struct User {
     running: Vec<(Job, AbortHandle)>,
     /// A JOINED or LEFT whose job has ended in silence.
     news: Option<Box<News>>,
+    /// How far the streams were at a kick, until its connection has ended.
+    last: Vec<(StreamName, Position)>,
     /// When the grace period ends, while its job runs.
     grace_until: BootTime,
     shared: Arc<Shared>,
@@ -84,6 +86,7 @@ impl Grain for User {
             outlet,
             running: Vec::new(),
             news: None,
+            last: Vec::new(),
             grace_until: BootTime(0),
             shared,
         }
@@ -150,8 +153,12 @@ impl User {
         self.session.record().current.is_some().then(|| self.outlet.publish(ctx, message))
     }
 
-    /// Ends the session. False if there was none.
-    async fn kick(&mut self, ctx: &Ctx<Self>, reason: String) -> bool {
+    /// Ends the session. False if there was none. The client still gets its own stream, and `rooms` up to these positions.
+    async fn kick(&mut self, ctx: &Ctx<Self>, reason: String, rooms: Vec<(StreamName, Position)>) -> bool {
+        if self.session.connection().is_some() {
+            self.last = rooms;
+            self.last.push((self.outlet.name.clone(), self.outlet.owner.tail.head()));
+        }
         let had_session = self.session.kick(reason, ctx.detached().clock().wall_ms());
         self.step(ctx).await;
         had_session
@@ -163,10 +170,10 @@ impl User {
         if self.session.join(membership) { Some(self.rooms_changed(ctx).await) } else { None }
     }
 
-    /// Takes a room from the session.
+    /// Takes a room from the session. The client still gets its messages up to `until`.
     #[idempotent]
-    async fn leave(&mut self, ctx: &Ctx<Self>, room: String) -> Changed {
-        self.session.leave(&room);
+    async fn leave(&mut self, ctx: &Ctx<Self>, room: String, until: Option<Position>) -> Changed {
+        self.session.leave_at(&room, until);
         self.rooms_changed(ctx).await
     }
 
@@ -223,6 +230,9 @@ impl User {
                     return;
                 }
             }
+            if self.session.record().unconfirmed.is_empty() {
+                self.last = Vec::new();
+            }
             let jobs = self.session.jobs();
             self.running
                 .extract_if(.., |(job, _)| !jobs.contains(job))
@@ -245,7 +255,7 @@ impl User {
         let repeated = self.news.take_if(|news| news.is_of(&job, &record.hooks)).map(|news| *news);
         let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
             Some(news) => news.tell(ctx.detached(), ctx.key().to_string()).boxed(),
-            None => jobs::work(ctx, &job, &self.session, grace).map(|done| (done, None)).boxed(),
+            None => jobs::work(ctx, &job, self, grace).map(|done| (done, None)).boxed(),
         });
         let started = (job.clone(), handle.clone());
         let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {

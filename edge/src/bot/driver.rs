@@ -59,6 +59,7 @@ pub(super) struct Driver {
     user: Option<Value>,
     secrets: Vec<Value>,
     positions: BTreeMap<String, (String, u64)>,
+    rooms_version: Value,
     /// The stream that pushes belong to.
     stream: String,
     is_online: bool,
@@ -84,6 +85,7 @@ impl Driver {
             user: None,
             secrets: Vec::new(),
             positions: BTreeMap::new(),
+            rooms_version: Value::Null,
             stream: String::new(),
             is_online: false,
             tries: 0,
@@ -192,10 +194,10 @@ impl Driver {
     }
 
     fn log_in(&mut self, line: &mut Line) {
-        let resume = self
-            .user
-            .as_ref()
-            .map(|user| json!({ "user": user, "secrets": self.secrets, "positions": self.positions }));
+        let resume = self.user.as_ref().map(|user| {
+            let (positions, version) = (&self.positions, &self.rooms_version);
+            json!({ "user": user, "secrets": self.secrets, "positions": positions, "rooms_version": version })
+        });
         let body = json!({ "token": self.options.token, "resume": resume }).to_string();
         self.login =
             (resume.is_some() || self.options.token.is_some()).then(|| line.request("millet.login", &body));
@@ -239,10 +241,12 @@ impl Driver {
         let resumed = self.user.replace(session["user"].clone()).is_some();
         (self.login, self.secrets, self.is_online, self.tries) = (None, vec![line.secret.clone()], true, 0);
         self.positions = serde_json::from_value(session["positions"].clone()).unwrap_or_default();
+        self.rooms_version = session["rooms_version"].clone();
         (self.heard)(Heard::Online { session: session["session"].as_u64().unwrap_or_default(), resumed });
     }
 
     fn keep_rooms(&mut self, told: &Value) {
+        self.rooms_version = told["rooms_version"].clone();
         let rooms = told["rooms"].as_array().map_or(&[][..], Vec::as_slice);
         self.positions.retain(|stream, _| stream.is_empty() || rooms.iter().any(|room| room == stream));
     }

@@ -136,7 +136,7 @@ impl Link {
             self.policy.chose_key(self.address, now.boot);
         }
         match outcome.map(|result| route.codec.result(&result)) {
-            Ok(Ok(json)) if json.len() > limits::ANSWER_BYTES => self.too_large(id),
+            Ok(Ok(json)) if self.readable(&json).len() > limits::ANSWER_BYTES => self.too_large(id),
             Ok(Ok(json)) => match named {
                 Some(user) => self.login_by_method(id, user.into(), json, now),
                 None => self.answer(id, &json),
@@ -144,16 +144,22 @@ impl Link {
             Ok(Err(kind)) => self.fail_with(id, &kind),
             Err(CallError::App(error)) => {
                 let details = route.codec.error(&error);
-                if details.to_string().len() > limits::ANSWER_BYTES {
+                let bytes = self.readable(&details.to_string()).len();
+                if bytes > limits::ANSWER_BYTES {
                     return self.too_large(id);
                 }
+                // The message repeats the details, if there is room for both.
+                let message = details.as_str().or(details["message"].as_str());
                 let message =
-                    details.as_str().or(details["message"].as_str()).unwrap_or("the grain has refused");
+                    message.filter(|_| 2 * bytes <= limits::ANSWER_BYTES).unwrap_or("the grain has refused");
                 self.fail(
                     id,
                     json!({ "code": 500, "error": "refused", "message": message, "details": details }),
                     "yes",
                 );
+            }
+            Err(CallError::Platform(error)) if route.codec.is_result_too_large(error.kind()) => {
+                self.too_large(id)
             }
             Err(CallError::Platform(error)) => {
                 if error.ran() == Ran::Unknown {

@@ -3,16 +3,17 @@
 //! - `admission`: its stage, which decides C1.
 //! - `session`: handshake, login, tokens, and the orders of the user's grain.
 //! - `calls`: the client's calls, in order for each grain.
-//! - `streams`: its places in the streams that it hears.
+//! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
 //! - `policy`: what all connections of a gateway share.
 
 mod admission;
 mod calls;
+mod places;
 mod policy;
 mod session;
 mod streams;
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{borrow::Cow, net::IpAddr, sync::Arc, time::Duration};
 
 use millet_core::BootTime;
 use serde_json::Value;
@@ -21,13 +22,18 @@ pub use self::{
     admission::Admission,
     policy::{Figures, Settings, Token, Tokens},
 };
-use self::{calls::Calls, policy::Rate, session::Pending, streams::Streams};
+use self::{
+    calls::Calls,
+    places::Streams,
+    policy::Rate,
+    session::{Pending, Renewal},
+};
 pub(crate) use self::{calls::Outgoing, policy::Policy};
 use crate::{
     Farewell, Reason,
     connection_id::{ConnectionId, Stage},
     limits,
-    wire::{self, Data, Id, Kind},
+    wire::{self, Data, Id, Kind, Upgrade},
 };
 
 /// Heartbeats are answered, and limits are named, at most this often.
@@ -59,13 +65,18 @@ struct Logout(Option<Id>);
 pub(crate) struct Link {
     policy: Arc<Policy>,
     pub(crate) id: ConnectionId,
-    address: IpAddr,
+    /// The client's address, as far as it is known.
+    pub(crate) address: IpAddr,
+    /// It comes from a trusted proxy, which has yet to name the client.
+    is_proxied: bool,
     /// It counts among its address's connections without a login.
     is_stranger: bool,
     secret: [u8; 16],
     handshake: Handshake,
     /// The client has offered our extension.
     pub(crate) is_ours: bool,
+    /// It also reads packets that are cut into several WebSocket messages.
+    pub(crate) takes_pieces: bool,
     admission: Admission,
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
@@ -73,6 +84,7 @@ pub(crate) struct Link {
     /// Tokens that were issued up to then renew nothing: the user was kicked (E30).
     revoked_ms: Option<u64>,
     pending: Option<Box<Pending>>,
+    renewal: Option<Box<Renewal>>,
     calls: Calls,
     streams: Streams,
     /// Then it ends, for this reason.
@@ -104,22 +116,26 @@ impl Link {
         unwelcome: Option<Reason>,
         now: BootTime,
     ) -> Self {
-        let is_stranger = policy.enter(address);
-        let unwelcome = unwelcome.or((!is_stranger).then_some(Reason::AddressLimit));
+        let is_proxied = policy.proxies.trusts(address);
+        let is_stranger = !is_proxied && policy.enter(address);
+        let unwelcome = unwelcome.or((!is_stranger && !is_proxied).then_some(Reason::AddressLimit));
         let wait = if unwelcome.is_some() { limits::BURST } else { limits::HANDSHAKE };
         Self {
             policy,
             id,
             address,
+            is_proxied,
             is_stranger,
             secret: secret.to_be_bytes(),
             handshake: Handshake::Expected,
             is_ours: false,
+            takes_pieces: false,
             admission: Admission::default(),
             user: None,
             session: None,
             revoked_ms: None,
             pending: None,
+            renewal: None,
             calls: Calls::default(),
             streams: Streams::default(),
             deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
@@ -141,7 +157,37 @@ impl Link {
     }
 
     pub(crate) fn stage(&self) -> Stage {
-        self.admission.stage(self.calls.may_start_turns())
+        self.admission.stage(self.calls.may_start_turns() || self.has_last_messages())
+    }
+
+    /// The transport is known. Plain TCP has no `upgrade`, and a WebSocket has it once.
+    pub(crate) fn opened(&mut self, upgrade: Option<Upgrade>, now: Now) {
+        let Upgrade { forwarded_for, foreign_origin } = upgrade.unwrap_or_default();
+        if std::mem::take(&mut self.is_proxied) {
+            self.address = self.policy.proxies.client(self.address, &forwarded_for);
+            self.is_stranger = self.policy.enter(self.address);
+            if !self.is_stranger && self.is_welcome() {
+                self.unwelcome = Some(Reason::AddressLimit);
+                self.deadline = (now.boot.after(limits::BURST), Reason::AddressLimit);
+            }
+        }
+        if foreign_origin.is_some() {
+            self.close(Farewell { reason: Reason::Origin, text: foreign_origin });
+        }
+    }
+
+    /// The client has taken bytes that had to wait for it. On a slow line, its heartbeats wait for ours behind them.
+    pub(crate) fn has_taken(&mut self, now: Now) {
+        self.heard = now.boot;
+    }
+
+    /// A part of a packet has come. The client's own ping may be behind the rest, so it gets a heartbeat unasked.
+    pub(crate) fn is_sending(&mut self, now: Now) {
+        self.heard = now.boot;
+        if self.is_ours && self.handshake == Handshake::Done && now.boot >= self.beat.1.after(REPEAT) {
+            wire::put_packet(&mut self.control, Kind::Heartbeat, &[]);
+            self.beat.1 = now.boot;
+        }
     }
 
     /// The user whom its login names, answered or not.
@@ -267,6 +313,9 @@ impl Link {
             self.close(reason.into());
         }
         let calls = self.calls.expire(now.boot);
+        if let Some(late) = self.await_last_messages(now) {
+            return calls.min(late);
+        }
         if self.admission.is_closing() {
             self.say_farewell();
             return calls;
@@ -357,8 +406,13 @@ impl Link {
 
     fn answer(&mut self, id: Option<Id>, json: &str) {
         if let Some(id) = id {
-            self.put(Data::Response(id), &wire::escape(json));
+            self.put(Data::Response(id), &self.readable(json));
         }
+    }
+
+    /// JSON as this client can read it.
+    fn readable<'a>(&self, json: &'a str) -> Cow<'a, str> {
+        if self.is_ours { json.into() } else { wire::escape(json) }
     }
 
     /// Adds a result or an event.
@@ -373,7 +427,9 @@ impl Link {
             Some(id) => Data::Response(id),
             None => Data::Push(b"millet.error"),
         };
-        data.put(&mut self.out, &wire::escape(&error.to_string()));
+        let error = error.to_string();
+        let error = self.readable(&error);
+        data.put(&mut self.out, &error);
     }
 
     /// Refuses one request; the connection goes on.

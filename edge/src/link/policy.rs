@@ -5,7 +5,7 @@ use std::{
     net::IpAddr,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -13,7 +13,7 @@ use std::{
 use millet_core::{BootTime, map::Seeded};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::{Reason, limits, routes::Routes};
+use crate::{Reason, limits, proxy::Proxies, routes::Routes};
 
 /// Addresses are hashed onto so many counters, so strangers cannot make the table grow.
 const ADDRESSES: usize = 4096;
@@ -124,6 +124,9 @@ struct Strangers {
 
 pub(crate) struct Policy {
     pub(crate) settings: Settings,
+    pub(super) proxies: Proxies,
+    /// The node is about to leave: load balancers are to send nobody here any more.
+    pub(crate) is_leaving: AtomicBool,
     pub(super) routes: Routes,
     tokens: Option<Arc<dyn Tokens>>,
     hasher: Seeded,
@@ -133,11 +136,18 @@ pub(crate) struct Policy {
 }
 
 impl Policy {
-    pub(crate) fn new(settings: Settings, routes: Routes, tokens: Option<Arc<dyn Tokens>>) -> Self {
+    pub(crate) fn new(
+        settings: Settings,
+        proxies: Proxies,
+        routes: Routes,
+        tokens: Option<Arc<dyn Tokens>>,
+    ) -> Self {
         let addresses = (0..ADDRESSES).map(|_| Mutex::default()).collect();
         let refusals = Reason::ALL.iter().map(|_| AtomicU64::new(0)).collect();
         Self {
             settings,
+            proxies,
+            is_leaving: AtomicBool::new(false),
             routes,
             tokens,
             hasher: Seeded::default(),

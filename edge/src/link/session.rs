@@ -10,19 +10,16 @@ use millet_core::BootTime;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Handshake, Link, Now, Token};
+use super::{Handshake, Link, Now, Token, places::Shown};
 use crate::{
     Farewell, Reason,
     connection_id::Stage,
     limits,
     login::{Login, SecretHash},
-    protocol::Order,
+    protocol::{Order, Ordered},
     stream::Position,
     wire::{self, Id, Kind},
 };
-
-/// The clocks of a token's issuer and of the gateway may differ by this much.
-const LEEWAY: Duration = Duration::from_secs(30);
 
 /// A login whose answer the client has not got.
 pub(super) struct Pending {
@@ -31,8 +28,17 @@ pub(super) struct Pending {
     is_resume: bool,
     asked: Asked,
     expires_ms: Option<u64>,
-    /// The positions that a resume shows.
-    shown: BTreeMap<String, Position>,
+    /// What a resume shows, until the streams have begun.
+    shown: Option<Shown>,
+    grace_ms: Option<u64>,
+}
+
+/// A renewal whose token was issued ahead of our clock. The user's grain must know that before a kick (E30).
+pub(super) struct Renewal {
+    /// Until the driver has taken it.
+    login: Option<Login>,
+    id: Option<Id>,
+    answer: String,
 }
 
 /// What the client waits for.
@@ -48,6 +54,8 @@ enum Asked {
 struct Credentials {
     token: Option<String>,
     resume: Option<Resume>,
+    /// The client goes on as this user only.
+    user: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -56,12 +64,25 @@ struct Resume {
     secrets: Vec<String>,
     #[serde(default)]
     positions: BTreeMap<String, (String, u64)>,
+    rooms_version: Option<u64>,
 }
 
 impl Link {
     /// The login that the driver is to bring to the user's grain, once.
     pub(crate) fn take_login(&mut self) -> Option<Login> {
         self.pending.as_mut()?.login.take()
+    }
+
+    /// The login that the driver is to repeat at the user's grain, once. Then it calls [`Link::renewed`].
+    pub(crate) fn take_renewal(&mut self) -> Option<Login> {
+        self.renewal.as_mut()?.login.take()
+    }
+
+    /// Answers the renewal.
+    pub(crate) fn renewed(&mut self) {
+        if let Some(renewal) = self.renewal.take().filter(|_| !self.admission.is_closing()) {
+            self.answer(renewal.id, &renewal.answer);
+        }
     }
 
     /// The user's grain has refused the login.
@@ -72,21 +93,22 @@ impl Link {
     }
 
     /// Carries out an order. The answer is [`Link::stage`].
-    pub(crate) fn order(&mut self, order: Order) {
+    pub(crate) fn order(&mut self, Ordered { order, last, grace_ms, .. }: Ordered, now: Now) {
         match order {
             Order::Ask => {}
             Order::Admit(admit) => match (self.admission.admit(), self.user.clone()) {
                 (true, Some(user)) => {
                     (self.session, self.revoked_ms) = (Some(admit.session), admit.revoked_ms);
                     self.policy.figures.sessions.fetch_add(1, Relaxed);
-                    let shown = self.pending.as_mut().map(|pending| std::mem::take(&mut pending.shown));
-                    self.streams.begin(user, admit, &shown.unwrap_or_default());
+                    self.pending.iter_mut().for_each(|pending| pending.grace_ms = grace_ms);
+                    let shown = self.pending.as_mut().and_then(|pending| pending.shown.take());
+                    self.streams.begin(user, admit, shown);
                 }
-                _ => self.order(Order::Rooms(admit.rooms)),
+                _ => self.order(Ordered::new(self.id, Order::Rooms(admit.rooms)), now),
             },
             Order::Rooms(rooms) if !self.admission.is_closing() => self.streams.change(rooms),
             Order::Rooms(_) => {}
-            Order::End(farewell) => self.close(farewell),
+            Order::End(farewell) => self.close_after(farewell, last, now),
             Order::Name { call, user } => self.calls.name(call, user),
         }
     }
@@ -101,7 +123,9 @@ impl Link {
         let user = json!({ "user": self.user, "session": self.session });
         let mut session = user.clone();
         session["expires_in_ms"] = self.expire_at(pending.expires_ms, now).into();
-        (session["rooms"], session["positions"]) = (self.streams.tell_rooms(), self.streams.positions());
+        let (rooms, version) = self.streams.tell_rooms();
+        (session["rooms"], session["positions"]) = (rooms, self.streams.positions());
+        (session["rooms_version"], session["grace_ms"]) = (version.into(), pending.grace_ms.into());
         match pending.asked {
             Asked::Handshake => self.answer_handshake(&user, now),
             Asked::Request(id) => self.answer(id, &session.to_string()),
@@ -123,9 +147,11 @@ impl Link {
         let hello: Value =
             text.and_then(|text| serde_json::from_str(&text).ok()).ok_or(Reason::BadHandshake)?;
         self.is_ours = hello["sys"]["millet"].is_object();
+        self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
         match hello["user"]["token"].as_str() {
             Some(token) => {
-                self.login(Asked::Handshake, Credentials { token: Some(token.into()), resume: None }, now)
+                let shown = Credentials { token: Some(token.into()), resume: None, user: None };
+                self.login(Asked::Handshake, shown, now)
             }
             None => {
                 self.deadline = (now.boot.after(limits::ANONYMOUS), Reason::Timeout);
@@ -163,13 +189,21 @@ impl Link {
         if self.session.is_none() || self.pending.is_some() {
             return self.refuse(id, Reason::NotLoggedIn);
         }
+        if self.renewal.is_some() {
+            return self.refuse(id, Reason::Busy);
+        }
         let shown = serde_json::from_str::<Credentials>(body).ok().and_then(|shown| shown.token);
         match self.policy.token(&shown.unwrap_or_default()) {
             Ok(token) if self.user.as_deref() != Some(&token.user) => self.refuse(id, Reason::OtherUser),
             Ok(token) if Some(token.issued_ms) <= self.revoked_ms => self.refuse(id, Reason::TokenRevoked),
             Ok(token) => {
                 let left = self.expire_at(Some(token.expires_ms), now);
-                self.answer(id, &json!({ "expires_in_ms": left }).to_string());
+                let answer = json!({ "expires_in_ms": left }).to_string();
+                if token.issued_ms <= now.wall_ms {
+                    return self.answer(id, &answer);
+                }
+                let login = Some(self.login_with(&[], Some(&token)));
+                self.renewal = Some(Box::new(Renewal { login, id, answer }));
             }
             Err(reason) => {
                 // Not counted against the address: others behind it could not log in.
@@ -203,21 +237,25 @@ impl Link {
     fn login(
         &mut self,
         asked: Asked,
-        Credentials { token, resume }: Credentials,
+        Credentials { token, resume, user: expected }: Credentials,
         now: Now,
     ) -> Result<(), Reason> {
         self.policy.may_try(self.address, now.boot)?;
         let token = token.map(|token| self.policy.token(&token)).transpose();
-        if token == Err(Reason::BadToken) {
+        // `Busy`: the token names a key that has yet to be fetched.
+        if matches!(token, Err(Reason::BadToken | Reason::Busy)) {
             self.policy.failed(self.address, now.boot);
         }
         let token = token?;
+        let expected = resume.as_ref().map(|resume| &resume.user).or(expected.as_ref());
         let user = match (&token, &resume) {
             // Without a secret, it would be a login without any proof.
             (_, Some(resume)) if !(1..=limits::SECRETS).contains(&resume.secrets.len()) => {
                 return Err(Reason::BadPacket);
             }
-            (Some(token), Some(resume)) if token.user != resume.user => return Err(Reason::SessionEnded),
+            (Some(token), _) if expected.is_some_and(|user| *user != token.user) => {
+                return Err(Reason::OtherUser);
+            }
             (Some(Token { user, .. }), _) | (None, Some(Resume { user, .. })) => user.as_str().into(),
             (None, None) => return Err(Reason::BadToken),
         };
@@ -235,33 +273,39 @@ impl Link {
         if !self.policy.routes.fits(&user) {
             return Err(Reason::BadUser);
         }
-        let (secrets, positions) =
-            resume.map(|resume| (resume.secrets, resume.positions)).unwrap_or_default();
+        let (secrets, positions, version) =
+            resume.map(|resume| (resume.secrets, resume.positions, resume.rooms_version)).unwrap_or_default();
         let parse = |(name, (stream, offset)): (String, (String, u64))| {
             Some((name, Position::parse(&stream, offset)?))
         };
         let shown = positions.into_iter().take(2 * limits::ROOMS).map(parse).collect::<Option<_>>();
-        let shown = shown.ok_or(Reason::BadPacket)?;
+        let shown = Shown { positions: shown.ok_or(Reason::BadPacket)?, version };
         if !self.admission.ask() {
             return Err(Reason::Closed);
         }
-        let login = Login {
-            connection: self.id,
-            secret: SecretHash::of(&self.secret()),
-            resumes: secrets.iter().map(|secret| SecretHash::of(secret)).collect(),
-            token_ms: token.as_ref().map(|token| token.issued_ms),
-            hooks: self.policy.routes.hooks.clone(),
-        };
+        let login = Some(self.login_with(&secrets, token.as_ref()));
         let (is_resume, expires_ms) = (!secrets.is_empty(), token.map(|token| token.expires_ms));
-        self.pending = Some(Box::new(Pending { login: Some(login), is_resume, asked, expires_ms, shown }));
+        let shown = is_resume.then_some(shown);
+        self.pending = Some(Box::new(Pending { login, is_resume, asked, expires_ms, shown, grace_ms: None }));
         (self.user, self.deadline) = (Some(user), (now.boot.after(limits::LOGIN), Reason::Busy));
         Ok(())
     }
 
+    fn login_with(&self, secrets: &[String], token: Option<&Token>) -> Login {
+        Login {
+            connection: self.id,
+            secret: SecretHash::of(&self.secret()),
+            resumes: secrets.iter().map(|secret| SecretHash::of(secret)).collect(),
+            token_ms: token.map(|token| token.issued_ms),
+            hooks: self.policy.routes.hooks.clone(),
+        }
+    }
+
     /// Lets the connection last as long as its token, and tells how many milliseconds that is.
     fn expire_at(&mut self, expires_ms: Option<u64>, now: Now) -> Option<u64> {
-        let left =
-            |at| (Duration::from_millis(at) + LEEWAY).saturating_sub(Duration::from_millis(now.wall_ms));
+        let left = |at| {
+            (Duration::from_millis(at) + limits::LEEWAY).saturating_sub(Duration::from_millis(now.wall_ms))
+        };
         self.deadline =
             (expires_ms.map_or(BootTime::NEVER, |at| now.boot.after(left(at))), Reason::TokenExpired);
         expires_ms.map(|at| at.saturating_sub(now.wall_ms))

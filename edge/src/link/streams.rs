@@ -1,132 +1,53 @@
-//! The streams that a connection hears, and what it is sent from their copies.
+//! What a connection is sent from the copies of its streams, and their last messages before a farewell.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::sync::atomic::Ordering::Relaxed;
 
+use millet_core::BootTime;
 use serde_json::{Value, json};
 
 use super::{Handshake, Link, Now};
 use crate::{
-    Reason,
+    Farewell, Reason,
     hub::{Gap, Place},
     limits,
-    login::{Admit, Membership, Rooms},
-    protocol::{EVERYBODY, StreamName},
+    protocol::StreamName,
     stream::{Position, Tail},
     wire::{self, Data, Kind},
 };
 
-/// The user's own stream and `everybody` stand before the rooms that were joined.
-const FIXED: usize = 2;
-
-struct Heard {
-    name: StreamName,
-    /// The version of the session's rooms that the join made.
-    joined: u64,
-    place: Place,
-    /// Messages up to this offset were there before the connection heard the stream.
-    missed: Option<u64>,
-}
-
-#[derive(Default)]
-pub(super) struct Streams {
-    list: Vec<Heard>,
-    /// The version of the rooms. They are listed here only while they have come before the login's answer.
-    rooms: Rooms,
-    /// The list has changed, and the driver or the client does not know it.
-    is_new_to_driver: bool,
-    is_new_to_client: bool,
-    /// The stream that the client takes the next push to belong to.
-    cursor: Option<usize>,
-}
-
-impl Streams {
-    pub(super) fn begin(&mut self, user: Arc<str>, admit: Admit, shown: &BTreeMap<String, Position>) {
-        let heard = |name, place| Heard { name, joined: 0, place, missed: None };
-        self.list = vec![
-            heard(StreamName::User(user), Place::At(admit.since)),
-            heard(StreamName::Room(EVERYBODY.into()), Place::Newest(Position::default())),
-        ];
-        let early = std::mem::take(&mut self.rooms);
-        self.follow(if early.version > admit.rooms.version { early } else { admit.rooms }, admit.inherited);
-        for heard in &mut self.list {
-            heard.place =
-                shown.get(heard.name.for_client()).map_or(heard.place, |at| heard.place.resumed(*at));
-        }
-    }
-
-    pub(super) fn change(&mut self, rooms: Rooms) {
-        match rooms.version > self.rooms.version {
-            true if self.list.is_empty() => self.rooms = rooms,
-            true => self.follow(rooms, 0),
-            false => {}
-        }
-    }
-
-    pub(super) fn clear(&mut self) {
-        *self = Self { is_new_to_driver: true, ..Self::default() };
-    }
-
-    /// Whether a resume could tell where each stream goes on.
-    pub(super) fn have_begun(&self) -> bool {
-        !self.list.iter().any(|heard| matches!(heard.place, Place::Newest(_)))
-    }
-
-    pub(super) fn tell_rooms(&mut self) -> Value {
-        self.is_new_to_client = false;
-        self.list.iter().skip(1).map(|heard| heard.name.for_client()).collect()
-    }
-
-    pub(super) fn positions(&self) -> Value {
-        let position = |heard: &Heard| match heard.place {
-            Place::At(at) => {
-                Some((heard.name.for_client().to_owned(), json!([at.stream.to_string(), at.offset])))
-            }
-            Place::Before(..) | Place::Newest(_) => None,
-        };
-        self.list.iter().filter_map(position).collect()
-    }
-
-    fn follow(&mut self, rooms: Rooms, inherited: u64) {
-        let mut before: BTreeMap<u64, Heard> =
-            self.list.drain(FIXED..).map(|heard| (heard.joined, heard)).collect();
-        self.list.reserve_exact(rooms.list.len());
-        for Membership { room, since, history, joined } in rooms.list {
-            let place =
-                if joined <= inherited { Place::Newest(since) } else { Place::Before(since, history) };
-            self.list.push(before.remove(&joined).unwrap_or(Heard {
-                name: StreamName::Room(room),
-                joined,
-                place,
-                missed: None,
-            }));
-        }
-        self.rooms.version = rooms.version;
-        (self.is_new_to_driver, self.is_new_to_client, self.cursor) = (true, true, None);
-    }
-}
-
 impl Link {
-    /// The streams, if they have changed. [`Link::pull`] numbers them in this order.
-    pub(crate) fn changed_streams(&mut self) -> Option<impl ExactSizeIterator<Item = &StreamName>> {
-        std::mem::take(&mut self.streams.is_new_to_driver)
-            .then(|| self.streams.list.iter().map(|heard| &heard.name))
+    /// The streams, if they have changed, and whether the session is still a member of each. [`Link::pull`] numbers them
+    /// in this order.
+    pub(crate) fn changed_streams(&mut self) -> Option<impl ExactSizeIterator<Item = (&StreamName, bool)>> {
+        if self.has_finished_rooms() {
+            self.streams.retire();
+        }
+        std::mem::take(&mut self.streams.is_new_to_driver).then(|| self.streams.names())
+    }
+
+    /// Whether [`Link::changed_streams`] will drop a room that was left.
+    pub(crate) fn has_finished_rooms(&self) -> bool {
+        !self.admission.is_closing() && self.streams.finished().is_some()
     }
 
     /// Tells our own clients of their rooms, if those have changed.
     pub(crate) fn tell_rooms(&mut self, now: Now) {
-        if self.streams.is_new_to_client && self.is_ours && self.hears(now) {
-            let rooms = self.streams.tell_rooms();
-            self.push("millet.rooms", &json!({ "rooms": rooms }));
+        if (self.streams.is_new_to_client || !self.streams.lost.is_empty()) && self.hears(now) {
+            // The rooms follow, so that the client forgets the positions of these gaps.
+            self.tell_lost();
+            let (rooms, version) = self.streams.tell_rooms();
+            if self.is_ours {
+                self.push("millet.rooms", &json!({ "rooms": rooms, "rooms_version": version }));
+            }
         }
     }
 
-    /// Adds to the next write what follows the connection's place in a stream. True if that was all of the copy.
+    /// Adds to the next write what follows the connection's place in a stream. True if the copy has no more for it.
     pub(crate) fn pull(&mut self, index: usize, copy: &Tail, now: Now) -> bool {
         let hears = self.hears(now);
-        let Some(heard) = self.streams.list.get_mut(index) else { return true };
+        let Some(heard) = self.streams.list.get_mut(index).filter(|heard| !heard.is_over()) else {
+            return true;
+        };
         if !hears {
             if let Place::Newest(_) = heard.place {
                 // It has no gap to tell.
@@ -134,22 +55,24 @@ impl Link {
             }
             return false;
         }
+        // A client that shows a position in a room gets its last messages, also if it was away at the leave.
+        let has_no_position = matches!(heard.place, Place::Before(..));
         let Some((at, gap)) = heard.place.seek(copy) else { return true };
-        let (head, is_first) = (copy.head().offset, heard.missed.is_none());
-        heard.missed = if gap.is_some() && !is_first { Some(0) } else { heard.missed.or(Some(head)) };
+        let (head, is_first) = (copy.head(), heard.missed.is_none());
+        heard.missed = if gap.is_some() && !is_first { Some(0) } else { heard.missed.or(Some(head.offset)) };
         let missed = heard.missed.unwrap_or_default();
-        if gap.is_some() {
-            self.policy.figures.gaps.fetch_add(1, Relaxed);
-            self.tell_position(index, at, true);
+        let last = heard.until().map_or(head, |until| until.min(head)).max(at).offset;
+        if gap.is_some() || has_no_position {
+            self.tell_position(index, at, gap.is_some());
         }
         if gap == Some(Gap::FellBehind) && !self.is_ours {
             self.close(Reason::TooSlow.into());
             return true;
         }
         let mut count = 0;
-        for message in copy.after(at.offset) {
+        for (offset, message) in (at.offset..last).zip(copy.after(at.offset)) {
             // A resume draws no more than the client's rate allows (E32).
-            let is_missed = at.offset + count < missed;
+            let is_missed = offset < missed;
             if self.out.len() >= limits::WRITE_BYTES || is_missed && self.rate.free_at() > now.boot {
                 break;
             }
@@ -164,20 +87,69 @@ impl Link {
         }
         self.streams.list[index].place.advance(count);
         self.policy.figures.messages.fetch_add(count, Relaxed);
-        at.offset + count == head
+        at.offset + count == last
+    }
+
+    /// As [`Link::close`], but the farewell follows the streams' messages up to `last`, or a gap (C2).
+    pub(super) fn close_after(&mut self, farewell: Farewell, last: Vec<(StreamName, Position)>, now: Now) {
+        let is_open = self.session.is_some() && self.pending.is_none() && !self.admission.is_closing();
+        if !is_open || last.is_empty() {
+            return self.close(farewell);
+        }
+        let mut streams = std::mem::take(&mut self.streams);
+        streams.end_at(last);
+        self.deadline = (now.boot.after(limits::LAST_MESSAGES), farewell.reason);
+        self.close(farewell);
+        self.streams = streams;
+    }
+
+    /// Whether it has ended, and its last messages have yet to be taken.
+    pub(super) fn has_last_messages(&self) -> bool {
+        self.admission.is_closing() && !self.streams.list.is_empty()
+    }
+
+    /// Stops waiting for the last messages if they are taken or late. Else tells when they will be late.
+    pub(super) fn await_last_messages(&mut self, now: Now) -> Option<BootTime> {
+        if !self.has_last_messages() {
+            return None;
+        }
+        if !self.streams.are_over() && now.boot < self.deadline.0 {
+            return Some(self.deadline.0);
+        }
+        self.streams.give_up();
+        self.tell_lost();
+        self.streams.clear();
+        None
     }
 
     fn hears(&self, now: Now) -> bool {
         let is_ready = self.handshake == Handshake::Done && self.pending.is_none();
-        is_ready && self.admission.may_pass(now.is_valid) && self.out.len() < limits::WRITE_BYTES
+        let may_pass = self.admission.may_pass(now.is_valid) || self.has_last_messages() && now.is_valid;
+        is_ready && may_pass && self.out.len() < limits::WRITE_BYTES
+    }
+
+    fn tell_lost(&mut self) {
+        for (name, at) in std::mem::take(&mut self.streams.lost) {
+            // A stream that goes on keeps its position.
+            let heard = self.streams.list.iter().find(|heard| heard.name.for_client() == name);
+            self.put_position(&name, heard.map_or(at, |heard| heard.place.earliest()), true);
+            self.streams.cursor = None;
+        }
     }
 
     fn tell_position(&mut self, index: usize, at: Position, is_gap: bool) {
         self.streams.cursor = Some(index);
+        let name = self.streams.list[index].name.clone();
+        self.put_position(name.for_client(), at, is_gap);
+    }
+
+    fn put_position(&mut self, name: &str, at: Position, is_gap: bool) {
+        if is_gap {
+            self.policy.figures.gaps.fetch_add(1, Relaxed);
+        }
         if self.is_ours {
-            let name = Value::from(self.streams.list[index].name.for_client());
-            let position =
-                format!("[{name},\"{}\",{}{}]", at.stream, at.offset, if is_gap { ",\"gap\"" } else { "" });
+            let (name, gap) = (Value::from(name), if is_gap { ",\"gap\"" } else { "" });
+            let position = format!("[{name},\"{}\",{}{gap}]", at.stream, at.offset);
             wire::put_packet(&mut self.out, Kind::Position, &[position.as_bytes()]);
         }
     }

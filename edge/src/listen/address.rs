@@ -15,7 +15,7 @@ use super::{Gateway, hub::Hub, inbox::Input};
 use crate::{
     connection_id::Stage,
     protocol::{
-        ClientRow, Count, ListClients, ListRooms, Page, Request, StreamName, ToConnection, ToStream, encode,
+        ClientRow, Count, ListClients, ListRooms, Ordered, Page, Request, StreamName, ToStream, encode,
     },
 };
 
@@ -46,7 +46,7 @@ async fn answer(hub: &Hub, Envelope { method, args, deadline, .. }: &Envelope) -
     let now = hub.deps.clock.boottime();
     Ok(match *method {
         ToStream::METHOD => encode(&hub.feeds.append(ToStream::decode(args)?, now)),
-        ToConnection::METHOD => encode(&order(hub, ToConnection::decode(args)?, deadline.since(now)).await?),
+        Ordered::METHOD => encode(&order(hub, Ordered::decode(args)?, deadline.since(now)).await?),
         Count::METHOD => encode(&hub.feeds.members(&StreamName::Room(Count::decode(args)?.room))),
         ListClients::METHOD => encode(&clients(hub, &ListClients::decode(args)?.0, now)),
         ListRooms::METHOD => encode(&rooms(hub, &ListRooms::decode(args)?.0)),
@@ -54,14 +54,10 @@ async fn answer(hub: &Hub, Envelope { method, args, deadline, .. }: &Envelope) -
     })
 }
 
-async fn order(
-    hub: &Hub,
-    ToConnection { number, order }: ToConnection,
-    within: Duration,
-) -> Result<Stage, ErrorKind> {
-    let Some(inbox) = hub.inbox(number) else { return Ok(Stage::Ended) };
+async fn order(hub: &Hub, order: Ordered, within: Duration) -> Result<Stage, ErrorKind> {
+    let Some(inbox) = hub.inbox(order.number) else { return Ok(Stage::Ended) };
     let (reply, stage) = oneshot::channel();
-    inbox.tell(Input::Order(order, reply));
+    inbox.tell(Input::Order(Box::new(order), reply));
     tokio::time::timeout(within, stage).await.ok().and_then(Result::ok).ok_or_else(no_answer)
 }
 
@@ -72,7 +68,7 @@ fn clients(hub: &Hub, page: &Page, now: BootTime) -> Vec<ClientRow> {
     users.sort_unstable_by_key(|(user, _)| *user);
     let rows = users.into_iter().take(page.limit.into()).map(|(user, inbox)| ClientRow {
         user: user.clone(),
-        address: inbox.from.to_string(),
+        address: inbox.forwarded_for.get().map_or_else(|| inbox.from.to_string(), ToString::to_string),
         connected_ms: u64::try_from(now.since(inbox.since).as_millis()).unwrap_or(u64::MAX),
     });
     rows.collect()

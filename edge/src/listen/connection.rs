@@ -45,6 +45,7 @@ pub(super) struct Connection {
     port: Port,
     calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
     login: Option<BoxFuture<'static, Farewell>>,
+    renewal: Option<BoxFuture<'static, ()>>,
     report: Report,
     /// Those that wait for the connection's end.
     enders: Vec<oneshot::Sender<Stage>>,
@@ -85,6 +86,7 @@ impl Connection {
             port: Port::new(socket),
             calls: Vec::new(),
             login: None,
+            renewal: None,
             report: Report::Unneeded,
             enders: Vec::new(),
             subscriptions: Vec::new(),
@@ -108,11 +110,13 @@ impl Connection {
                 return Poll::Ready(());
             }
             let now = self.hub.now();
-            self.take_orders();
+            self.take_orders(now);
             let mut is_busy = self.port.read(cx, &mut self.link, &self.hub, now);
             is_busy |= self.make_calls(cx, now);
             self.log_in(cx);
+            self.renew(cx);
             self.pull(now);
+            is_busy |= self.link.has_finished_rooms();
             let due = self.link.tick(now);
             is_busy |= self.port.write(cx, &mut self.link, &self.hub, now);
             self.count_memory(now);
@@ -140,16 +144,16 @@ impl Connection {
         timer.poll(cx).is_pending()
     }
 
-    fn take_orders(&mut self) {
+    fn take_orders(&mut self, now: Now) {
         for input in self.inbox.take() {
             match input {
-                Input::Order(end @ Order::End(_), reply) => {
-                    self.link.order(end);
+                Input::Order(end, reply) if matches!(end.order, Order::End(_)) => {
+                    self.link.order(*end, now);
                     self.enders.retain(|ender| !ender.is_closed());
                     self.enders.push(reply);
                 }
                 Input::Order(order, reply) => {
-                    self.link.order(order);
+                    self.link.order(*order, now);
                     self.subscribe();
                     let _gave_up = reply.send(self.link.stage());
                 }
@@ -190,10 +194,23 @@ impl Connection {
                 }
             }
             (Some(_), Stage::Open, Some(user)) => {
+                if self.link.address != self.inbox.from.ip() {
+                    self.inbox.forwarded_for.get_or_init(|| self.link.address);
+                }
                 self.inbox.user.get_or_init(|| user.clone());
                 self.login = None;
             }
             (Some(_), ..) => self.login = None,
+        }
+    }
+
+    fn renew(&mut self, cx: &mut Context<'_>) {
+        if let (Some(login), Some(user)) = (self.link.take_renewal(), self.link.user()) {
+            self.renewal =
+                Some(Box::pin(self.hub.clone().renew(StreamName::User(user.clone()).grain(), login)));
+        }
+        if self.renewal.take_if(|renewal| renewal.poll_unpin(cx).is_ready()).is_some() {
+            self.link.renewed();
         }
     }
 
@@ -202,8 +219,11 @@ impl Connection {
         let Some(names) = self.link.changed_streams() else { return };
         let mut before: BTreeMap<_, _> = self.subscriptions.drain(..).map(Subscription::unread).collect();
         let subscribe = |name| Feeds::subscribe(&self.hub, name, number, &self.inbox);
-        self.subscriptions =
-            names.map(|name| before.remove(name).unwrap_or_else(|| subscribe(name))).collect();
+        self.subscriptions = names
+            .map(|(name, is_member)| {
+                before.remove(name).unwrap_or_else(|| subscribe(name)).counted(is_member)
+            })
+            .collect();
     }
 
     /// Takes messages only when the socket has taken the last ones: they wait in the copies (E16).

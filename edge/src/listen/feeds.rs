@@ -43,6 +43,8 @@ struct State {
     replica: Replica,
     share: Share,
     members: HashMap<u64, Arc<Inbox>>,
+    /// So many of them have left, and only take their last messages.
+    leaving: usize,
     /// When the last attach has ended, and whether it was answered; `None` while one is under way.
     attached: Option<(BootTime, bool)>,
 }
@@ -53,6 +55,7 @@ pub(super) struct Subscription {
     connection: u64,
     /// The version that the connection has read to the end.
     seen: u64,
+    is_member: bool,
 }
 
 impl Default for Feeds {
@@ -78,7 +81,7 @@ impl Feeds {
         if is_new {
             feed.clone().attach(hub);
         }
-        Subscription { feed, connection, seen: 0 }
+        Subscription { feed, connection, seen: 0, is_member: true }
     }
 
     pub(super) fn append(&self, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
@@ -95,7 +98,10 @@ impl Feeds {
 
     pub(super) fn members(&self, name: &StreamName) -> u64 {
         let feed = self.all.read().get(name).cloned();
-        feed.map_or(0, |feed| feed.state.lock().members.len() as u64)
+        feed.map_or(0, |feed| {
+            let state = feed.state.lock();
+            state.members.len().saturating_sub(state.leaving) as u64
+        })
     }
 
     pub(super) fn rooms(&self) -> Vec<Arc<str>> {
@@ -128,7 +134,13 @@ impl Feeds {
 impl Feed {
     fn new(name: StreamName, share: Share) -> Self {
         let grain = name.grain();
-        let state = State { replica: Replica::default(), share, members: HashMap::default(), attached: None };
+        let state = State {
+            replica: Replica::default(),
+            share,
+            members: HashMap::default(),
+            leaving: 0,
+            attached: None,
+        };
         let owner = (grain.ty.clone(), hash::grain_hash(&grain));
         Self { name, owner, version: AtomicU64::new(0), state: Mutex::new(state) }
     }
@@ -170,6 +182,15 @@ impl Subscription {
         (self.feed.name.clone(), self)
     }
 
+    /// Whether it counts among the stream's members.
+    pub(super) fn counted(mut self, is_member: bool) -> Self {
+        if std::mem::replace(&mut self.is_member, is_member) != is_member {
+            let leaving = &mut self.feed.state.lock().leaving;
+            *leaving = if is_member { *leaving - 1 } else { *leaving + 1 };
+        }
+        self
+    }
+
     /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now.
     pub(super) fn read(&mut self, pull: impl FnOnce(&Tail) -> bool) {
         let version = self.feed.version.load(Ordering::SeqCst);
@@ -181,6 +202,8 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.feed.state.lock().members.remove(&self.connection);
+        let mut state = self.feed.state.lock();
+        state.members.remove(&self.connection);
+        state.leaving -= usize::from(!self.is_member);
     }
 }

@@ -182,6 +182,13 @@ impl Hub {
         }
     }
 
+    /// Tells a user's grain of its connection's newer token.
+    pub(super) async fn renew(self: Arc<Self>, user: GrainId, login: Login) {
+        if let Err(error) = self.ask(user.clone(), &login).await {
+            tracing::warn!(%user, %error, "a token from the future was not reported, and may outlive a kick; check the issuer's clock");
+        }
+    }
+
     /// Tells a user's grain that its connection has ended. False if it has not answered.
     pub(super) async fn report(self: Arc<Self>, user: GrainId, closed: Closed) -> bool {
         for tries in 0..REPORTS {

@@ -1,7 +1,7 @@
 //! How other tasks reach a connection: they wake it, or leave it an order.
 
 use std::{
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -13,13 +13,13 @@ use millet_core::BootTime;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::{Reason, connection_id::Stage, protocol::Order};
+use crate::{Reason, connection_id::Stage, protocol::Ordered};
 
 /// Orders that wait for one connection, whose task never waits for anything else. Senders of more repeat them.
 const ORDERS: usize = 1024;
 
 pub(super) enum Input {
-    Order(Order, oneshot::Sender<Stage>),
+    Order(Box<Ordered>, oneshot::Sender<Stage>),
     Move { is_leaving: bool },
     Close(Reason),
 }
@@ -33,6 +33,8 @@ pub(super) struct Inbox {
     /// For operators: who is logged in, from where, since when.
     pub(super) user: OnceLock<Arc<str>>,
     pub(super) from: SocketAddr,
+    /// The client's own address, if `from` is a proxy that has named it.
+    pub(super) forwarded_for: OnceLock<IpAddr>,
     pub(super) since: BootTime,
 }
 
@@ -44,6 +46,7 @@ impl Inbox {
             is_shed: AtomicBool::new(false),
             user: OnceLock::new(),
             from,
+            forwarded_for: OnceLock::new(),
             since,
         }
     }

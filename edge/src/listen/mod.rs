@@ -36,6 +36,7 @@ use crate::{
     Reason, Socket,
     budget::Budget,
     link::{Link, Policy, Tokens},
+    proxy::Proxies,
     routes::Routes,
 };
 
@@ -79,10 +80,15 @@ pub struct Gateway {
 impl Gateway {
     /// A gateway without connections.
     pub fn new(deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
+        Self::behind(Proxies::default(), deps, settings, routes)
+    }
+
+    /// The same behind proxies, whose `X-Forwarded-For` names the client.
+    pub fn behind(proxies: Proxies, deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
         Arc::new(Self {
             seats: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
             unwelcome: Arc::new(Semaphore::new(UNWELCOME)),
-            policy: Arc::new(Policy::new(settings, routes, deps.tokens.clone())),
+            policy: Arc::new(Policy::new(settings, proxies, routes, deps.tokens.clone())),
             deps,
             hub: RwLock::default(),
             is_stopped: AtomicBool::new(false),
@@ -108,6 +114,11 @@ impl Gateway {
     /// `residents`, with calls to this gateway's address taken out.
     pub fn in_front_of(self: &Arc<Self>, residents: Arc<dyn Residents>) -> Arc<dyn Residents> {
         Arc::new(address::WithGateway { gateway: self.clone(), residents })
+    }
+
+    /// Fails load balancers' health checks from now on. Clients are still served.
+    pub fn fail_health_checks(&self) {
+        self.policy.is_leaving.store(true, Ordering::SeqCst);
     }
 
     /// Moves the clients to other gateways, and closes those that are left after three quarters of the time. The

@@ -3,6 +3,7 @@
 use std::{
     mem::MaybeUninit,
     pin::Pin,
+    sync::atomic::Ordering,
     task::{Context, Poll},
     time::Duration,
 };
@@ -86,13 +87,23 @@ impl Port {
                     let receive = |bytes: &[u8]| {
                         link.charge(bytes.len(), now);
                         self.framing.receive(bytes, &hub.policy.settings.origins);
+                        self.framing
+                            .answer_probe(|| now.is_valid && !hub.policy.is_leaving.load(Ordering::SeqCst));
+                        if self.framing.is_open() {
+                            link.opened(self.framing.take_upgrade(), now);
+                        }
                     };
                     has_read = read(socket, cx, receive).is_ready();
                     if !has_read {
                         break;
                     }
                 }
-                (Ok(None), _) => break,
+                (Ok(None), _) => {
+                    if has_read && self.framing.has_part() {
+                        link.is_sending(now);
+                    }
+                    break;
+                }
             }
         }
         has_read
@@ -103,8 +114,11 @@ impl Port {
         let Some(socket) = &mut self.socket else { return !link.output(now).0.is_empty() };
         if self.unsent.is_empty() && self.lingering.is_none() {
             let (packets, is_guarded) = link.output(now);
-            (self.unsent, self.sent, self.is_guarded) =
-                (self.framing.wrap(packets, link.is_ours), 0, is_guarded);
+            self.unsent = match link.takes_pieces {
+                true => self.framing.wrap_in_pieces(packets),
+                false => self.framing.wrap(packets, link.is_ours),
+            };
+            (self.sent, self.is_guarded) = (0, is_guarded);
             if link.has_said_all() {
                 self.framing.close(&mut self.unsent);
                 self.lingering = Some(LINGER.1);
@@ -123,6 +137,9 @@ impl Port {
             rest => Pin::new(&mut *socket).poll_write(cx, rest),
         };
         if let Poll::Ready(Ok(bytes @ 1..)) = written {
+            if self.deadline != BootTime::NEVER {
+                link.has_taken(now);
+            }
             (self.sent, self.deadline) = (self.sent + bytes, BootTime::NEVER);
         }
         let is_whole = self.sent == self.unsent.len();

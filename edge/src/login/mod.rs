@@ -14,7 +14,10 @@ use std::collections::VecDeque;
 
 use millet_core::control::{Rule, off};
 
-pub use self::record::{Admit, Current, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash};
+pub(crate) use self::record::Departure;
+pub use self::record::{
+    Admit, Current, Departures, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash,
+};
 use crate::{
     Farewell, Reason,
     connection_id::{ConnectionId, Stage},
@@ -99,6 +102,9 @@ impl Session {
     /// Goes on from what is stored.
     pub fn new(mut record: Record) -> Self {
         record.is_announced |= off(Rule::E21Again);
+        if record.rooms.left.session != record.session || record.presence == Presence::Out {
+            record.rooms.left = Departures::default();
+        }
         let mut session = Self {
             is_unsure: record.presence != Presence::Out,
             record,
@@ -140,9 +146,13 @@ impl Session {
         }
     }
 
-    /// Takes a login, or says why not. `head` is the position of the user's stream.
+    /// Takes a login, or says why not. `head` is the position of the user's stream. The current connection repeats its
+    /// login to report a newer token.
     pub fn login(&mut self, login: Login, head: Position) -> Option<Farewell> {
-        if self.current() == Some(login.connection) {
+        if let Some(current) = self.record.current.as_mut().filter(|it| it.connection == login.connection) {
+            if let Some(newer) = login.token_ms.filter(|issued| *issued > current.token_ms) {
+                (current.token_ms, self.is_unsaved) = (newer, true);
+            }
             return None;
         }
         let is_new = self.waiting.iter().all(|(other, _)| other.connection != login.connection);
@@ -163,12 +173,16 @@ impl Session {
         self.advance();
     }
 
-    /// Ends the session, and refuses tokens that were issued up to `now_ms`. False if there was no session.
+    /// Ends the session, and refuses tokens that were issued up to `now_ms` or that the session has shown. False if there
+    /// was no session.
     pub fn kick(&mut self, reason: String, now_ms: u64) -> bool {
         self.record.unconfirmed.extend(self.connection());
         let (current, before) = (self.record.current.take(), self.record.kick.take());
         let secret = current.map(|current| current.secret).or(before.as_ref().and_then(|kick| kick.secret));
-        let at_ms = before.map_or(now_ms, |kick| kick.at_ms.max(now_ms));
+        // Older gateways take any `iat`. One from a far future must not keep the user out until then.
+        let latest_ms = now_ms.saturating_add(limits::LEEWAY.as_secs() * 1000);
+        let shown_ms = current.map_or(0, |current| current.token_ms.min(latest_ms));
+        let at_ms = before.map_or(0, |kick| kick.at_ms).max(now_ms).max(shown_ms);
         self.record.kick = Some(Kick { reason, at_ms, session: self.record.session, secret });
         self.is_unsaved = true;
         self.advance();
@@ -180,13 +194,14 @@ impl Session {
         self.stage.take_if(|stage| *stage == Stage::Open);
     }
 
-    /// Adds a room to the session, if there is one. False if it has as many as it may.
+    /// Adds a room to the session, if there is one. False if it has as many as it may, or their names are too long together.
     pub fn join(&mut self, membership: Membership) -> bool {
         let rooms = &mut self.record.rooms;
         if self.record.current.is_none() || rooms.list.iter().any(|other| other.room == membership.room) {
             return true;
         }
-        if rooms.list.len() >= limits::ROOMS {
+        let names = rooms.list.iter().chain([&membership]).map(|other| other.room.len());
+        if rooms.list.len() >= limits::ROOMS || names.sum::<usize>() > limits::ROOM_NAMES_BYTES {
             return false;
         }
         rooms.version += 1;
@@ -195,14 +210,22 @@ impl Session {
         true
     }
 
-    /// Takes a room from the session.
+    /// Takes a room from the session. The client hears a gap there; see [`Session::leave_at`].
     pub fn leave(&mut self, room: &str) {
-        let rooms = &mut self.record.rooms;
-        if let Some(at) = rooms.list.iter().position(|membership| *membership.room == *room) {
-            rooms.list.remove(at);
-            rooms.version += 1;
-            self.is_unsaved = true;
+        self.leave_at(room, None);
+    }
+
+    /// Takes a room from the session. The client still gets its messages up to `until`.
+    pub fn leave_at(&mut self, room: &str, until: Option<Position>) {
+        let Rooms { version, list, left } = &mut self.record.rooms;
+        let Some(at) = list.iter().position(|membership| *membership.room == *room) else { return };
+        *version += 1;
+        left.session = self.record.session;
+        left.list.push(Departure { membership: list.remove(at), until, version: *version });
+        if left.list.len() > limits::DEPARTURES {
+            left.forgotten = left.list.remove(0).version;
         }
+        self.is_unsaved = true;
     }
 
     /// What [`Job::Admit`] brings to the gateway.
@@ -362,12 +385,15 @@ impl Session {
             (record.presence, record.session, record.is_announced) =
                 (Presence::Here, record.session + 1, false);
         }
+        let has_token = token_ms.is_some();
+        let token_ms = token_ms.max(record.current.map(|old| old.token_ms)).unwrap_or_default();
         record.current = Some(match record.current {
-            Some(old) if !resumes.is_empty() => Current { connection, secret, ..old },
+            Some(old) if !resumes.is_empty() => Current { connection, secret, token_ms, ..old },
             Some(_) | None => Current {
                 connection,
                 secret,
-                has_token: token_ms.is_some(),
+                has_token,
+                token_ms,
                 since: head,
                 inherited: record.rooms.version,
             },

@@ -98,6 +98,9 @@ pub struct Current {
     pub(super) secret: SecretHash,
     /// The client came with a token, so a resume needs one too.
     pub(super) has_token: bool,
+    /// The latest `iat` of the session's tokens. The issuer's clock may be ahead of ours.
+    #[serde(default)]
+    pub(super) token_ms: u64,
     pub(super) since: Position,
     pub(super) inherited: u64,
 }
@@ -109,6 +112,31 @@ pub struct Rooms {
     pub version: u64,
     /// In the order in which they were joined.
     pub list: Vec<Membership>,
+    /// The rooms that were left last.
+    #[serde(default)]
+    pub left: Departures,
+}
+
+/// The memberships that have ended last. A client may not have got their last messages yet (C2).
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Departures {
+    /// A build that does not know this list keeps it in the store, also beyond the end of its session.
+    pub(super) session: u64,
+    /// Oldest first.
+    pub(crate) list: Vec<Departure>,
+    /// The version of the newest one that no longer fits into the list.
+    pub(crate) forgotten: u64,
+}
+
+/// The end of one membership.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub(crate) struct Departure {
+    pub(crate) membership: Membership,
+    /// The room's position at the leave, if it is known.
+    pub(crate) until: Option<Position>,
+    /// The version of [`Rooms`] that the leave made.
+    pub(crate) version: u64,
 }
 
 /// A session in one room.

@@ -58,3 +58,32 @@ fn a_login_that_finds_no_room_is_refused_and_one_that_waits_may_be_repeated() {
     assert!((0..limits::LOGINS as u64).all(|number| refusal(number).is_none()));
     assert_eq!([refusal(100), refusal(1)], [Some(Reason::Busy.into()), None]);
 }
+
+#[test]
+fn e30_a_kick_refuses_the_sessions_tokens_from_the_future_but_not_beyond_the_leeway() {
+    let with = |number, issued_ms| Login { token_ms: Some(issued_ms), ..login(number, None, &[]) };
+    for (first, renewed, latest_refused) in
+        [(20_000, 0, 20_000), (0, 25_000, 25_000), (u64::MAX, 0, 31_000), (0, 0, 1_000)]
+    {
+        let mut session = Session::new(Record::default());
+        admit(&mut session, with(1, first));
+        assert_eq!(session.login(with(1, renewed), Position::default()), None);
+        assert!(session.kick(String::new(), 1_000));
+        let mut refusal = |issued_ms| session.login(with(2, issued_ms), Position::default());
+        assert_eq!(refusal(latest_refused), Some(Reason::TokenRevoked.into()));
+        assert_eq!(refusal(latest_refused + 1), None);
+    }
+}
+
+#[test]
+fn the_names_of_a_sessions_rooms_and_its_departures_are_bounded() {
+    let mut session = Session::new(Record::default());
+    admit(&mut session, login(1, None, &[]));
+    let name = |n: usize| format!("{n:0128}");
+    let member = |n| Membership { room: name(n).into(), since: Position::default(), history: 0, joined: 0 };
+    let joined = (0..limits::ROOMS).take_while(|n| session.join(member(*n))).count();
+    assert_eq!(joined, limits::ROOM_NAMES_BYTES / limits::ROOM_BYTES);
+    (0..joined).for_each(|n| session.leave_at(&name(n), Some(Position::default())));
+    let Rooms { version, left, .. } = &session.record().rooms;
+    assert_eq!((left.list.len(), left.forgotten), (limits::DEPARTURES, version - limits::DEPARTURES as u64));
+}

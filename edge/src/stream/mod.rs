@@ -55,7 +55,7 @@ impl Message {
         }
         let json = wire::escape(json);
         if json.len() > limits::EVENT_BYTES {
-            let what = format!("the event {name} of {} bytes", json.len());
+            let what = format!("the event {name} of {} bytes (an emoji takes 12)", json.len());
             return Err(ErrorKind::TooLarge { what, limit: limits::EVENT_BYTES });
         }
         Ok(Self(name.into(), json.into()))

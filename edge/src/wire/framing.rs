@@ -6,24 +6,23 @@
 use std::io::Cursor;
 
 use bytes::{Buf as _, BytesMut};
-use tokio_tungstenite::tungstenite::{
-    handshake::{
-        machine::TryParse as _,
-        server::{Request, create_response, write_response},
-    },
-    protocol::frame::{
-        FrameHeader,
-        coding::{Control, Data, OpCode},
-    },
+use tokio_tungstenite::tungstenite::protocol::frame::{
+    FrameHeader,
+    coding::{CloseCode, Control, Data, OpCode},
 };
 
-use super::{HEAD_BYTES, Kind, body_length, take_packet};
+use super::{
+    HEAD_BYTES, Kind, body_length, take_packet,
+    upgrade::{self, Opening, Upgrade},
+};
 use crate::{Reason, limits};
 
 /// The payload of a control frame (RFC 6455, section 5.5).
 const CONTROL_BYTES: usize = 125;
-/// The close code for a normal end; the farewell before it has the reason.
-const NORMAL: [u8; 2] = 1000_u16.to_be_bytes();
+/// Pongs that wait for one write. Of more pings only the newest is answered (RFC 6455, section 5.5.3).
+const PONGS_BYTES: usize = 8 * CONTROL_BYTES;
+/// A page sees nothing of a message before its end. So many bytes take under a second at 48 kbit/s.
+const PIECE_BYTES: usize = 4096;
 
 /// One connection's framing. WebSocket messages are read as one stream of bytes, however the client has cut it.
 #[derive(Default, Debug)]
@@ -34,6 +33,10 @@ pub struct Framing {
     packets: BytesMut,
     /// What the transport itself has to say: the answer to the request, or to the last ping.
     reply: Vec<u8>,
+    /// Where the last pong in `reply` begins.
+    last_pong: Option<u16>,
+    /// Until it is taken.
+    upgrade: Option<Box<Upgrade>>,
     /// Why no more packets follow.
     end: Option<Reason>,
 }
@@ -45,6 +48,10 @@ enum Mode {
     Tcp,
     /// An HTTP request is coming, or was refused.
     Http,
+    /// A health check has come, and is not answered yet.
+    Probe {
+        wants_body: bool,
+    },
     /// So many bytes of a frame's payload follow; the next one has the mask's first byte.
     WebSocket {
         left: usize,
@@ -68,7 +75,8 @@ impl Framing {
     /// # Errors
     /// Why there will be none: [`Reason::Closed`] if the client has closed the connection.
     pub fn packet(&mut self) -> Result<Option<(Kind, BytesMut)>, Reason> {
-        let packet = take_packet(&mut self.packets, limits::PACKET_BYTES)?;
+        let packet =
+            take_packet(&mut self.packets, limits::PACKET_BYTES).inspect_err(|why| self.end = Some(*why))?;
         if self.packets.is_empty() {
             self.packets = BytesMut::new();
         }
@@ -77,10 +85,10 @@ impl Framing {
 
     /// The bytes to write for whole `packets`. Each gets a frame, unless the client reads them `merged` into one.
     pub fn wrap(&mut self, packets: Vec<u8>, merged: bool) -> Vec<u8> {
-        let (mut out, mut rest) = (std::mem::take(&mut self.reply), &packets[..]);
+        let (mut out, mut rest) = (self.take_reply(), &packets[..]);
         match self.mode {
             Mode::Unknown | Mode::Tcp => return packets,
-            Mode::Http => {}
+            Mode::Http | Mode::Probe { .. } => {}
             Mode::WebSocket { .. } => {
                 while let Some(length) = body_length(rest) {
                     let (frame, after) = rest.split_at(if merged { rest.len() } else { HEAD_BYTES + length });
@@ -92,16 +100,60 @@ impl Framing {
         out
     }
 
-    /// Adds what ends the connection in good order.
-    pub fn close(&self, out: &mut Vec<u8>) {
-        if let Mode::WebSocket { .. } = self.mode {
-            put_frame(out, OpCode::Control(Control::Close), &NORMAL);
+    /// As [`Framing::wrap`], for a client that reads the messages as one stream of bytes. On a slow line, each piece
+    /// shows it that the connection lives.
+    pub(crate) fn wrap_in_pieces(&mut self, packets: Vec<u8>) -> Vec<u8> {
+        let Mode::WebSocket { .. } = self.mode else { return self.wrap(packets, true) };
+        let mut out = self.take_reply();
+        if packets.len() > PIECE_BYTES {
+            out.reserve_exact(packets.len() + 4 * packets.len().div_ceil(PIECE_BYTES));
         }
+        packets.chunks(PIECE_BYTES).for_each(|piece| put_frame(&mut out, OpCode::Data(Data::Binary), piece));
+        out
+    }
+
+    /// Adds what ends the connection in good order. The farewell before it has the reason.
+    pub fn close(&self, out: &mut Vec<u8>) {
+        let code = match self.end {
+            Some(Reason::BadPacket | Reason::Compressed) => CloseCode::Protocol,
+            Some(Reason::PacketTooLarge) => CloseCode::Size,
+            _ => CloseCode::Normal,
+        };
+        if let Mode::WebSocket { .. } = self.mode {
+            put_frame(out, OpCode::Control(Control::Close), &u16::from(code).to_be_bytes());
+        }
+    }
+
+    /// Whether packets can come: over plain TCP, or after the request for a WebSocket.
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self.mode, Mode::Tcp | Mode::WebSocket { .. })
+    }
+
+    /// What that request has said, once.
+    pub(crate) fn take_upgrade(&mut self) -> Option<Upgrade> {
+        self.upgrade.take().map(|upgrade| *upgrade)
+    }
+
+    /// Answers a health check, if one has come.
+    pub(crate) fn answer_probe(&mut self, is_ready: impl FnOnce() -> bool) {
+        if let Mode::Probe { wants_body } = self.mode {
+            (self.mode, self.reply) = (Mode::Http, upgrade::health(is_ready(), wants_body));
+        }
+    }
+
+    /// Whether bytes of a packet are left after [`Framing::packet`].
+    pub(crate) fn has_part(&self) -> bool {
+        !self.packets.is_empty()
     }
 
     /// The memory that its buffers take.
     pub fn bytes(&self) -> usize {
         self.raw.capacity() + self.packets.capacity()
+    }
+
+    fn take_reply(&mut self) -> Vec<u8> {
+        self.last_pong = None;
+        std::mem::take(&mut self.reply)
     }
 
     fn take(&mut self, bytes: &[u8], origins: &[String]) -> Result<(), Reason> {
@@ -112,27 +164,32 @@ impl Framing {
         let buffer = if self.mode == Mode::Tcp { &mut self.packets } else { &mut self.raw };
         buffer.extend_from_slice(bytes);
         if self.mode == Mode::Http {
-            let is_allowed = self.upgrade(origins).inspect_err(|reason| self.reply = refusal(*reason))?;
-            if !is_allowed {
-                // It gets its WebSocket, since a page cannot read an HTTP refusal. Nothing is read from it.
-                return Err(Reason::Origin);
-            }
+            self.open(origins)?;
         }
         self.frames()
     }
 
-    /// Answers the HTTP request once it is whole. False if it comes from a page that is not listed.
-    fn upgrade(&mut self, origins: &[String]) -> Result<bool, Reason> {
-        let (length, request) = match Request::try_parse(&self.raw) {
-            Ok(Some(whole)) => whole,
-            Ok(None) if self.raw.len() <= limits::UPGRADE_BYTES => return Ok(true),
-            Ok(None) | Err(_) => return Err(Reason::BadHandshake),
-        };
-        let response = create_response(&request).map_err(|_| Reason::BadHandshake)?;
-        write_response(&mut self.reply, &response).map_err(|_| Reason::BadHandshake)?;
-        self.raw.advance(length);
-        self.mode = Mode::WebSocket { left: 0, mask: [0; 4] };
-        Ok(is_allowed(&request, origins))
+    /// Answers the HTTP request once it is whole.
+    fn open(&mut self, origins: &[String]) -> Result<(), Reason> {
+        match upgrade::read(&self.raw, origins) {
+            Opening::Unfinished => Ok(()),
+            Opening::WebSocket(length, answer, upgrade) => {
+                self.raw.advance(length);
+                let is_foreign = upgrade.foreign_origin.is_some();
+                (self.reply, self.upgrade) = (answer, Some(Box::new(upgrade)));
+                self.mode = Mode::WebSocket { left: 0, mask: [0; 4] };
+                // It gets its WebSocket, since a page cannot read an HTTP refusal. Nothing is read from it.
+                if is_foreign { Err(Reason::Origin) } else { Ok(()) }
+            }
+            Opening::Probe { wants_body } => {
+                self.mode = Mode::Probe { wants_body };
+                Err(Reason::Closed)
+            }
+            Opening::Refused(answer) => {
+                self.reply = answer;
+                Err(Reason::BadHandshake)
+            }
+        }
     }
 
     fn frames(&mut self) -> Result<(), Reason> {
@@ -166,8 +223,12 @@ impl Framing {
             OpCode::Control(Control::Close) => return Err(Reason::Closed),
             OpCode::Control(control) => {
                 let Some(payload) = self.raw.get(taken..taken + length) else { return Ok(false) };
-                // Pings of a client that takes no pongs stay unanswered.
-                if control == Control::Ping && self.reply.len() < 8 * CONTROL_BYTES {
+                if control == Control::Ping {
+                    if let Some(last) = self.last_pong.filter(|_| self.reply.len() >= PONGS_BYTES) {
+                        self.reply.truncate(last.into());
+                    }
+                    // The answer to the request is shorter than the request's limit.
+                    self.last_pong = Some(self.reply.len().try_into().unwrap_or(u16::MAX));
                     let payload: Vec<u8> = unmasked(payload, mask).collect();
                     put_frame(&mut self.reply, OpCode::Control(Control::Pong), &payload);
                 }
@@ -190,22 +251,6 @@ fn put_frame(out: &mut Vec<u8>, opcode: OpCode, payload: &[u8]) {
     out.extend_from_slice(payload);
 }
 
-/// Programs send no origin, or the address that they have dialled. Other pages must be listed.
-fn is_allowed(request: &Request, origins: &[String]) -> bool {
-    let header = |name| request.headers().get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
-    let Some(origin) = header("origin") else { return true };
-    let authority = origin.split_once("://").map_or(&*origin, |(_, authority)| authority);
-    header("host").is_some_and(|host| host.eq_ignore_ascii_case(authority))
-        || origins.iter().any(|listed| listed == "*" || listed.eq_ignore_ascii_case(&origin))
-}
-
-fn refusal(reason: Reason) -> Vec<u8> {
-    let body = reason.json().to_string();
-    let head =
-        format!("connection: close\r\ncontent-type: application/json\r\ncontent-length: {}", body.len());
-    format!("HTTP/1.1 400 Bad Request\r\n{head}\r\n\r\n{body}").into_bytes()
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::{collection::vec, prelude::*};
@@ -216,6 +261,39 @@ mod tests {
 
     const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: game\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n";
+
+    fn after(frames: impl IntoIterator<Item = Frame>) -> Framing {
+        let (mut framing, mut sent) = (Framing::default(), REQUEST.to_vec());
+        frames.into_iter().for_each(|frame| frame.format(&mut sent).unwrap());
+        framing.receive(&sent, &[]);
+        framing
+    }
+
+    fn masked(mut frame: Frame) -> Frame {
+        frame.header_mut().mask = Some([1, 2, 3, 4]);
+        frame
+    }
+
+    #[test]
+    fn of_many_pings_the_newest_is_answered() {
+        let pongs = after((0..100).map(|n| masked(Frame::ping(vec![n; 125])))).wrap(Vec::new(), false);
+        assert!(pongs.ends_with(&[99; 125]) && pongs.len() < 2 * PONGS_BYTES);
+    }
+
+    #[test]
+    fn the_close_code_names_a_breach_of_the_protocol_and_a_packet_that_is_too_large() {
+        let data = |bytes: &[u8]| Frame::message(bytes.to_vec(), OpCode::Data(Data::Binary), true);
+        for (frame, code) in [
+            (data(&[3, 0, 0, 0]), 1002_u16),
+            (masked(data(&[4, 9, 0, 0])), 1009),
+            (masked(Frame::close(None)), 1000),
+        ] {
+            let (mut framing, mut out) = (after([frame]), Vec::new());
+            assert!(framing.packet().is_err());
+            framing.close(&mut out);
+            assert_eq!(out[2..], code.to_be_bytes());
+        }
+    }
 
     proptest! {
         #[test]

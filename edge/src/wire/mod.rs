@@ -2,9 +2,11 @@
 
 mod framing;
 mod text;
+mod upgrade;
 
 use bytes::{Buf as _, BytesMut};
 
+pub(crate) use self::upgrade::Upgrade;
 pub use self::{
     framing::Framing,
     text::{as_object, escape, read_text},

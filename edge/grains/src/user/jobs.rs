@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use millet_core::BoxFuture;
 use millet_edge::{
-    limits,
-    login::{Done, Job, Session},
-    protocol::{ConnectionId, Order, Stage, ToConnection},
+    Reason, limits,
+    login::{Done, Job},
+    protocol::{ConnectionId, Order, Ordered, Stage},
 };
 use millet_runtime::{Ctx, Detached};
 use tokio::time::sleep;
@@ -25,19 +25,22 @@ const PATIENCE: Duration = Duration::from_millis(250);
 const ASK: Duration = Duration::from_secs(2);
 
 /// `grace` is what is left of the grace period.
-pub(crate) fn work(
-    ctx: &Ctx<User>,
-    job: &Job,
-    session: &Session,
-    grace: Duration,
-) -> BoxFuture<'static, Done> {
+pub(crate) fn work(ctx: &Ctx<User>, job: &Job, user: &User, grace: Duration) -> BoxFuture<'static, Done> {
     let out = ctx.detached();
     let wait = |span| async move { sleep(span).await }.map(|()| Done::Yes).boxed();
     match job {
-        Job::Ask(to) => tell(out, *to, Order::Ask, ASK).boxed(),
-        Job::End(to, farewell) => tell(out, *to, Order::End(farewell.clone()), limits::CALL_SETTLED).boxed(),
+        Job::Ask(to) => tell(out, *to, Ordered::new(*to, Order::Ask), ASK).boxed(),
+        Job::End(to, farewell) => {
+            let mut end = Ordered::new(*to, Order::End(farewell.clone()));
+            if farewell.reason == Reason::Kicked {
+                end.last.clone_from(&user.last);
+            }
+            tell(out, *to, end, limits::CALL_SETTLED).boxed()
+        }
         Job::Admit(to, _) => {
-            tell(out, *to, session.admit().map_or(Order::Ask, Order::Admit), limits::CALL_DEADLINE).boxed()
+            let mut admit = Ordered::new(*to, user.session.admit().map_or(Order::Ask, Order::Admit));
+            admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
+            tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
         Job::Watch(of) => out.session_ended(of.gateway).map(|()| Done::Stage(Stage::Ended)).boxed(),
         Job::Patience(_) => wait(PATIENCE),
@@ -57,7 +60,7 @@ pub(crate) fn work(
     }
 }
 
-async fn tell(out: Detached, to: ConnectionId, order: Order, within: Duration) -> Done {
-    let answer = ask_gateway(&out, to.gateway, &ToConnection { number: to.number, order }, within).await;
+async fn tell(out: Detached, to: ConnectionId, order: Ordered, within: Duration) -> Done {
+    let answer = ask_gateway(&out, to.gateway, &order, within).await;
     answer.map_or(Done::Silence, |stage| Done::Stage(stage.unwrap_or(Stage::Ended)))
 }

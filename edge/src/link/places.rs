@@ -1,0 +1,284 @@
+//! Which streams a connection hears, and where it stands in each.
+//!
+//! The end of a membership has a position too. The stream stays in the list until the client has got everything up to
+//! that position, or a gap (C2).
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde_json::{Value, json};
+
+use crate::{
+    hub::Place,
+    limits,
+    login::{Admit, Departure, Membership, Rooms},
+    protocol::{EVERYBODY, StreamName},
+    stream::Position,
+};
+
+/// The user's own stream and `everybody` stand before the rooms that were joined.
+const FIXED: usize = 2;
+/// Rooms that were left and are not heard to their ends. Beyond this, the oldest is a gap.
+const ENDING: usize = 2 * limits::DEPARTURES;
+
+/// One membership.
+pub(super) struct Heard {
+    pub(super) name: StreamName,
+    /// The version of the session's rooms that the join made.
+    joined: u64,
+    pub(super) place: Place,
+    /// Messages up to this offset were there before the connection heard the stream.
+    pub(super) missed: Option<u64>,
+    end: Option<Box<End>>,
+}
+
+struct End {
+    until: Position,
+    /// The version of the session's rooms that the leave made.
+    version: u64,
+}
+
+/// What a resume shows.
+#[derive(Default)]
+pub(super) struct Shown {
+    pub(super) positions: BTreeMap<String, Position>,
+    /// The version of the rooms that the client was told last. Older clients do not keep it.
+    pub(super) version: Option<u64>,
+}
+
+#[derive(Default)]
+pub(super) struct Streams {
+    /// Each stream is here once.
+    pub(super) list: Vec<Heard>,
+    /// Memberships that wait for the end of an earlier one in the same room.
+    queued: Vec<Heard>,
+    /// Gaps that no copy tells, by the client's name for the stream.
+    pub(super) lost: BTreeMap<String, Position>,
+    version: u64,
+    /// A room in the list was left. Without one, a write need not look through the list.
+    has_ending: bool,
+    /// Rooms that have come before the login's answer.
+    early: Option<Box<Rooms>>,
+    /// The list has changed, and the driver or the client does not know it.
+    pub(super) is_new_to_driver: bool,
+    pub(super) is_new_to_client: bool,
+    /// The stream that the client takes the next push to belong to.
+    pub(super) cursor: Option<usize>,
+}
+
+impl Heard {
+    fn new(name: StreamName, joined: u64, place: Place) -> Self {
+        Self { name, joined, place, missed: None, end: None }
+    }
+
+    fn of(Membership { room, since, history, joined }: Membership, inherited: u64) -> Self {
+        let place = if joined <= inherited { Place::Newest(since) } else { Place::Before(since, history) };
+        Self::new(StreamName::Room(room), joined, place)
+    }
+
+    /// The position after the last message that the client is owed, once the membership has ended.
+    pub(super) fn until(&self) -> Option<Position> {
+        self.end.as_ref().map(|end| end.until)
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.until().is_some_and(|until| self.place.earliest() >= until)
+    }
+
+    fn left(&self) -> Option<u64> {
+        self.end.as_ref().map(|end| end.version)
+    }
+
+    fn end_at(&mut self, until: Position, version: u64) {
+        let end = self.end.get_or_insert_with(|| Box::new(End { until, version }));
+        end.until = end.until.min(until);
+    }
+
+    /// Ends it with a gap.
+    fn give_up(&mut self, version: u64, lost: &mut BTreeMap<String, Position>) {
+        // A client that lets so many gather does not read, and is disconnected soon.
+        if !self.is_over() && lost.len() < 4 * limits::ROOMS {
+            lost.insert(self.name.for_client().to_owned(), self.place.earliest());
+        }
+        self.end_at(Position::default(), version);
+    }
+}
+
+impl Streams {
+    /// `shown` is `None` for a login that is no resume.
+    pub(super) fn begin(&mut self, user: Arc<str>, admit: Admit, shown: Option<Shown>) {
+        self.list = vec![
+            Heard::new(StreamName::User(user), 0, Place::At(admit.since)),
+            Heard::new(StreamName::Room(EVERYBODY.into()), 0, Place::Newest(Position::default())),
+        ];
+        let early = self.early.take().filter(|early| early.version > admit.rooms.version);
+        let mut rooms = early.map_or(admit.rooms, |early| *early);
+        let Shown { positions, version } = shown.unwrap_or(Shown { version: Some(0), ..Shown::default() });
+        if version.is_none() {
+            // Such a client forgets its position when it is told of a leave.
+            rooms.left.list.retain(|left| positions.contains_key(&*left.membership.room));
+            rooms.left.forgotten = 0;
+        }
+        let resume = |heard: &mut Heard| {
+            heard.place =
+                positions.get(heard.name.for_client()).map_or(heard.place, |at| heard.place.resumed(*at));
+        };
+        self.list.iter_mut().for_each(resume);
+        self.version = version.unwrap_or_default().max(admit.inherited);
+        self.follow(rooms, |membership| {
+            let mut heard = Heard::of(membership, admit.inherited);
+            resume(&mut heard);
+            heard
+        });
+        let known: BTreeSet<&str> = self.list.iter().map(|heard| heard.name.for_client()).collect();
+        self.lost.extend(positions.into_iter().filter(|(name, _)| !known.contains(name.as_str())));
+    }
+
+    pub(super) fn change(&mut self, rooms: Rooms) {
+        if self.list.is_empty() {
+            if self.early.as_ref().is_none_or(|early| early.version < rooms.version) {
+                self.early = Some(Box::new(rooms));
+            }
+        } else if rooms.version > self.version {
+            self.follow(rooms, |membership| Heard::of(membership, 0));
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Self { is_new_to_driver: true, ..Self::default() };
+    }
+
+    /// Ends every stream at its position in `last`. A room without one has a gap, unless no room has one.
+    pub(super) fn end_at(&mut self, last: Vec<(StreamName, Position)>) {
+        let has_rooms = last.iter().any(|(name, _)| matches!(name, StreamName::Room(_)));
+        let last = BTreeMap::from_iter(last);
+        for heard in self.list.iter_mut().chain(&mut self.queued) {
+            match last.get(&heard.name) {
+                Some(until) => heard.end_at(*until, u64::MAX),
+                None if heard.end.is_some() => {}
+                None if has_rooms => heard.give_up(u64::MAX, &mut self.lost),
+                None => heard.end_at(Position::default(), u64::MAX),
+            }
+        }
+        self.is_new_to_driver = true;
+    }
+
+    pub(super) fn are_over(&self) -> bool {
+        self.list.iter().all(Heard::is_over)
+    }
+
+    /// Ends every stream that is not over with a gap.
+    pub(super) fn give_up(&mut self) {
+        self.list
+            .iter_mut()
+            .chain(&mut self.queued)
+            .for_each(|heard| heard.give_up(u64::MAX, &mut self.lost));
+    }
+
+    /// The oldest leave, if the client has got that room's last message.
+    ///
+    /// Rooms go in the order in which they were left, so one version says which of them the client is done with.
+    pub(super) fn finished(&self) -> Option<usize> {
+        if !self.has_ending {
+            return None;
+        }
+        let ending = self.list.iter().enumerate().filter_map(|(at, heard)| Some((heard.left()?, at)));
+        ending.min().map(|(_, at)| at).filter(|at| self.list[*at].is_over())
+    }
+
+    /// Drops the rooms that are finished.
+    pub(super) fn retire(&mut self) {
+        while let Some(at) = self.finished() {
+            let name = self.list.remove(at).name;
+            if let Some(next) = self.queued.iter().position(|heard| heard.name == name) {
+                self.list.push(self.queued.remove(next));
+            }
+            self.changed();
+        }
+    }
+
+    /// Each stream, and whether the session is still its member.
+    pub(super) fn names(&self) -> impl ExactSizeIterator<Item = (&StreamName, bool)> {
+        let is_back =
+            |name: &StreamName| self.queued.iter().any(|heard| heard.name == *name && heard.end.is_none());
+        self.list.iter().map(move |heard| (&heard.name, heard.end.is_none() || is_back(&heard.name)))
+    }
+
+    /// Whether a resume could tell where each stream goes on.
+    pub(super) fn have_begun(&self) -> bool {
+        !self.list.iter().any(|heard| matches!(heard.place, Place::Newest(_)) && !heard.is_over())
+    }
+
+    /// The rooms, and the version that a resume shows for them.
+    pub(super) fn tell_rooms(&mut self) -> (Value, u64) {
+        self.is_new_to_client = false;
+        let ending = self.list.iter().filter_map(Heard::left).min();
+        let rooms = self.list.iter().skip(1).map(|heard| heard.name.for_client()).collect();
+        (rooms, ending.map_or(self.version, |version| version - 1))
+    }
+
+    pub(super) fn positions(&self) -> Value {
+        let position = |heard: &Heard| match heard.place {
+            Place::At(at) => {
+                Some((heard.name.for_client().to_owned(), json!([at.stream.to_string(), at.offset])))
+            }
+            Place::Before(..) | Place::Newest(_) => None,
+        };
+        self.list.iter().filter_map(position).collect()
+    }
+
+    /// Takes the changes after `self.version`. `new` makes the memberships that are not heard yet.
+    fn follow(&mut self, Rooms { version, list, left }: Rooms, new: impl Fn(Membership) -> Heard) {
+        let (mut all, mut before) = (Vec::new(), BTreeMap::new());
+        for heard in self.list.drain(FIXED..).chain(self.queued.drain(..)) {
+            match heard.end {
+                Some(_) => all.push(heard),
+                None => drop(before.insert(heard.joined, heard)),
+            }
+        }
+        let mut take = |it: Membership| before.remove(&it.joined).unwrap_or_else(|| new(it));
+        let known = self.version;
+        for Departure { membership, until, version } in left.list.into_iter().filter(|it| it.version > known)
+        {
+            let mut heard = take(membership);
+            match until {
+                Some(until) => heard.end_at(until, version),
+                None => heard.give_up(version, &mut self.lost),
+            }
+            all.push(heard);
+        }
+        all.extend(list.into_iter().map(take));
+        if left.forgotten > known {
+            before.values_mut().for_each(|heard| heard.give_up(version, &mut self.lost));
+            // The names of rooms that this connection has never heard are gone.
+            self.lost.insert(String::new(), Position::default());
+        }
+        self.version = version;
+        self.arrange(all);
+    }
+
+    fn arrange(&mut self, mut all: Vec<Heard>) {
+        let mut ending: Vec<u64> = all.iter().filter_map(Heard::left).collect();
+        ending.sort_unstable();
+        if let Some(&too_old) = ending.iter().rev().nth(ENDING) {
+            for mut heard in all.extract_if(.., |heard| heard.left().is_some_and(|left| left <= too_old)) {
+                heard.give_up(too_old, &mut self.lost);
+            }
+        }
+        all.sort_unstable_by_key(|heard| heard.joined);
+        self.list.reserve_exact(all.len());
+        let mut names = BTreeSet::new();
+        for heard in all {
+            let is_first = ending.is_empty() || names.insert(heard.name.clone());
+            if is_first { &mut self.list } else { &mut self.queued }.push(heard);
+        }
+        self.changed();
+    }
+
+    fn changed(&mut self) {
+        self.has_ending = self.list.iter().any(|heard| heard.end.is_some());
+        (self.is_new_to_driver, self.is_new_to_client, self.cursor) = (true, true, None);
+    }
+}
