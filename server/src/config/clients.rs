@@ -1,5 +1,7 @@
 //! What the settings for clients may be, each by itself and together.
 
+use millet_edge::proxy::Proxies;
+
 use super::{ConfigError, NodeSettings, SecuritySettings, parse::Wrong, refuse};
 
 /// The longest heartbeat and the longest grace period: ten minutes.
@@ -30,6 +32,14 @@ pub(super) fn check_values(n: &NodeSettings) -> Result<(), Wrong> {
         );
         return Err(Wrong { key: "node.client_heartbeat_ms", why });
     }
+    if let Err(entry) = Proxies::parse(&n.client_proxies) {
+        let why = format!("names {entry:?}; write an IP address, or a network like \"10.0.0.0/8\"");
+        return Err(Wrong { key: "node.client_proxies", why });
+    }
+    if n.client_proxy_protocol && n.client_proxies.is_empty() {
+        let why = "is true, and node.client_proxies is empty; list the proxies that may name a client".into();
+        return Err(Wrong { key: "node.client_proxy_protocol", why });
+    }
     check_origins("node.client_origins", &n.client_origins)?;
     check_origins("node.api_origins", &n.api_origins)
 }
@@ -57,9 +67,18 @@ fn is_origin(text: &str) -> bool {
 }
 
 pub(super) fn check_security(s: &SecuritySettings) -> Result<(), ConfigError> {
-    let rule = if s.client_jwt_key_file.is_empty() != s.client_jwt_audience.is_empty() {
-        "security.client_jwt_key_file and client_jwt_audience go together, so that tokens for another cluster do not \
-         count here; set both or neither"
+    let (has_file, has_url) = (!s.client_jwt_key_file.is_empty(), !s.client_jwt_keys_url.is_empty());
+    let rule = if has_file && has_url {
+        "security.client_jwt_key_file and client_jwt_keys_url both name the clients' keys; set one of them"
+    } else if (has_file || has_url) == s.client_jwt_audience.is_empty() {
+        "security.client_jwt_key_file (or client_jwt_keys_url) and client_jwt_audience go together, so that tokens for \
+         another cluster do not count here; set both or neither"
+    } else if has_url && !is_safe_url(&s.client_jwt_keys_url) {
+        "security.client_jwt_keys_url must be an https URL without a user's name; http works for this machine only"
+    } else if !has_url && !s.client_jwt_keys_ca_file.is_empty() {
+        "security.client_jwt_keys_ca_file would not be used; set client_jwt_keys_url, or leave it out"
+    } else if !has_file && !has_url && !s.client_jwt_issuer.is_empty() {
+        "security.client_jwt_issuer would not be used; set client_jwt_key_file or client_jwt_keys_url, or leave it out"
     } else if !s.client_jwt_key_file.is_empty() && s.client_jwt_key_file == s.jwt_key_file {
         "security.client_jwt_key_file is security.jwt_key_file: whoever signs players' tokens could sign an \
          operator's; give clients a key of their own"
@@ -71,4 +90,12 @@ pub(super) fn check_security(s: &SecuritySettings) -> Result<(), ConfigError> {
         return Ok(());
     };
     refuse(rule.into())
+}
+
+/// Whoever can change the keys on their way can log in as anybody.
+fn is_safe_url(text: &str) -> bool {
+    let Ok(url) = text.parse::<http::Uri>() else { return false };
+    let Some(authority) = url.authority().filter(|it| !it.as_str().contains('@')) else { return false };
+    let is_here = millet_client::is_loopback(authority.host());
+    url.scheme_str() == Some("https") || url.scheme_str() == Some("http") && is_here
 }

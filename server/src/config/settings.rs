@@ -268,6 +268,10 @@ settings! {
         /// Bad tokens and failed resumes from one address in a second; and as many calls before a login that choose a
         /// key and log nobody in.
         client_failures_per_second: u64 = 100_u64;
+        /// The addresses or networks of trusted proxies, such as `10.0.0.0/8`. Their `X-Forwarded-For` names the client.
+        client_proxies: Vec<String> = [];
+        /// Those proxies begin each connection with a header of the PROXY protocol, version 1 or 2, which names the client.
+        client_proxy_protocol: bool = false;
         /// Bytes that the node holds for clients: half for connections, half for the newest messages of users and rooms.
         client_buffer_bytes: u64 = 268_435_456_u64;
         /// The metadata members' peer addresses, `host:port`, the same list on every node. Empty: this
@@ -331,8 +335,14 @@ settings! {
         /// What signs the JSON web tokens that clients log in with; as `jwt_key_file`, but with other keys. Read again
         /// when it changes.
         client_jwt_key_file: String = "";
-        /// What the claim `aud` of clients' tokens must name. Required with `client_jwt_key_file`.
+        /// Instead of that file: the `https` URL at which the issuer publishes its keys. They are renewed while the node runs.
+        client_jwt_keys_url: String = "";
+        /// The authorities (PEM) that may sign the certificate of that URL's server. Empty: those of the system.
+        client_jwt_keys_ca_file: String = "";
+        /// What the claim `aud` of clients' tokens must name, or `client_id` if they have no `aud`. Required with their keys.
         client_jwt_audience: String = "";
+        /// What the claim `iss` of clients' tokens must be. Empty: anything.
+        client_jwt_issuer: String = "";
         /// A certificate for the client port that browsers trust, with its chain (PEM). Empty: the node's own, if it
         /// has one. Read again when it changes.
         client_cert_file: String = "";

@@ -128,6 +128,14 @@ fn settings_for_clients_that_cannot_be_meant_are_refused() {
             "security = { jwt_key_file = 'k', client_jwt_key_file = 'k', client_jwt_audience = 'a' }",
             "of their own",
         ),
+        ("node.client_proxies = ['proxy.example']", "write an IP address"),
+        ("node.client_proxy_protocol = true", "list the proxies"),
+        ("security.client_jwt_keys_url = 'https://issuer.example/keys'", "client_jwt_audience go together"),
+        (
+            "security = { client_jwt_keys_url = 'http://issuer.example/', client_jwt_audience = 'a' }",
+            "an https URL",
+        ),
+        ("security.client_jwt_issuer = 'https://issuer.example/'", "would not be used"),
         ("security.client_cert_file = 'c'", "client_key_file go together"),
         (
             "security = { client_cert_file = 'c', client_key_file = 'k', client_plaintext = true }",

@@ -45,6 +45,7 @@ pub(super) fn check(config: &Config) -> Checked {
         ("security.tokens_file", &s.tokens_file),
         ("security.jwt_key_file", &s.jwt_key_file),
         ("security.client_jwt_key_file", &s.client_jwt_key_file),
+        ("security.client_jwt_keys_ca_file", &s.client_jwt_keys_ca_file),
         ("security.client_cert_file", &s.client_cert_file),
         ("security.client_key_file", &s.client_key_file),
     ] {

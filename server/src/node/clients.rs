@@ -12,6 +12,7 @@ use millet_edge::{
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
 
+use super::proxied::proxies;
 use crate::{
     adapters::listen::Port,
     config::{NodeSettings, ports::PortId},
@@ -61,7 +62,8 @@ impl Clients {
             pending_per_address: node.client_pending_per_address.try_into().unwrap_or(u32::MAX),
             failures_per_second: node.client_failures_per_second.try_into().unwrap_or(u32::MAX),
         };
-        Self { gateway: Gateway::new(deps, settings, routes), buffers, closing: CancellationToken::new() }
+        let gateway = Gateway::behind(proxies(node), deps, settings, routes);
+        Self { gateway, buffers, closing: CancellationToken::new() }
     }
 
     /// Accepts connections on the grains' threads, where the gateway serves them.

@@ -56,6 +56,7 @@ impl Node {
 
     async fn left(self) -> Departure {
         self.leaving.cancel();
+        self.clients.iter().for_each(|clients| clients.gateway.fail_health_checks());
         if self.directory.session().is_none() {
             // Nobody was sent here, and there is nothing to hand over.
             return self.end(Left { activations: 0, shards: 0, closed: true }).await;

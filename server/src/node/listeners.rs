@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{Addresses, StartError};
+use super::{Addresses, StartError, proxied};
 use crate::{
     adapters::listen::{self, Port},
     config::{
@@ -45,8 +45,8 @@ impl Listeners {
                 (Opens::OnGateways, true) | (_, false) => row.address(node),
             };
             let Some(wanted) = wanted else { continue };
-            let (listener, address) =
-                listen::bind(&*security.net_at(id, world), row.listen.key, wanted).await?;
+            let net = security.net_at(id, &proxied::world_of(id, world, node));
+            let (listener, address) = listen::bind(&*net, row.listen.key, wanted).await?;
             security.check_at(id, row.listen.key, address)?;
             all.bound[id as usize] = Some(Bound { address, listener: Some(listener) });
         }

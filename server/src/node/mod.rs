@@ -2,7 +2,7 @@
 //!
 //! - `builder`, `plan`: what users say.
 //! - `assemble`: how the `parts` are put together, on any World.
-//! - `hosting`: which grains it hosts and offers. `listeners`: its ports.
+//! - `hosting`: which grains it hosts and offers. `listeners`: its ports. `proxied`: the PROXY protocol.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
 //! - `stores`: where its metadata and state live. `trim`: gives freed memory back.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
@@ -23,6 +23,7 @@ mod listeners;
 mod outside;
 mod parts;
 mod plan;
+mod proxied;
 mod rebalance;
 mod reminders;
 mod stats;

@@ -46,6 +46,7 @@ impl Security {
             all_empty([
                 ("security.client_cert_file", &config.security.client_cert_file),
                 ("security.client_jwt_key_file", &config.security.client_jwt_key_file),
+                ("security.client_jwt_keys_url", &config.security.client_jwt_keys_url),
             ])?;
         }
         Ok(self)

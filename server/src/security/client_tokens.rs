@@ -1,6 +1,6 @@
 //! The tokens that clients of a gateway log in with (E30). They have keys and an audience of their own, and give no role.
 //!
-//! Nothing is remembered or counted here: the gateway counts failures by address, and checks the user's id.
+//! No token is remembered here: the gateway counts failures by address, and checks the user's id.
 
 use std::sync::Arc;
 
@@ -10,19 +10,27 @@ use millet_edge::{
     link::{Token, Tokens},
 };
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::{
     Current, SecurityError,
-    jwt::{self, LEEWAY_SECONDS, Wanted},
+    causes::{Cause, Causes, Refused},
+    jwt::{self, LEEWAY_SECONDS, Verified, Wanted},
     keys::Keys,
+    published::Fetches,
     watched::Part,
 };
 
 /// Checks tokens with the keys that are in force.
 pub(super) struct ClientTokens {
     pub(super) keys: Arc<Current<Keys>>,
+    /// If the keys come from a URL.
+    pub(super) fetches: Option<Arc<Fetches>>,
     pub(super) wanted: Wanted,
+    /// What `iss` must be; empty: anything.
+    pub(super) issuer: String,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) causes: Causes,
 }
 
 #[derive(Deserialize)]
@@ -32,25 +40,45 @@ struct Claims {
     iat: Option<f64>,
     /// Anything but text is told as a bad user, not as a bad signature.
     #[serde(default)]
-    sub: serde_json::Value,
+    sub: Value,
+    #[serde(default)]
+    iss: Value,
+    /// Cognito's access tokens have this instead of `aud`.
+    #[serde(default)]
+    client_id: Value,
 }
 
 impl Tokens for ClientTokens {
     fn check(&self, token: &str) -> Result<Token, Reason> {
-        let (claims, audience) =
-            jwt::read::<Claims>(&self.keys.get(), token.as_bytes()).ok_or(Reason::BadToken)?;
-        if !self.wanted.is_in(&audience) {
-            return Err(Reason::TokenAudience);
-        }
-        let now_ms = self.clock.wall_ms();
+        let (now_ms, known) = (self.clock.wall_ms(), self.fetches.as_ref().map(|it| (it, it.succeeded())));
+        let claims = self.claims(token, now_ms).map_err(|refused| {
+            if known.is_some_and(|(fetches, known)| fetches.may_bring(&refused, known)) {
+                return Reason::Busy;
+            }
+            self.causes.note("client", &refused, now_ms / 1000);
+            if refused.cause == Cause::Audience { Reason::TokenAudience } else { Reason::BadToken }
+        })?;
         if now_ms >= millis(claims.exp + LEEWAY_SECONDS) {
             return Err(Reason::TokenExpired);
         }
-        if claims.nbf.is_some_and(|begin| now_ms < millis(begin - LEEWAY_SECONDS)) {
-            return Err(Reason::BadToken);
-        }
         let user = claims.sub.as_str().unwrap_or_default().to_owned();
         Ok(Token { user, issued_ms: claims.iat.map_or(0, millis), expires_ms: millis(claims.exp) })
+    }
+}
+
+impl ClientTokens {
+    fn claims(&self, token: &str, now_ms: u64) -> Result<Claims, Refused> {
+        let Verified { header, claims, audience } = jwt::read::<Claims>(&self.keys.get(), token.as_bytes())?;
+        let is_ahead = |time: Option<f64>| time.is_some_and(|time| now_ms < millis(time - LEEWAY_SECONDS));
+        let cause = match () {
+            () if !self.wanted.is_in(&audience.or(claims.client_id.as_str())) => Cause::Audience,
+            () if !self.issuer.is_empty() && claims.iss != self.issuer => Cause::Issuer,
+            () if is_ahead(claims.nbf) => Cause::Early,
+            // It would outlive every kick.
+            () if is_ahead(claims.iat) => Cause::Future,
+            () => return Ok(claims),
+        };
+        Err(header.refused(cause))
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Identity {
 }
 
 /// Certificates are judged by the World's wall clock.
-struct WallClock(Arc<dyn Clock>);
+pub(super) struct WallClock(pub(super) Arc<dyn Clock>);
 
 impl WallClock {
     fn now(&self) -> UnixTime {

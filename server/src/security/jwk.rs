@@ -1,7 +1,10 @@
-//! JSON web keys (RFC 7517, 7518, 8037), converted to the form that certificates use (`der`).
+//! Keys as issuers publish them in JSON: a set of web keys (RFC 7517, 7518, 8037), or certificates by name, as Firebase
+//! has them. Each is converted to the form that certificates use (`der`).
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde::Deserialize;
+use serde_json::{Map, Value};
 use webpki::aws_lc_rs::{ECDSA_P256_SHA256, ED25519, RSA_PKCS1_2048_8192_SHA256};
 
 use super::{
@@ -9,15 +12,12 @@ use super::{
     key_kind::Kind,
 };
 
-#[derive(Deserialize)]
-struct Set {
-    keys: Vec<Jwk>,
-}
+/// A coordinate of P-256, and a key of Ed25519.
+const POINT_BYTES: usize = 32;
 
 #[derive(Deserialize)]
 struct Jwk {
     kty: String,
-    kid: Option<String>,
     #[serde(rename = "use")]
     purpose: Option<String>,
     alg: Option<String>,
@@ -29,18 +29,47 @@ struct Jwk {
     k: Option<String>,
 }
 
-/// A key's name, and the key, or why it does not count.
-type Read = (Option<String>, Result<Kind, String>);
+/// One entry of a set.
+pub(super) struct Entry {
+    pub(super) kid: Option<String>,
+    /// The key, or why it does not count. An odd entry does not spoil the others (RFC 7517, section 5).
+    pub(super) kind: Result<Kind, String>,
+    /// It also has the private key.
+    pub(super) is_private: bool,
+}
 
 /// The keys of a set.
 ///
 /// # Errors
 /// It is none.
-pub fn read(json: &[u8]) -> Result<Vec<Read>, String> {
+pub(super) fn read(json: &[u8]) -> Result<Vec<Entry>, String> {
     // What the parser says may quote the file, which may be the wrong one.
-    let set: Set = serde_json::from_slice(json)
-        .map_err(|_| r#"begins like a JSON web key set and is none; one is {"keys": [...]}"#)?;
-    Ok(set.keys.into_iter().map(|key| (key.kid.clone(), key.kind())).collect())
+    let set: Map<String, Value> = serde_json::from_slice(json).map_err(|e| {
+        let (line, column) = (e.line(), e.column());
+        format!("begins like a JSON web key set, and is no JSON in line {line}, column {column}; JSON has no comments and no comma at the end of a list")
+    })?;
+    if let Some(Value::Array(keys)) = set.get("keys") {
+        return Ok(keys.iter().map(entry).collect());
+    }
+    let certified = |(kid, pem): (&String, &Value)| {
+        let certificate = CertificateDer::from_pem_slice(pem.as_str()?.as_bytes()).ok()?;
+        Some(Entry { kid: Some(kid.clone()), kind: Kind::certified(&certificate), is_private: false })
+    };
+    let all: Option<Vec<_>> = set.iter().map(certified).collect();
+    all.ok_or_else(|| match set.contains_key("jwks_uri") {
+        true => "is an issuer's configuration and no JSON web key set; take what its jwks_uri names".into(),
+        false => r#"begins like a JSON web key set and is none; one is {"keys": [...]}"#.into(),
+    })
+}
+
+fn entry(key: &Value) -> Entry {
+    let jwk = Jwk::deserialize(key).ok().filter(|_| key["kid"].is_string() || key["kid"].is_null());
+    let kind = jwk.ok_or_else(|| "it has no kty, or a member that is not text".to_owned());
+    Entry {
+        kid: key["kid"].as_str().map(str::to_owned),
+        kind: kind.and_then(|jwk| jwk.kind()),
+        is_private: key.get("d").is_some(),
+    }
 }
 
 impl Jwk {
@@ -49,29 +78,40 @@ impl Jwk {
             return Err("it is not for signatures".into());
         }
         let (algorithm, key) = match (self.kty.as_str(), self.crv.as_deref()) {
-            ("oct", _) => return self.fits("HS256").and_then(|()| Kind::exact_secret(&part(&self.k)?)),
+            ("oct", _) => return self.narrowed(Kind::exact_secret(&part(&self.k)?)?),
             ("RSA", _) => {
-                self.fits("RS256")?;
                 let both = [number(&part(&self.n)?), number(&part(&self.e)?)].concat();
                 (RSA_PKCS1_2048_8192_SHA256, der(SEQUENCE, &both))
             }
             ("EC", Some("P-256")) => {
-                (ECDSA_P256_SHA256, [&[4][..], &part(&self.x)?, &part(&self.y)?].concat())
+                (ECDSA_P256_SHA256, [&[4][..], &coordinate(&self.x)?, &coordinate(&self.y)?].concat())
             }
-            ("OKP", Some("Ed25519")) => (ED25519, part(&self.x)?),
+            ("OKP", Some("Ed25519")) => match part(&self.x)? {
+                key if key.len() == POINT_BYTES => (ED25519, key),
+                _ => return Err(format!("its x does not have {POINT_BYTES} bytes")),
+            },
             _ => return Err("it is of another kind than RSA, P-256, Ed25519 and secrets".into()),
         };
         let key = der(BIT_STRING, &[&[0][..], &key].concat());
-        Kind::public(&der(SEQUENCE, &[der(SEQUENCE, &algorithm.public_key_alg_id()), key].concat()))
+        let key =
+            Kind::public(&der(SEQUENCE, &[der(SEQUENCE, &algorithm.public_key_alg_id()), key].concat()))?;
+        // A curve has only one algorithm.
+        if self.kty == "RSA" { self.narrowed(key) } else { Ok(key) }
     }
 
-    /// Kinds of keys that go with several algorithms may name another than ours.
-    fn fits(&self, ours: &str) -> Result<(), String> {
-        match self.alg.as_deref() {
-            Some(alg) if alg != ours => Err(format!("it signs with another algorithm than {ours}")),
-            _ => Ok(()),
+    fn narrowed(&self, key: Kind) -> Result<Kind, String> {
+        match &self.alg {
+            Some(alg) => key.only_for(alg),
+            None => Ok(key),
         }
     }
+}
+
+/// Some libraries write a coordinate as a number: without its leading zeros, or with one for the sign.
+fn coordinate(text: &Option<String>) -> Result<Vec<u8>, String> {
+    let digits: Vec<u8> = part(text)?.into_iter().skip_while(|byte| *byte == 0).collect();
+    let zeros = POINT_BYTES.checked_sub(digits.len()).ok_or("a coordinate is too long for P-256")?;
+    Ok([vec![0; zeros], digits].concat())
 }
 
 fn part(text: &Option<String>) -> Result<Vec<u8>, String> {

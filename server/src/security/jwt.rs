@@ -8,6 +8,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
     Bearer, Denied, Role,
+    causes::{Cause, Causes, Refused},
     keys::{Header, Keys},
 };
 
@@ -35,6 +36,7 @@ pub struct Signed {
     /// By the SHA-256 of the token: its claims.
     good: Mutex<HashMap<[u8; 32], Claims>>,
     bad: Mutex<Bad>,
+    causes: Causes,
 }
 
 /// Signatures of tokens that were not ours, in the last second that had one.
@@ -66,6 +68,13 @@ enum Names {
     Several(Vec<String>),
 }
 
+impl Audience {
+    /// Takes `name` for the audience of a token that has no `aud`.
+    pub(super) fn or(self, name: Option<&str>) -> Self {
+        Self { aud: self.aud.or(name.map(|name| Names::One(name.to_owned()))) }
+    }
+}
+
 impl Wanted {
     /// Whether a token for these is for us; a token that names anybody is for nobody who has no name.
     pub(super) fn is_in(&self, audience: &Audience) -> bool {
@@ -82,7 +91,13 @@ impl Wanted {
 impl Signed {
     /// Tokens that these keys have signed.
     pub fn new(keys: Keys, wanted: &Wanted) -> Self {
-        Self { keys, wanted: wanted.clone(), good: Mutex::default(), bad: Mutex::default() }
+        Self {
+            keys,
+            wanted: wanted.clone(),
+            good: Mutex::default(),
+            bad: Mutex::default(),
+            causes: Causes::default(),
+        }
     }
 
     /// Who shows this token, whose SHA-256 is `digest`, at `now` in seconds since 1970.
@@ -91,7 +106,7 @@ impl Signed {
         let claims = match known {
             Some(claims) => claims,
             None => {
-                let (claims, audience) = self.check(token, now)?;
+                let Verified { claims, audience, .. } = self.check(token, now)?;
                 if !self.wanted.is_in(&audience) {
                     return Err(Denied::Elsewhere);
                 }
@@ -116,12 +131,13 @@ impl Signed {
     }
 
     /// As [`read`], within the bound for bad ones.
-    fn check(&self, token: &[u8], now: u64) -> Result<(Claims, Audience), Denied> {
+    fn check(&self, token: &[u8], now: u64) -> Result<Verified<Claims>, Denied> {
         let is_full = |bad: &Bad| bad.second == now && bad.count >= BAD_A_SECOND;
         if is_full(&self.bad.lock()) {
             return Err(Denied::Busy);
         }
-        read(&self.keys, token).ok_or_else(|| {
+        read(&self.keys, token).map_err(|refused| {
+            self.causes.note("caller", &refused, now);
             let mut bad = self.bad.lock();
             if bad.second != now {
                 *bad = Bad { second: now, count: 0 };
@@ -133,17 +149,37 @@ impl Signed {
     }
 }
 
-/// The claims, if the signature is good, and whom they are for.
-pub(super) fn read<C: DeserializeOwned>(keys: &Keys, token: &[u8]) -> Option<(C, Audience)> {
-    let token = std::str::from_utf8(token).ok()?;
-    let (signed, signature) = token.rsplit_once('.')?;
-    let (header, claims) = signed.split_once('.')?;
+/// A token whose signature is good.
+pub(super) struct Verified<C> {
+    pub(super) header: Header,
+    pub(super) claims: C,
+    pub(super) audience: Audience,
+}
+
+/// Checks the signature, and reads the claims.
+pub(super) fn read<C: DeserializeOwned>(keys: &Keys, token: &[u8]) -> Result<Verified<C>, Refused> {
     let bytes = |part: &str| BASE64_URL_SAFE_NO_PAD.decode(part).ok();
-    let header: Header = serde_json::from_slice(&bytes(header)?).ok()?;
-    let signature = bytes(signature)?;
-    let good = keys.have_signed(&header, signed.as_bytes(), &signature);
-    let claims = bytes(claims).filter(|_| good)?;
-    Some((serde_json::from_slice(&claims).ok()?, serde_json::from_slice(&claims).ok()?))
+    let split = || {
+        let (signed, signature) = std::str::from_utf8(token).ok()?.rsplit_once('.')?;
+        let (header, claims) = signed.split_once('.')?;
+        let header: Header = serde_json::from_slice(&bytes(header)?).ok()?;
+        Some((header, bytes(claims)?, signed, bytes(signature)?))
+    };
+    let Some((header, claims, signed, signature)) = split() else {
+        let cause = match token.get(..7) {
+            Some(start) if start.eq_ignore_ascii_case(b"Bearer ") => Cause::Prefixed,
+            _ if token.trim_ascii().len() < token.len() => Cause::Blanks,
+            _ => Cause::Malformed,
+        };
+        return Err(Refused::new(cause, "", None));
+    };
+    if !keys.have_signed(&header, signed.as_bytes(), &signature) {
+        return Err(header.refused(keys.why_not(&header)));
+    }
+    match (serde_json::from_slice(&claims), serde_json::from_slice(&claims)) {
+        (Ok(claims), Ok(audience)) => Ok(Verified { header, claims, audience }),
+        _ => Err(header.refused(Cause::Claims)),
+    }
 }
 
 #[cfg(test)]
@@ -274,7 +310,9 @@ mod tests {
         for _ in 0..600 {
             assert_eq!(judge(&p, &token("ES256", &good(), es256)), Ok(Role::Operate));
         }
-        assert_eq!(judge(&e, &token("EdDSA", &good(), eddsa)), Ok(Role::Operate));
+        for name in ["EdDSA", "Ed25519"] {
+            assert_eq!(judge(&e, &token(name, &good(), eddsa)), Ok(Role::Operate));
+        }
         let public = p256.public_key_pem();
         let forged = |bytes: &[u8]| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, public.trim().as_bytes()), bytes).as_ref().to_vec()
@@ -289,6 +327,27 @@ mod tests {
             String::new(),
         ] {
             assert_eq!(judge(&p, &bad), Err(Denied::Unknown), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_has_its_true_cause() {
+        let set = format!(r#"{{"keys":[{{"kty":"oct","kid":"a","k":"{}"}}]}}"#, encode(OURS));
+        let keys = Keys::read(set.as_bytes()).unwrap_or_else(|why| panic!("{why}"));
+        let with = |more: &str| token(&format!("HS256\",{more},\"typ\":\"JWT"), &good(), hs256);
+        let fine = token("HS256", &good(), hs256);
+        for (token, cause) in [
+            (with(r#""kid":"a""#), None),
+            (format!("Bearer {fine}"), Some(Cause::Prefixed)),
+            (format!("{fine}\n"), Some(Cause::Blanks)),
+            ("opaque".into(), Some(Cause::Malformed)),
+            (with(r#""crit":["b64"]"#), Some(Cause::Critical)),
+            (token("HS256\",\"kid\":\"b", &good(), |_| vec![0; 32]), Some(Cause::UnknownKey)),
+            (token("HS512", &good(), hs256), Some(Cause::Algorithm)),
+            (token("HS256", &good(), |_| vec![0; 32]), Some(Cause::Signature)),
+            (token("HS256", r#"{"exp":"soon"}"#, hs256), Some(Cause::Claims)),
+        ] {
+            assert_eq!(read::<Claims>(&keys, token.as_bytes()).err().map(|it| it.cause), cause, "{token}");
         }
     }
 

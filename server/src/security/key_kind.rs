@@ -1,7 +1,7 @@
 //! The kinds of keys that sign tokens, and how each checks a signature.
 
 use aws_lc_rs::hmac;
-use rustls::pki_types::{SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
 use webpki::{RawPublicKeyEntity, aws_lc_rs as algorithms};
 
 use super::der;
@@ -9,12 +9,26 @@ use super::der;
 /// A secret that is shorter is guessed from one token (RFC 7518, section 3.2).
 const SHORTEST_SECRET: usize = 32;
 
+/// The sizes of RSA keys of 2048 to 8192 bits, as certificates write them. Others verify nothing.
+const RSA_BYTES: std::ops::RangeInclusive<usize> = 292..=1070;
+
+const RS256: &str = "RS256";
 const ES256: &str = "ES256";
+const EDDSA: &str = "EdDSA";
 
 const KINDS: [(&str, &dyn SignatureVerificationAlgorithm); 3] = [
-    ("RS256", algorithms::RSA_PKCS1_2048_8192_SHA256),
+    (RS256, algorithms::RSA_PKCS1_2048_8192_SHA256),
     (ES256, algorithms::ECDSA_P256_SHA256),
-    ("EdDSA", algorithms::ED25519),
+    (EDDSA, algorithms::ED25519),
+];
+
+/// What an RSA key signs with instead, if its entry in a key set says so.
+const OTHER_RSA: [(&str, &dyn SignatureVerificationAlgorithm); 5] = [
+    ("RS384", algorithms::RSA_PKCS1_2048_8192_SHA384),
+    ("RS512", algorithms::RSA_PKCS1_2048_8192_SHA512),
+    ("PS256", algorithms::RSA_PSS_2048_8192_SHA256_LEGACY_KEY),
+    ("PS384", algorithms::RSA_PSS_2048_8192_SHA384_LEGACY_KEY),
+    ("PS512", algorithms::RSA_PSS_2048_8192_SHA512_LEGACY_KEY),
 ];
 
 pub(super) enum Kind {
@@ -64,7 +78,39 @@ impl Kind {
             spki.iter().take(id.len() + 8).copied().collect::<Vec<u8>>().windows(id.len()).any(|w| w == &*id)
         });
         let (name, algorithm) = kind.ok_or("a key of another kind than RSA, P-256 and Ed25519")?;
+        if name == RS256 && !RSA_BYTES.contains(&spki.len()) {
+            return Err("an RSA key that does not have 2048 to 8192 bits".into());
+        }
         Ok(Self::Public { name, algorithm, spki: spki.to_vec() })
+    }
+
+    /// From a certificate, which only carries the key: its dates and its signer are not looked at.
+    pub(super) fn certified(certificate: &CertificateDer<'_>) -> Result<Self, String> {
+        let read =
+            webpki::anchor_from_trusted_cert(certificate).map_err(|_| "a certificate that cannot be read")?;
+        Self::public(&der::der(der::SEQUENCE, &read.subject_public_key_info))
+    }
+
+    /// The same key for the algorithm that its entry in a key set names.
+    pub(super) fn only_for(self, alg: &str) -> Result<Self, String> {
+        match (OTHER_RSA.into_iter().find(|(name, _)| *name == alg), self) {
+            (Some((name, algorithm)), Self::Public { name: RS256, spki, .. }) => {
+                Ok(Self::Public { name, algorithm, spki })
+            }
+            (_, key) if key.signs_with(alg) => Ok(key),
+            _ => Err(format!(
+                "it signs with {:?}, which is not supported",
+                alg.chars().take(20).collect::<String>()
+            )),
+        }
+    }
+
+    pub(super) fn signs_with(&self, alg: &str) -> bool {
+        match self {
+            Self::Hs256(_) => alg == "HS256",
+            // RFC 9864, section 2.2.
+            Self::Public { name, .. } => alg == *name || (alg, *name) == ("Ed25519", EDDSA),
+        }
     }
 
     pub(super) fn is_same(&self, other: &Self) -> bool {
@@ -79,7 +125,8 @@ impl Kind {
     pub(super) fn has_signed(&self, alg: &str, signed: &[u8], signature: &[u8]) -> bool {
         match self {
             Self::Hs256(readings) => {
-                alg == "HS256" && readings.iter().any(|key| hmac::verify(key, signed, signature).is_ok())
+                self.signs_with(alg)
+                    && readings.iter().any(|key| hmac::verify(key, signed, signature).is_ok())
             }
             Self::Public { name, algorithm, spki } => {
                 let spki = SubjectPublicKeyInfoDer::from(spki.as_slice());
@@ -88,7 +135,7 @@ impl Kind {
                 let (Ok(key), Some(signature)) = (RawPublicKeyEntity::try_from(&spki), signature) else {
                     return false;
                 };
-                alg == *name && key.verify_signature(*algorithm, signed, &signature).is_ok()
+                self.signs_with(alg) && key.verify_signature(*algorithm, signed, &signature).is_ok()
             }
         }
     }

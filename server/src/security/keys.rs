@@ -1,14 +1,20 @@
-//! The keys whose tokens are taken, from the file that `security.jwt_key_file` names: public keys in PEM, secrets behind
+//! The keys whose tokens are taken, from the file that `security.jwt_key_file` names: public keys or certificates in PEM, secrets behind
 //! `hs256:`, or a set as issuers publish it (RFC 7517). Several of them, so that an issuer can change its key without a
 //! refused call. A key says which algorithm counts, never the token.
 //!
 //! Signatures are checked by what checks certificates, so that there is one cryptography in the build.
 
 use millet_core::text;
-use rustls::pki_types::{SubjectPublicKeyInfoDer, pem::PemObject as _};
+use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, pem::PemObject as _};
 use serde::Deserialize;
 
-use super::{SecurityError, jwk, key_kind::Kind, watched::Part};
+use super::{
+    SecurityError,
+    causes::{Cause, Refused},
+    jwk,
+    key_kind::Kind,
+    watched::Part,
+};
 
 /// How a secret begins. Whatever else is no public key is refused: taken for a secret, a key that everybody may know
 /// would let everybody sign.
@@ -26,7 +32,14 @@ pub struct Header {
     crit: Option<serde_json::Value>,
 }
 
-/// The keys of one file.
+impl Header {
+    pub(super) fn refused(&self, cause: Cause) -> Refused {
+        Refused::new(cause, &self.alg, self.kid.as_deref())
+    }
+}
+
+/// The keys of one file. By default there are none, and no token counts.
+#[derive(Default)]
 pub struct Keys {
     all: Vec<Key>,
     /// What else the file holds, for the log.
@@ -46,12 +59,12 @@ impl Keys {
     /// What is wrong with it; never what it holds.
     pub fn read(file: &[u8]) -> Result<Self, String> {
         let file = text::unmarked(file);
-        let mut keys = Self { all: Vec::new(), unused: Vec::new() };
+        let mut keys = Self::default();
         if file.trim_ascii_start().starts_with(b"{") {
             keys.set(file)?;
         } else {
             let (public, secrets) = split(file);
-            keys.pem(&public)?;
+            keys.pem(&public, !secrets.is_empty())?;
             secrets.into_iter().try_for_each(|bytes| keys.secret(bytes))?;
         }
         match keys.all.len() {
@@ -89,32 +102,64 @@ impl Keys {
 
     /// Whether one of them has made this signature: the one that the header names, where one has that name.
     pub fn have_signed(&self, header: &Header, signed: &[u8], signature: &[u8]) -> bool {
-        let is_named = |key: &&Key| header.kid.is_some() && key.id == header.kid;
-        let has_name = self.all.iter().any(|key| is_named(&key));
-        let mut fitting = self.all.iter().filter(|key| !has_name || is_named(key));
-        header.crit.is_none() && fitting.any(|key| key.kind.has_signed(&header.alg, signed, signature))
+        header.crit.is_none()
+            && self.fitting(header).any(|key| key.kind.has_signed(&header.alg, signed, signature))
     }
 
-    /// The public keys of PEM sections, and what the others are.
-    fn pem(&mut self, bytes: &[u8]) -> Result<(), String> {
-        const PUBLIC: &str = "PUBLIC KEY";
+    /// Why none of them has signed a token with this header.
+    pub(super) fn why_not(&self, header: &Header) -> Cause {
+        let have_other_names = self.all.iter().all(|key| key.id.is_some() && key.id != header.kid);
+        match () {
+            () if header.crit.is_some() => Cause::Critical,
+            () if header.kid.is_some() && have_other_names => Cause::UnknownKey,
+            () if self.fitting(header).any(|key| key.kind.signs_with(&header.alg)) => Cause::Signature,
+            () => Cause::Algorithm,
+        }
+    }
+
+    /// Whether one of them is a secret.
+    pub(super) fn have_secret(&self) -> bool {
+        self.all.iter().any(|key| matches!(key.kind, Kind::Hs256(_)))
+    }
+
+    fn fitting(&self, header: &Header) -> impl Iterator<Item = &Key> {
+        let is_named = |key: &Key| header.kid.is_some() && key.id == header.kid;
+        let has_name = self.all.iter().any(is_named);
+        self.all.iter().filter(move |key| !has_name || is_named(key))
+    }
+
+    /// The public keys of PEM sections, and what the others are. Certificates count only where nothing else does: one
+    /// that lies beside a key may be anybody's.
+    fn pem(&mut self, bytes: &[u8], has_secrets: bool) -> Result<(), String> {
         let pem = text::read_pem(bytes).map_err(|e| e.to_string())?;
         for spki in SubjectPublicKeyInfoDer::pem_slice_iter(&pem) {
             // What the parser says may quote the file, which may be the wrong one.
             let spki = spki.map_err(|_| "holds a public key that is none, or a part of one".to_owned())?;
-            match Kind::public(&spki) {
-                Ok(kind) => self.all.push(Key { id: None, kind }),
-                Err(why) => self.unused.push(why),
+            self.add(Kind::public(&spki));
+        }
+        let mut used = vec!["PUBLIC KEY"];
+        if self.all.is_empty() && !has_secrets {
+            used.push("CERTIFICATE");
+            for certificate in CertificateDer::pem_slice_iter(&pem) {
+                let certificate = certificate.map_err(|_| "holds a part of a certificate".to_owned())?;
+                self.add(Kind::certified(&certificate));
             }
         }
         let labels = String::from_utf8_lossy(&pem);
         let labels =
             labels.lines().filter_map(|line| line.strip_prefix("-----BEGIN ")?.strip_suffix("-----"));
-        self.unused.extend(labels.filter(|label| *label != PUBLIC).map(|label| {
+        self.unused.extend(labels.filter(|label| !used.contains(label)).map(|label| {
             let advice = if label.contains("PRIVATE") { ", which belongs to the issuer alone" } else { "" };
             format!("a section {label:?}{advice}")
         }));
         Ok(())
+    }
+
+    fn add(&mut self, kind: Result<Kind, String>) {
+        match kind {
+            Ok(kind) => self.all.push(Key { id: None, kind }),
+            Err(why) => self.unused.push(why),
+        }
     }
 
     fn secret(&mut self, bytes: &[u8]) -> Result<(), String> {
@@ -128,13 +173,15 @@ impl Keys {
 
     /// A JSON web key set.
     fn set(&mut self, json: &[u8]) -> Result<(), String> {
-        for (id, kind) in jwk::read(json)? {
+        for jwk::Entry { kid: id, kind, is_private } in jwk::read(json)? {
+            let name = id.as_ref().map_or_else(|| "without a kid".to_owned(), |id| format!("{id:?}"));
+            if is_private {
+                self.unused
+                    .push(format!("the private part of the key {name}, which belongs to the issuer alone"));
+            }
             match kind {
                 Ok(kind) => self.all.push(Key { id, kind }),
-                Err(why) => {
-                    let name = id.map_or_else(|| "without a kid".to_owned(), |id| format!("{id:?}"));
-                    self.unused.push(format!("the key {name}: {why}"));
-                }
+                Err(why) => self.unused.push(format!("the key {name}: {why}")),
             }
         }
         Ok(())
@@ -230,7 +277,7 @@ mod tests {
         let set = format!(
             r#"{{"keys":[{{"kty":"EC","crv":"P-256","x":"{x}","y":"{y}"}}, {{"kty":"RSA","n":"{n}","e":"AQAB"}},
                 {{"kty":"oct","k":"{n}"}}, {{"kty":"RSA","n":"{n}","e":"AQAB","use":"enc","kid":"a"}},
-                {{"kty":"EC","crv":"P-521","kid":"b"}}, {{"kty":"RSA","n":"{n}","e":"AQAB","alg":"RS512"}}]}}"#
+                {{"kty":"EC","crv":"P-521","kid":"b"}}, {{"kty":"RSA","n":"{n}","e":"AQAB","alg":"RSA-OAEP"}}]}}"#
         );
         let keys = Keys::read(set.as_bytes()).unwrap_or_else(|why| panic!("{why}"));
         let [
@@ -245,6 +292,42 @@ mod tests {
         assert_eq!((*name, RawPublicKeyEntity::try_from(&rsa[..].into()).is_ok()), ("RS256", true));
         assert_eq!(keys.unused.len(), 3, "{:?}", keys.unused);
         assert!(keys.unused[0].contains("\"a\": it is not for signatures"), "{:?}", keys.unused);
+    }
+
+    #[test]
+    fn an_odd_entry_spoils_no_set_and_a_useless_key_is_told() {
+        let encode = |bytes: &[u8]| base64::Engine::encode(&base64::prelude::BASE64_URL_SAFE_NO_PAD, bytes);
+        let set = serde_json::json!({ "keys": [
+            { "kid": "no kty" }, 7, { "kty": "RSA", "kid": 7 }, { "kty": "AKP", "x": [1] },
+            { "kty": "RSA", "n": encode(&[0xc3; 128]), "e": "AQAB" },
+            { "kty": "OKP", "crv": "Ed25519", "x": encode(&[1; 31]) },
+            { "kty": "EC", "crv": "P-256", "x": encode(&[1; 31]), "y": encode(&[2; 32]), "d": "AA" },
+        ] });
+        let keys = Keys::read(set.to_string().as_bytes()).unwrap_or_else(|why| panic!("{why}"));
+        let [Key { kind: Kind::Public { spki, .. }, .. }] = &keys.all[..] else {
+            panic!("{:?}", keys.unused)
+        };
+        assert!(spki.ends_with(&[&[4, 0][..], &[1; 31], &[2; 32]].concat()), "the zero is put back");
+        assert_eq!(keys.unused.len(), 7, "{:?}", keys.unused);
+        assert!(keys.unused[4].contains("2048") && keys.unused[6].contains("private"), "{:?}", keys.unused);
+        assert!(refused(b"{\"keys\": [\n{},\n]}").contains("line 3"));
+        assert!(refused(br#"{"jwks_uri": "https://issuer.example/keys"}"#).contains("jwks_uri"));
+    }
+
+    #[test]
+    fn a_certificate_counts_alone_and_by_name_but_not_beside_a_key() {
+        let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+        let pem = rcgen::CertificateParams::default().self_signed(&pair).expect("signed").pem();
+        let read = |file: &str| Keys::read(file.as_bytes()).unwrap_or_else(|why| panic!("{why}"));
+        let own = read(&pair.public_key_pem());
+        assert!(
+            read(&pem).overlap(&own) && read(&serde_json::json!({ "kid": pem }).to_string()).overlap(&own)
+        );
+        let beside = read(&format!(
+            "{pem}{}",
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key").public_key_pem()
+        ));
+        assert!(!beside.overlap(&own) && beside.unused == ["a section \"CERTIFICATE\""]);
     }
 
     #[test]

@@ -10,7 +10,8 @@
 //! - `silent`: who gives way where all places for handshakes are taken.
 //! - `tokens`, `jwt`: what callers show, and the role it gives them; `keys`, `jwk`: who signs it.
 //! - `key_kind`, `der`: how each kind of key checks a signature, and the encoding that takes.
-//! - `client_tokens`: what clients of a gateway log in with.
+//! - `client_tokens`: what clients of a gateway log in with. `published`, `download`: their keys from a URL.
+//! - `causes`: why a token was refused, for the log.
 //! - `watched`: files that are read again when they change.
 //!
 //! Roles and levels are in `crate::rights`, which every build of a node has.
@@ -18,11 +19,15 @@
 #[cfg(not(feature = "tls"))]
 mod absent;
 #[cfg(feature = "tls")]
+mod causes;
+#[cfg(feature = "tls")]
 mod client_tokens;
 #[cfg(feature = "tls")]
 mod der;
 #[cfg(feature = "tls")]
 mod dev_ca;
+#[cfg(feature = "tls")]
+mod download;
 #[cfg(feature = "tls")]
 mod expiry;
 #[cfg(feature = "tls")]
@@ -35,6 +40,8 @@ mod jwt;
 mod key_kind;
 #[cfg(feature = "tls")]
 mod keys;
+#[cfg(feature = "tls")]
+mod published;
 #[cfg(feature = "tls")]
 mod reasons;
 #[cfg(feature = "tls")]

@@ -7,16 +7,21 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use millet_core::{Clock, world::Disk};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Current, Door, Expiry, Refusals, SecurityError, Tokens,
+    causes::Causes,
     client_tokens::{ClientTokens, keep_apart},
-    dev_ca, expiry, host,
+    dev_ca,
+    download::Download,
+    expiry, host,
     identity::{Identity, Public},
     jwt,
     keys::Keys,
+    published::{Fetches, Published},
     shown::Shown,
     tls::TlsNet,
     watched::{self, Part, Watched},
@@ -42,6 +47,7 @@ pub struct Security {
     public: Option<Arc<Current<Public>>>,
     /// Shared with what reads the operators' keys again, which must differ from these.
     client_tokens: Arc<OnceLock<Arc<ClientTokens>>>,
+    published: Option<Published>,
     client_plaintext: bool,
     watched: Vec<Box<dyn watched::Look>>,
     refused: Refused,
@@ -85,19 +91,28 @@ impl Security {
             let clock = world.clock.clone();
             self.public = Some(self.watch(disk, &files, move |parts| Public::new(parts, clock.clone()))?);
         }
-        if !s.client_jwt_key_file.is_empty() {
-            let operators = self.tokens();
-            let keys =
-                self.watch(disk, &[("client_jwt_key_file", &s.client_jwt_key_file)], move |parts| {
-                    let [part] = parts else { unreachable!("one file is read") };
-                    let keys = Keys::of(part)?;
-                    operators.iter().try_for_each(|operators| keep_apart(part, &keys, &operators.get()))?;
-                    Ok(keys)
-                })?;
-            let wanted = jwt::Wanted { audience: s.client_jwt_audience.clone(), or_nobody: false };
-            self.client_tokens
-                .get_or_init(|| Arc::new(ClientTokens { keys, wanted, clock: world.clock.clone() }));
-        }
+        let operators = self.tokens();
+        let (keys, fetches) = if !s.client_jwt_key_file.is_empty() {
+            let make = move |parts: &[Part]| {
+                let [part] = parts else { unreachable!("one file is read") };
+                let keys = Keys::of(part)?;
+                operators.iter().try_for_each(|operators| keep_apart(part, &keys, &operators.get()))?;
+                Ok(keys)
+            };
+            (self.watch(disk, &[("client_jwt_key_file", &s.client_jwt_key_file)], make)?, None)
+        } else if !s.client_jwt_keys_url.is_empty() {
+            let download = Download::new(world, &s.client_jwt_keys_url, &s.client_jwt_keys_ca_file)?;
+            let (keys, fetches) = (Current::new(Keys::default()), Arc::<Fetches>::default());
+            self.published =
+                Some(Published { download, keys: keys.clone(), fetches: fetches.clone(), operators });
+            (keys, Some(fetches))
+        } else {
+            return Ok(self);
+        };
+        let wanted = jwt::Wanted { audience: s.client_jwt_audience.clone(), or_nobody: false };
+        let (issuer, clock, causes) = (s.client_jwt_issuer.clone(), world.clock.clone(), Causes::default());
+        self.client_tokens
+            .get_or_init(|| Arc::new(ClientTokens { keys, fetches, wanted, issuer, clock, causes }));
         Ok(self)
     }
 
@@ -267,8 +282,12 @@ impl Security {
         }
     }
 
-    /// Reads the files again when they change, and warns of a certificate that expires, until `stop`.
+    /// Reads the files again when they change, renews keys from a URL, and warns of a certificate that expires, until `stop`.
     pub fn keep_up(self, world: &World, stop: CancellationToken) {
+        if let Some(published) = self.published {
+            let renewing = stop.clone().run_until_cancelled_owned(published.renew());
+            world.io.spawn("clients' keys", Box::pin(renewing.map(drop)));
+        }
         if self.watched.is_empty() {
             return;
         }

@@ -98,7 +98,11 @@ fn list(bytes: &[u8]) -> Result<Vec<([u8; 32], Bearer)>, String> {
             [first, ..] if first.starts_with('#') => continue,
             [role, token] => (role, token, ""),
             [role, token, name] => (role, token, name),
-            _ => return Err(format!("has a line {at} that is not ROLE TOKEN [NAME]")),
+            _ => {
+                return Err(format!(
+                    "has a line {at} that is not ROLE TOKEN [NAME]; each of them is one word"
+                ));
+            }
         };
         let role = Role::parse(role).ok_or_else(|| {
             format!("has no role in line {at}; it begins with call, view, operate or destroy")

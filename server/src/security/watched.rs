@@ -22,7 +22,7 @@ impl<T> Current<T> {
         self.0.read().clone()
     }
 
-    fn set(&self, next: T) {
+    pub(super) fn set(&self, next: T) {
         *self.0.write() = Arc::new(next);
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The one event.
 #[millet::event(name = "note")]
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Note {
     /// Its text.
     pub text: String,
@@ -100,9 +100,38 @@ impl Player {
         ctx.room(room).leave(ctx.key()).await.map_err(text)
     }
 
+    /// Takes the user of this grain out of a room.
+    #[client(any)]
+    async fn expel(&self, ctx: &Ctx<Self>, room: String) -> Result<(), String> {
+        ctx.room(room).leave(ctx.key()).await.map_err(text)
+    }
+
     #[client]
     async fn publish(&self, ctx: &Ctx<Self>, room: String, text: String) -> Result<(), String> {
         ctx.room(room).publish(&Note { text }).await.map_err(self::text)
+    }
+
+    /// Publishes in the room that has the grain's key as its name.
+    #[client(any)]
+    async fn say(&self, ctx: &Ctx<Self>, text: String) -> Result<(), String> {
+        ctx.room(ctx.key()).publish(&Note { text }).await.map_err(self::text)
+    }
+
+    #[client(any)]
+    async fn announce(&self, ctx: &Ctx<Self>, text: String) -> Result<(), String> {
+        ctx.everybody().publish(&Note { text }).await.map_err(self::text)
+    }
+
+    /// Answers with so many copies of a text, as a result or as an error.
+    #[client]
+    async fn repeat(
+        &self,
+        _ctx: &Ctx<Self>,
+        text: String,
+        times: u32,
+        fails: bool,
+    ) -> Result<String, String> {
+        if fails { Err(text.repeat(times as usize)) } else { Ok(text.repeat(times as usize)) }
     }
 
     #[client]

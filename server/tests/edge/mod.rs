@@ -1,6 +1,8 @@
-//! The client edge on whole nodes, over real sockets: sessions, streams, bad input, reminders.
+//! The client edge on whole nodes, over real sockets: sessions, streams and their ends, proxies, bad input, reminders.
 
 mod bad_input;
+mod ends;
+mod front;
 mod grains;
 mod raw;
 mod reminders;

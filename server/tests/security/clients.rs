@@ -27,14 +27,14 @@ const HERE: &str = "127.0.0.1";
 const PLAYERS: &str = "the secret of the players' tokens";
 const OPERATORS: &str = "the secret of the operators' tokens";
 
-fn gateway(files: &Files, security: SecuritySettings) -> Config {
+pub(super) fn gateway(files: &Files, security: SecuritySettings) -> Config {
     let mut config = Config { security, ..settings(&files.0.path().join("data"), "127.0.0.1:0", &[]) };
     config.node.roles.push("gateway".into());
     config.node.client_listen = "127.0.0.1:0".into();
     config
 }
 
-async fn start(config: &Config) -> Result<Node, String> {
+pub(super) async fn start(config: &Config) -> Result<Node, String> {
     Node::builder().config(config.clone()).start().await.map_err(|e| e.to_string())
 }
 
@@ -44,6 +44,10 @@ async fn plain(node: &Node) -> TcpStream {
 
 /// Connects as a browser does that trusts this authority.
 async fn tls(node: &Node, authority: &Authority) -> io::Result<impl Socket> {
+    tls_on(plain(node).await, authority).await
+}
+
+async fn tls_on(socket: TcpStream, authority: &Authority) -> io::Result<impl Socket + use<>> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).expect("PEM")).expect("an authority");
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -51,7 +55,7 @@ async fn tls(node: &Node, authority: &Authority) -> io::Result<impl Socket> {
     let mut config = builder.expect("TLS").with_root_certificates(roots).with_no_client_auth();
     config.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
     let connector = tokio_rustls::TlsConnector::from(Arc::new(config));
-    let socket = connector.connect(HERE.try_into().expect("a host"), plain(node).await).await?;
+    let socket = connector.connect(HERE.try_into().expect("a host"), socket).await?;
     assert_eq!(socket.get_ref().1.alpn_protocol(), Some(&b"http/1.1"[..]));
     Ok(socket)
 }
@@ -74,7 +78,7 @@ fn token(secret: &str, claims: &Value) -> String {
 }
 
 /// The user that a token logs in, or the name of the refusal.
-async fn login(node: &Node, token: &str) -> Value {
+pub(super) async fn login(node: &Node, token: &str) -> Value {
     let answer = greet(plain(node).await, json!({ "token": token })).await;
     answer.get("error").unwrap_or(&answer["user"]["user"]).clone()
 }
@@ -119,6 +123,18 @@ async fn the_client_port_shows_the_nodes_certificate_unless_it_is_told_plaintext
         assert!(shown.contains("millet_connections_open{port=\"client\"}"), "{shown}");
         assert_eq!(shown.contains("millet_certificate_ending{port=\"client\"} 0"), !client_plaintext);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxys_header_comes_before_tls() {
+    let nodes = Authority::new("nodes");
+    let files = Files::new(&[&nodes], &nodes.issue(HERE, 2099));
+    let mut config = gateway(&files, files.settings());
+    (config.node.client_proxies, config.node.client_proxy_protocol) = (vec![HERE.into()], true);
+    let node = start(&config).await.expect("starts");
+    let mut socket = plain(&node).await;
+    socket.write_all(b"PROXY TCP4 192.0.2.1 127.0.0.1 50000 443\r\n").await.expect("sent");
+    assert_eq!(greet(tls_on(socket, &nodes).await.expect("trusted"), json!({})).await["code"], 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]

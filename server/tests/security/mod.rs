@@ -2,6 +2,7 @@
 //! see when they are refused, and that no secret is ever written.
 
 mod clients;
+mod issuers;
 mod log;
 mod papers;
 mod peers;

@@ -1,6 +1,6 @@
 //! An operator's kick, and an operator's event to a user or a room.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use millet_core::Ran;
 use millet_edge::{limits, login::Presence, stream::Message};
@@ -28,6 +28,7 @@ pub(super) async fn kick(
         )));
     }
     let (handle, dry_run) = (admin.user(&user)?, asking.options.dry_run);
+    let clock = admin.world.clock.clone();
     let act = async move {
         let has_session = match dry_run {
             true => handle.status().await.map(|status| status.presence == Presence::Here),
@@ -37,6 +38,10 @@ pub(super) async fn kick(
             true => format!("the session of {user:?} ends, with the reason {reason:?}"),
             false => format!("{user:?} has no session"),
         };
+        if !dry_run {
+            // Issuers write whole seconds. A token that is issued after this answer must count as later than the kick.
+            tokio::time::sleep(Duration::from_millis(1000 - clock.wall_ms() % 1000)).await;
+        }
         Ok(vec![session, "the user's tokens that were issued until now are refused".into()])
     };
     admin.write_or_plan(asking, act).await
