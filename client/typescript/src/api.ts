@@ -16,6 +16,15 @@ export interface Options {
   patience?: number;
   /** Gets failures that no promise can report: of handlers, renewals and the storage. Default: `console.error`. */
   onError?: (error: unknown) => void;
+  /** Ends `connect`, or later the client, without a logout. The stored session stays for the next `connect`. */
+  signal?: Signal;
+}
+
+/** What is needed of an `AbortSignal`. */
+export interface Signal {
+  readonly aborted: boolean;
+  addEventListener(type: "abort", listener: () => void): void;
+  removeEventListener(type: "abort", listener: () => void): void;
 }
 
 /** What is needed of `sessionStorage`. */
@@ -79,6 +88,8 @@ export interface Client<Events = Record<string, any>> {
     event: Name,
     handler: (event: Events[Name], stream: string) => unknown,
   ): () => void;
+  /** Hears each change of `rooms`. A room that was left goes after its last event. */
+  onRooms(handler: (rooms: readonly string[]) => unknown): () => void;
   /** Selects one room's events. It does not join: only grains let users in. */
   room(name: string): Room<Events>;
 

@@ -111,7 +111,7 @@ function encode(name: string, args: object): Pick<Call, "route" | "body"> {
   let route, body;
   try {
     route = utf8(name);
-    body = utf8(JSON.stringify(args));
+    body = utf8(JSON.stringify(args, (_, value) => (typeof value === "bigint" ? `${value}` : value)));
   } catch (error) {
     throw new MilletError({ error: "bad_request", message: `the arguments of ${name} are not JSON: ${error}` });
   }

@@ -1,6 +1,7 @@
 // The client: one loop that dials, logs in, waits until the link ends or asks for a move, and dials again.
 
-import type { CallOptions, Client, Options, Room, Service, State } from "./api.js";
+import type { CallOptions, Client, Options, Room, Service, State, Storage } from "./api.js";
+import { backoff } from "./backoff.js";
 import { Calls } from "./calls.js";
 import { type Failure, MilletError } from "./error.js";
 import { type Handler, Handlers } from "./handlers.js";
@@ -9,12 +10,14 @@ import { after, tabStorage, watchPage } from "./host.js";
 import { Session, type Welcome } from "./session.js";
 import { Tokens } from "./tokens.js";
 
-/** The longest wait after one failed try. It doubles with each further one, up to the second number. */
-const BACKOFF_MS = [500, 20_000];
 /** How long a move waits for open answers. Later ones still come on the old link. */
 const MOVE_WAIT_MS = 50;
 /** A second loss within this time is not followed by a try at once. */
 const FLAP_MS = 1000;
+const REPLACED = { error: "replaced", message: "a later connect has taken the session over" };
+
+/** The latest client of each stored session. React's strict mode and hot reloads connect twice in one page. */
+const latest = new WeakMap<Storage, Map<string, Driver>>();
 
 export class Driver implements Client<any> {
   state: State = "resuming";
@@ -36,6 +39,11 @@ export class Driver implements Client<any> {
   /** A session that has ended, until the next login tells the gaps of its streams. */
   private former?: { user: string; streams: string[] };
   private closing?: Promise<void>;
+  /** The next client of the same stored session, and what lets it begin. */
+  private heir?: { client: Driver; begin?: () => void };
+  /** The last token that was refused for a kick. */
+  private revoked?: string;
+  private toldRooms = "";
   /** Ends the loop's present wait. */
   private wake = () => {};
 
@@ -45,13 +53,18 @@ export class Driver implements Client<any> {
     private readonly options: Options,
     private connected?: (error?: MilletError) => void,
   ) {
-    const { token, timeout = 30_000, storage = tabStorage(), onError = console.error } = options;
+    const { token, timeout = 30_000, storage = tabStorage(), onError = console.error, signal } = options;
+    const key = `millet ${[...urls].sort()}`;
     this.timeout = timeout;
     this.report = (error) => void Promise.resolve(error).then(onError).catch(console.error);
     this.handlers = new Handlers(this.report);
-    this.kept = new Session(storage, `millet ${[...urls].sort()}`, this.report);
+    this.kept = new Session(storage, key, this.report);
     if (token != null) this.tokens = new Tokens(token, timeout);
-    this.unwatch = watchPage((event) => {
+    // Vue's `ref` calls methods on a proxy, through which the socket would not work.
+    for (const name of ["request", "grain", "on", "onRooms", "room", "close"] as const) {
+      Object.assign(this, { [name]: this[name].bind(this) });
+    }
+    const unwatchPage = watchPage((event) => {
       if ((event as PageTransitionEvent).persisted) this.kept.reloadSecrets();
       this.links.forEach((link) => link.ping());
       this.wake();
@@ -59,7 +72,26 @@ export class Driver implements Client<any> {
     this.connectTimer = after(timeout, () =>
       this.stop(this.lastFailure ?? { error: "deadline", message: `not connected after ${timeout} ms` }),
     );
-    void this.run();
+    const clients = (storage && latest.get(storage)) ?? new Map<string, Driver>();
+    const abort = () => this.stepAside({ error: "aborted", message: "the signal has ended the client" });
+    signal?.addEventListener("abort", abort);
+    this.unwatch = () => {
+      unwatchPage();
+      signal?.removeEventListener("abort", abort);
+      if (clients.get(key) === this) clients.delete(key);
+    };
+    if (signal?.aborted) {
+      abort();
+      return;
+    }
+    const older = clients.get(key);
+    if (storage) latest.set(storage, clients.set(key, this));
+    const begin = () => {
+      this.kept.restore();
+      void this.run();
+    };
+    if (older) older.bequeath(this, begin);
+    else begin();
   }
 
   get user() {
@@ -92,6 +124,10 @@ export class Driver implements Client<any> {
     return this.handlers.on(event === "state" || event === "gap" ? `millet.${event}` : event, handler);
   }
 
+  onRooms(handler: Handler): () => void {
+    return this.handlers.on("millet.rooms", handler);
+  }
+
   room(name: string): Room<any> {
     return {
       on: (event: string, handler: Handler) => this.handlers.on(event === "gap" ? "millet.gap" : event, handler, name),
@@ -99,6 +135,7 @@ export class Driver implements Client<any> {
   }
 
   close(): Promise<void> {
+    if (this.isReplaced) this.stop(REPLACED);
     const link = this.active;
     if (link && this.user) {
       // `stop` leaves it open, for the last answers and the farewell.
@@ -113,9 +150,36 @@ export class Driver implements Client<any> {
     return this.state === "offline";
   }
 
+  /** The session is a later client's now. This one must neither resume it nor log out. */
+  private get isReplaced(): boolean {
+    const heir = this.heir?.client;
+    return !!heir && !heir.isOffline && !!this.user && heir.user === this.user;
+  }
+
+  /** Leaves the stored session to a later client, once this one's own login cannot get in its way. */
+  private bequeath(client: Driver, begin: () => void): void {
+    this.heir = { client, begin };
+    if (!this.connected) this.handOver();
+  }
+
+  private handOver(): void {
+    const begin = this.heir?.begin;
+    if (!begin) return;
+    this.heir!.begin = undefined;
+    this.kept.release();
+    begin();
+  }
+
+  /** Stops, and keeps the stored session. */
+  private stepAside(why: Failure): void {
+    this.kept.release();
+    this.stop(why);
+  }
+
   private async run(): Promise<void> {
     let failures = 0;
     let lostAt = 0;
+    const begunAt = Date.now();
     for (let tries = 0; !this.isOffline; tries++) {
       const isTokenNew = !this.tokens || this.tokens.isStale;
       try {
@@ -131,13 +195,14 @@ export class Driver implements Client<any> {
         if (this.isOffline) return;
         const why = (this.lastFailure = thrown as Failure);
         if (this.mend(why, isTokenNew)) continue;
-        const isTokenFinal = why.error === "token_expired" || (why.error === "no_token" && this.connected);
-        if (!why.reconnect || isTokenFinal || why.error === "session_ended") return this.stop(why);
-        if (why.error === "no_token") this.report(new MilletError(why));
+        const isTheTokens = ["no_token", "token_expired", "token_revoked"].includes(why.error);
+        const isFinal = isTheTokens ? !this.mayGetBetterToken(why) : !why.reconnect || why.error === "session_ended";
+        if (isFinal) return this.stop(why);
+        if (isTheTokens && !this.connected) this.report(new MilletError(why));
         // A move may meet other gateways that are leaving, and shows only when it has tried them all.
         if (++failures > this.urls.length && !this.active) this.setState("resuming", why);
       }
-      await this.backOff(failures, this.lastFailure?.retry_after_ms);
+      await this.backOff(failures, lostAt || begunAt, this.lastFailure?.retry_after_ms);
     }
   }
 
@@ -170,6 +235,7 @@ export class Driver implements Client<any> {
     await link.ready;
     // Before a login any open answer may bring one, which must then be resumed.
     await this.calls.hold(this.user ? MOVE_WAIT_MS : this.timeout);
+    if (this.isReplaced) this.stop(REPLACED);
     const old = this.active;
     if (link.end) {
       if (old) this.calls.use(old);
@@ -181,9 +247,9 @@ export class Driver implements Client<any> {
       return this.activate(link);
     }
     try {
-      const login = { token: this.tokens?.current, resume: this.kept.resume(link.secret) };
+      const login = { token: this.tokens?.current, user: this.former?.user, resume: this.kept.resume(link.secret) };
       await link.ask("millet.login", login, (welcome: Welcome) => {
-        // Requests that wait were made in the former user's name.
+        // Requests that wait were made in the former user's name. Older gateways do not check `user`.
         if (this.former && this.former.user !== welcome.user) {
           return this.stop({ error: "other_user", message: "the new token is another user's; connect again" });
         }
@@ -202,6 +268,7 @@ export class Driver implements Client<any> {
     this.url = link.url;
     this.calls.use(link);
     this.setState("online");
+    this.tellRooms();
     for (const stream of this.former?.streams ?? []) this.tellGap(stream);
     this.former = undefined;
     if (this.connected) this.handlers.start();
@@ -224,6 +291,18 @@ export class Driver implements Client<any> {
     return true;
   }
 
+  /** Whether the token function is asked again, after a wait. */
+  private mayGetBetterToken(why: Failure): boolean {
+    const tokens = this.tokens;
+    if (!tokens?.canChange) return false;
+    // A token from the second of a kick counts as older than the kick. The issuer's next one will do.
+    const isRevoked = why.error === "token_revoked";
+    const mayChange = isRevoked ? !!why.retry_after_ms && tokens.current !== this.revoked : !this.connected;
+    if (isRevoked) this.revoked = tokens.current;
+    tokens.current = undefined;
+    return mayChange;
+  }
+
   private push(link: Link, route: string, body: any, stream: string): void {
     if (route === "millet.move") {
       link.isLeaving = true;
@@ -231,8 +310,9 @@ export class Driver implements Client<any> {
     }
     if (link !== this.active) return;
     if (route === "millet.session") this.kept.welcome(body, link.secret);
-    else if (route === "millet.rooms") this.kept.setRooms(body.rooms);
+    else if (route === "millet.rooms") this.kept.setRooms(body);
     else if (!route.startsWith("millet.")) this.kept.advance(stream);
+    if (route === "millet.session" || route === "millet.rooms") this.tellRooms();
     if (route === "millet.limit" || !route.startsWith("millet.")) this.handlers.emit(route, [body, stream], stream);
   }
 
@@ -241,6 +321,7 @@ export class Driver implements Client<any> {
     this.calls.pump();
     if (link !== this.active) return;
     this.active = undefined;
+    if (this.isReplaced) return this.stop(REPLACED);
     if (!why.reconnect) return this.stop(why);
     // A gateway closes a connection without a login after a minute, which is no news for a login form.
     const isExpected = why.ran === "no" && (link.isLeaving || !this.user);
@@ -248,13 +329,14 @@ export class Driver implements Client<any> {
     this.wake();
   }
 
-  /** Full jitter. A hint from the page ends that wait, but not the one that the gateway has asked for. */
-  private async backOff(failures: number, askedMs = 0): Promise<void> {
+  /** A hint from the page ends the random wait, but not the one that the gateway has asked for. */
+  private async backOff(failures: number, lostAt: number, askedMs = 0): Promise<void> {
     for (const until = Date.now() + askedMs; Date.now() < until && !this.isOffline; ) {
       await this.wait(until - Date.now());
     }
-    const limit = failures ? Math.min(BACKOFF_MS[0] * 2 ** (failures - 1), BACKOFF_MS[1]) : askedMs;
-    if (limit && !this.isOffline) await this.wait(Math.random() * limit);
+    const graceMs = this.user ? this.kept.graceMs : 0;
+    const ms = failures ? backoff(failures, graceMs, Date.now() - lostAt) : Math.random() * askedMs;
+    if (ms && !this.isOffline) await this.wait(ms);
   }
 
   private wait(ms: number): Promise<void> {
@@ -280,6 +362,7 @@ export class Driver implements Client<any> {
 
   private settleConnect(error?: MilletError): void {
     clearTimeout(this.connectTimer);
+    this.handOver();
     this.connected?.(error);
     this.connected = undefined;
   }
@@ -288,6 +371,12 @@ export class Driver implements Client<any> {
     if (state === this.state || this.isOffline) return;
     this.state = state;
     this.handlers.emit("millet.state", [state, why && new MilletError(why)]);
+  }
+
+  private tellRooms(): void {
+    const rooms = JSON.stringify([...this.rooms].sort());
+    if (this.user && rooms !== this.toldRooms) this.handlers.emit("millet.rooms", [this.rooms]);
+    this.toldRooms = rooms;
   }
 
   private tellGap(stream: string): void {

@@ -2,7 +2,7 @@
 
 import type { Failure } from "./error.js";
 import { after } from "./host.js";
-import { Type, data, json, packet, packets, request, utf8 } from "./wire.js";
+import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 
 /**
  * A tick is half the patience. Waits are counted in ticks, not by the clock: a page that stood still has not read its
@@ -34,11 +34,13 @@ export class Link {
 
   private readonly asked = new Map<number, { at: number; answer: Answer }>();
   private readonly timer: ReturnType<typeof setInterval>;
+  private readonly reader = new Reader();
   private handshake!: Answer;
   private lastId = 0;
   private stream = "";
   private heartbeatMs = 0;
   private heardAt = Date.now();
+  private sentAt = 0;
   private tickedAt = Date.now();
   /** Until a sign of life must have come; 0 if none is awaited. */
   private ticksLeft: number;
@@ -54,7 +56,7 @@ export class Link {
     this.ticksLeft = HANDSHAKE_TICKS * Math.min(1 + failures, 3);
     this.timer = setInterval(() => this.tick(), patience / 2);
     socket.binaryType = "arraybuffer";
-    socket.onopen = () => this.send(packet(Type.Handshake, utf8('{"sys":{"millet":{"version":1}}}')));
+    socket.onopen = () => this.send(packet(Type.Handshake, utf8('{"sys":{"millet":{"version":1,"pieces":true}}}')));
     socket.onmessage = (message) => this.read(message.data);
     socket.onclose = () => this.close();
     socket.onerror = (event) => {
@@ -102,6 +104,7 @@ export class Link {
   }
 
   private send(bytes: ArrayBuffer): void {
+    this.sentAt = Date.now();
     try {
       this.socket.send(bytes);
     } catch (error) {
@@ -112,11 +115,14 @@ export class Link {
   private read(message: ArrayBuffer): void {
     this.heardAt = Date.now();
     try {
-      for (const [type, body] of packets(message)) if (!this.end) this.take(type, body);
+      for (const [type, body] of this.reader.packets(message)) if (!this.end) this.take(type, body);
     } catch (error) {
       this.close(`cannot be read: ${error}`);
     }
-    if (this.secret) this.ticksLeft = 0;
+    if (!this.secret || this.end) return;
+    this.ticksLeft = 0;
+    // On a slow line, the gateway's question for a sign of life is behind all that it has sent.
+    if (this.heardAt - this.sentAt > this.heartbeatMs) this.send(packet(Type.Heartbeat));
   }
 
   private take(type: Type, bytes: Uint8Array): void {

@@ -7,11 +7,17 @@ const SECRETS = 16;
 
 type Position = [id: string, offset: number];
 
+/** The session's rooms. Older gateways tell no version. */
+export interface Rooms {
+  rooms: string[];
+  rooms_version?: number;
+}
+
 /** The answer to a login. */
-export interface Welcome {
+export interface Welcome extends Rooms {
   user: string;
   session: number;
-  rooms: string[];
+  grace_ms?: number | null;
   positions: Record<string, Position>;
   expires_in_ms?: number | null;
 }
@@ -20,6 +26,9 @@ export class Session {
   user?: string;
   number?: number;
   rooms: readonly string[] = [];
+  /** How long the session outlives its connection; the cluster's default until a gateway tells. */
+  graceMs = 30_000;
+  private version?: number;
   private secrets: string[] = [];
   private positions = new Map<string, Position>();
   private isUnsaved = false;
@@ -28,8 +37,17 @@ export class Session {
     private storage: Storage | null,
     private readonly key: string,
     private readonly report: (error: unknown) => void,
-  ) {
+  ) {}
+
+  /** Goes on with the stored session, if there is one. */
+  restore(): void {
     Object.assign(this, this.load());
+  }
+
+  /** Leaves the stored copy, up to date, to another client. */
+  release(): void {
+    if (this.isUnsaved) this.store();
+    this.storage = null;
   }
 
   /** The argument `resume` for the connection with this secret, which counts from now on: the answer may get lost. */
@@ -40,7 +58,7 @@ export class Session {
     const secrets = [...this.secrets];
     if (this.secrets.push(secret) > SECRETS) this.secrets.splice(1, 1);
     this.save();
-    return { user: this.user, secrets, positions };
+    return { user: this.user, secrets, positions, rooms_version: this.version };
   }
 
   welcome(welcome: Welcome, secret: string): void {
@@ -48,11 +66,13 @@ export class Session {
     this.number = welcome.session;
     this.secrets = [secret];
     this.positions = new Map([...Object.entries(welcome.positions), ...this.positions]);
-    this.setRooms(welcome.rooms);
+    this.graceMs = welcome.grace_ms ?? this.graceMs;
+    this.setRooms(welcome);
   }
 
-  setRooms(rooms: string[]): void {
+  setRooms({ rooms, rooms_version }: Rooms): void {
     this.rooms = rooms;
+    this.version = rooms_version;
     const streams = new Set(["", ...rooms]);
     for (const stream of this.positions.keys()) if (!streams.has(stream)) this.positions.delete(stream);
     this.save();
@@ -89,8 +109,8 @@ export class Session {
     try {
       const text = this.storage?.getItem(this.key);
       if (!text) return;
-      const { user, number, secrets, positions } = JSON.parse(text);
-      return { user, number, secrets: [...secrets], positions: new Map(positions) };
+      const { user, number, version, secrets, positions } = JSON.parse(text);
+      return { user, number, version, secrets: [...secrets], positions: new Map(positions) };
     } catch (error) {
       this.report(error);
     }
@@ -101,9 +121,14 @@ export class Session {
     if (this.isUnsaved || !this.storage) return;
     this.isUnsaved = true;
     await undefined;
+    this.store();
+  }
+
+  private store(): void {
     this.isUnsaved = false;
-    const { user, number, secrets, positions } = this;
-    if (user) this.write((to) => to.setItem(this.key, JSON.stringify({ user, number, secrets, positions: [...positions] })));
+    const { user, number, version, secrets } = this;
+    const text = () => JSON.stringify({ user, number, version, secrets, positions: [...this.positions] });
+    if (user) this.write((to) => to.setItem(this.key, text()));
   }
 
   private write(change: (storage: Storage) => void): void {

@@ -21,6 +21,11 @@ export class Tokens {
     private readonly timeout: number,
   ) {}
 
+  /** Whether asking again may give another token. */
+  get canChange(): boolean {
+    return typeof this.source !== "string";
+  }
+
   /** Whether a login needs a new token. */
   get isStale(): boolean {
     return !this.current || Date.now() > this.expiresAt;
@@ -50,13 +55,14 @@ export class Tokens {
   }
 
   async renewIfDue(link: Link): Promise<void> {
-    if (typeof this.source === "string" || this.isRenewing || Date.now() < this.renewAt) return;
-    const expiresAt = this.expiresAt;
+    if (!this.canChange || this.isRenewing || Date.now() < this.renewAt) return;
+    const { current, expiresAt } = this;
     this.isRenewing = true;
     try {
       await link.ask("millet.renew", { token: await this.fetch() }, (answer) => this.accepted(answer.expires_in_ms));
     } catch (failure) {
       if (link.end) return;
+      this.current = current;
       this.expiresAt = expiresAt;
       this.renewAt = Date.now() + Math.max(RENEW_MS, (expiresAt - Date.now()) / 4);
       throw failure;

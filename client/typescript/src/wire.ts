@@ -1,4 +1,4 @@
-// Packets as bytes. No state, and no need for TextEncoder, which some game engines lack.
+// Packets as bytes. No need for TextEncoder, which some game engines lack.
 
 export const enum Type {
   Handshake = 1,
@@ -33,13 +33,17 @@ export function json(bytes: Uint8Array): any {
 /** A whole buffer, since some engines cannot send a view. */
 export function packet(type: Type, ...parts: ArrayLike<number>[]): ArrayBuffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
-  const bytes = new Uint8Array(4 + length);
+  return joined([[type, length >> 16, length >> 8, length], ...parts]).buffer;
+}
+
+function joined(parts: ArrayLike<number>[]) {
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
-  for (const part of [[type, length >> 16, length >> 8, length], ...parts]) {
+  for (const part of parts) {
     bytes.set(part, at);
     at += part.length;
   }
-  return bytes.buffer;
+  return bytes;
 }
 
 export function request(id: number, route: Uint8Array, body: Uint8Array): ArrayBuffer {
@@ -48,14 +52,26 @@ export function request(id: number, route: Uint8Array, body: Uint8Array): ArrayB
   return packet(Type.Data, head, [id, route.length], route, body);
 }
 
-/** The packets of one WebSocket message. */
-export function* packets(message: ArrayBuffer): Generator<[Type, Uint8Array]> {
-  const bytes = new Uint8Array(message);
-  for (let at = 0; at < bytes.length; ) {
-    const end = at + 4 + ((bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]);
-    if (end > bytes.length) throw new Error("a packet is cut short");
-    yield [bytes[at], bytes.subarray(at + 4, end)];
-    at = end;
+/** Finds the packets in WebSocket messages. A gateway cuts large ones into several messages. */
+export class Reader {
+  private parts: Uint8Array[] = [];
+  private length = 0;
+  /** With fewer bytes no packet is whole. */
+  private needed = 0;
+
+  *packets(message: ArrayBuffer): Generator<[Type, Uint8Array]> {
+    let bytes: Uint8Array = new Uint8Array(message);
+    this.parts.push(bytes);
+    if ((this.length += bytes.length) < this.needed) return;
+    if (this.parts.length > 1) bytes = joined(this.parts);
+    for (;;) {
+      this.needed = 4 + ((bytes[1] << 16) | (bytes[2] << 8) | bytes[3]);
+      if (bytes.length < this.needed) break;
+      yield [bytes[0], bytes.subarray(4, this.needed)];
+      bytes = bytes.subarray(this.needed);
+    }
+    this.length = bytes.length;
+    this.parts = bytes.length ? [bytes] : [];
   }
 }
 

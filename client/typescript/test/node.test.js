@@ -7,7 +7,7 @@ import { after, describe, test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { MilletError, connect } from "@millet/client";
 import WebSocket from "ws";
-import { Player, network, numbers, startNode, token, until } from "./rig.js";
+import { Player, memory, network, numbers, startNode, token, until } from "./rig.js";
 
 const [node, hasty] = await Promise.all([startNode(), startNode({ MILLET_NODE_CLIENT_GRACE_MS: "1" })]);
 
@@ -22,10 +22,6 @@ async function client(t, user, urls = node.url, options) {
   me.on("gap", (gap) => gaps.push(gap.stream));
   await until(() => states.length);
   return { me, player: me.grain(Player), notes, states, gaps, errors };
-}
-
-function memory(text) {
-  return { getItem: () => text, setItem: (_, value) => (text = value), removeItem: () => (text = null) };
 }
 
 describe("in Node", { concurrency: 6 }, () => {
@@ -216,7 +212,7 @@ describe("in Node", { concurrency: 6 }, () => {
     const { me, player, states } = await client(t, "clumsy");
     await rejects(me.request("no.such"), (error) => error instanceof MilletError && error.error === "unknown_route");
     await rejects(player.echo({ text: "x".repeat(65_536) }), { error: "packet_too_large", ran: "no" });
-    await rejects(player.echo({ text: 1n }), { error: "bad_request" });
+    await rejects(player.echo({ text: { toJSON: () => JSON.parse("{") } }), { error: "bad_request" });
     await rejects(me.request("é".repeat(128)), { error: "bad_request" });
     equal((await (await player).echo({ text: "x".repeat(65_503) })).key, "clumsy");
     deepEqual(states, ["online"]);

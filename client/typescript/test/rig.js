@@ -28,6 +28,11 @@ export async function until(holds) {
 
 export const numbers = (count) => Array.from({ length: count }, (_, n) => `${n}`);
 
+/** A storage with room for one session. */
+export function memory(text) {
+  return { getItem: () => text, setItem: (_, value) => (text = value), removeItem: () => (text = null) };
+}
+
 export function token(user, seconds = 3600) {
   const iat = Math.floor(Date.now() / 1000);
   const parts = [{ alg: "HS256" }, { sub: user, aud: "players", iat, exp: iat + seconds }];
