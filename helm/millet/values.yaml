@@ -59,14 +59,22 @@ gateway:
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 1Gi }
-  # A secret with the key that signs clients' tokens; its key is `jwt`. Empty: clients log in by open methods only.
+  # A secret with the key that signs clients' tokens; its key is `jwt`. Without it and `jwtKeysUrl`, clients log in by open methods only.
   jwtSecret: ""
-  # The claim `aud` of these tokens. Required with `jwtSecret`.
+  # Instead of that secret: the https URL of the issuer's keys. The image needs the system's certificate authorities.
+  jwtKeysUrl: ""
+  # The claim `aud` of these tokens. Required with `jwtSecret` or `jwtKeysUrl`.
   jwtAudience: ""
+  # Their claim `iss`. Empty: anything.
+  jwtIssuer: ""
   # A secret with tls.crt and tls.key for the name that clients dial. Empty: the nodes' certificate, if `tls.enabled`.
   tlsSecret: ""
   # No TLS on the clients' port: behind a load balancer or an ingress that ends it.
   plaintext: false
+  # Addresses or networks of the proxies in front, for example `10.0.0.0/8`. Their `X-Forwarded-For` names the client.
+  proxies: []
+  # Those proxies name the client by the PROXY protocol.
+  proxyProtocol: false
   # Pages that may connect, for example `https://play.example.com`; `*` is all.
   origins: []
   # Settings `node.client_…` (docs/config.md) for gateways alone, for example `client_heartbeat_ms: 20000`.

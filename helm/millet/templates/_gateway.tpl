@@ -25,7 +25,21 @@ autoscaling: { enabled: false, minReplicas: 2, maxReplicas: 10, targetCpu: 50 }
 {{- end }}
 {{- if .jwtSecret }}
 - { name: MILLET_SECURITY_CLIENT_JWT_KEY_FILE, value: /client-jwt/jwt }
-- { name: MILLET_SECURITY_CLIENT_JWT_AUDIENCE, value: {{ .jwtAudience | quote }} }
+{{- end }}
+{{- with .jwtKeysUrl }}
+- { name: MILLET_SECURITY_CLIENT_JWT_KEYS_URL, value: {{ . | quote }} }
+{{- end }}
+{{- with .jwtAudience }}
+- { name: MILLET_SECURITY_CLIENT_JWT_AUDIENCE, value: {{ . | quote }} }
+{{- end }}
+{{- with .jwtIssuer }}
+- { name: MILLET_SECURITY_CLIENT_JWT_ISSUER, value: {{ . | quote }} }
+{{- end }}
+{{- with .proxies }}
+- { name: MILLET_NODE_CLIENT_PROXIES, value: {{ join "," . | quote }} }
+{{- end }}
+{{- if .proxyProtocol }}
+- { name: MILLET_NODE_CLIENT_PROXY_PROTOCOL, value: "true" }
 {{- end }}
 {{- if .tlsSecret }}
 - { name: MILLET_SECURITY_CLIENT_CERT_FILE, value: /client-tls/tls.crt }

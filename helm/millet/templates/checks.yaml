@@ -47,11 +47,17 @@
 {{- end }}
 {{- end }}
 {{- with $gateway }}
-{{- if and .jwtSecret (not .jwtAudience) }}
+{{- if and (or .jwtSecret .jwtKeysUrl) (not .jwtAudience) }}
 {{- fail "gateway.jwtAudience is empty: tokens for another cluster would count; name the claim `aud` of clients' tokens" }}
 {{- end }}
-{{- if and .jwtAudience (not .jwtSecret) }}
-{{- fail "gateway.jwtSecret is empty, but gateway.jwtAudience is set: no token would count; name the secret with the clients' key" }}
+{{- if and (or .jwtAudience .jwtIssuer) (not .jwtSecret) (not .jwtKeysUrl) }}
+{{- fail "gateway.jwtSecret is empty, but gateway.jwtAudience or jwtIssuer is set: no token would count; name the secret with the clients' key, or gateway.jwtKeysUrl" }}
+{{- end }}
+{{- if and .jwtSecret .jwtKeysUrl }}
+{{- fail "gateway.jwtSecret and gateway.jwtKeysUrl both name the clients' keys; set one of them" }}
+{{- end }}
+{{- if and .proxyProtocol (not .proxies) }}
+{{- fail "gateway.proxies is empty, but gateway.proxyProtocol is true; list the proxies that may name a client" }}
 {{- end }}
 {{- if and .jwtSecret (eq (toString .jwtSecret) (toString $v.auth.jwtSecret)) }}
 {{- fail "gateway.jwtSecret is auth.jwtSecret: the issuer of clients' tokens could sign an operator's; give clients a key of their own" }}
