@@ -468,7 +468,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-caed462e
+  name: game-millet-init-8e50c157
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

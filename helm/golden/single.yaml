@@ -248,7 +248,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-8d1738c3
+  name: game-millet-init-a0cf34b0
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

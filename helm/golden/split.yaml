@@ -454,7 +454,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-07fa7456
+  name: game-millet-init-4d3e3423
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

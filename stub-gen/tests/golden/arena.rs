@@ -170,6 +170,10 @@ const _: () = {
             shared: false,
             idempotent: false,
         };
+        #[inline]
+        fn heap_bytes(args: &Self::Args) -> usize {
+            ::millet::rt::codec::message_bytes(args)
+        }
         fn encode_args(
             args: &Self::Args,
         ) -> ::core::result::Result<::millet::rt::Bytes, ::millet::rt::ErrorKind> {
@@ -206,6 +210,10 @@ const _: () = {
             shared: true,
             idempotent: true,
         };
+        #[inline]
+        fn heap_bytes(args: &Self::Args) -> usize {
+            ::millet::rt::codec::message_bytes(args)
+        }
         fn encode_args(
             args: &Self::Args,
         ) -> ::core::result::Result<::millet::rt::Bytes, ::millet::rt::ErrorKind> {
@@ -242,6 +250,10 @@ const _: () = {
             shared: false,
             idempotent: true,
         };
+        #[inline]
+        fn heap_bytes(args: &Self::Args) -> usize {
+            ::millet::rt::codec::message_bytes(args)
+        }
         fn encode_args(
             args: &Self::Args,
         ) -> ::core::result::Result<::millet::rt::Bytes, ::millet::rt::ErrorKind> {
@@ -807,6 +819,10 @@ const _: () = {
             shared: false,
             idempotent: false,
         };
+        #[inline]
+        fn heap_bytes(args: &Self::Args) -> usize {
+            ::millet::rt::codec::message_bytes(args)
+        }
         fn encode_args(
             args: &Self::Args,
         ) -> ::core::result::Result<::millet::rt::Bytes, ::millet::rt::ErrorKind> {
