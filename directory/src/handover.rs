@@ -7,6 +7,7 @@ use millet_core::{
     control::{Point, reached},
     lease::MetaError,
     limits,
+    model::SessionState,
     store::StoreError,
 };
 
@@ -73,7 +74,7 @@ impl Directory {
 
     async fn drained(&self, until: BootTime) -> Left {
         let Some(session) = self.session() else { return Left { activations: 0, shards: 0, closed: false } };
-        self.say(until, || self.deps.meta.drain(session.id())).await;
+        let is_noted = self.say(until, || self.deps.meta.drain(session.id())).await;
         let residents = self.residents();
         let activations = async {
             match &residents {
@@ -81,7 +82,7 @@ impl Directory {
                 None => 0,
             }
         };
-        let (activations, shards) = futures::join!(activations, self.hand_over(&session, until));
+        let (activations, shards) = futures::join!(activations, self.hand_over(&session, is_noted, until));
         Left { activations, shards, closed: false }
     }
 
@@ -192,8 +193,8 @@ impl Directory {
     }
 
     /// Waits until the leader has asked for every shard and got it; what nobody else can take, and what
-    /// is left near the end, is closed unasked. Returns how many remain.
-    async fn hand_over(&self, session: &SessionLease, until: BootTime) -> usize {
+    /// is left near the end, is closed unasked. Returns how many remain. `is_noted`: the store knows of the drain.
+    async fn hand_over(&self, session: &SessionLease, is_noted: bool, until: BootTime) -> usize {
         let mut changes = self.changes();
         loop {
             changes.mark_unchanged();
@@ -202,7 +203,11 @@ impl Directory {
             let late = now.after(UNASKED) >= until;
             let held: Vec<(ShardKey, Stage)> =
                 self.shards.read().all().map(|(key, stage, _)| (key.clone(), stage)).collect();
-            if held.is_empty() || now >= until || session.is_dead() || !self.is_leaving() {
+            // Until the watch shows the drain, it may still bring shards that were assigned before it.
+            let may_get_more = is_noted
+                && !late
+                && view.session(session.id()).is_some_and(|own| own.state != SessionState::Draining);
+            if (held.is_empty() && !may_get_more) || now >= until || session.is_dead() || !self.is_leaving() {
                 return if session.is_dead() { 0 } else { held.len() };
             }
             for (key, stage) in held {
