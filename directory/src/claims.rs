@@ -29,11 +29,11 @@ use crate::{
     owners::Carried,
     owners::{Claim, HandedTo, Owner, Owners, ShardClaim},
     peer::Sent,
-    place::Wish,
     placement::{BACKOFF_MAX, Filter, Host, Placement},
     shards::{ShardKey, Stage},
     snowflake::NoId,
     view::Liveness,
+    wish::Wish,
 };
 
 /// A claim waits this long for the metadata store or for its shard to open: a metadata failover (2.5 s)

@@ -18,9 +18,9 @@ use crate::{
     node_call::NodeCall,
     owners::{Carried, WHO_WAITS},
     peer::{PeerId, Sent},
-    place::Wish,
     placement::{BACKOFF_MAX, BACKOFF_MIN},
     view::Liveness,
+    wish::Wish,
 };
 
 /// A frozen node, this one or the callee's, may thaw: calls wait for one metadata failover (G3), then

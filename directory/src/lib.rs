@@ -31,6 +31,7 @@ pub mod snowflake;
 pub mod timing;
 pub mod view;
 mod watch;
+mod wish;
 
 pub use directory::{Deps, Directory, DirectoryConfig, TypeConfig};
 pub use handover::Left;

@@ -9,9 +9,9 @@ use millet_core::{
 use crate::{
     directory::{Directory, TypeConfig},
     peer::PeerId,
-    place::Wish,
     shards::Stage,
     view::{Liveness, View},
+    wish::Wish,
 };
 
 /// Where to try a call; `P` says how a peer is named.

@@ -76,6 +76,7 @@ struct Busy {
 }
 
 /// What a line's task does next.
+#[expect(clippy::large_enum_variant, reason = "it is never stored, and a box would cost each tell")]
 pub(crate) enum Next {
     Await(Tell, Flight),
     SleepUntil(BootTime),

@@ -82,7 +82,7 @@ async fn g3_the_grains_of_a_node_that_dies_answer_elsewhere() {
     cluster.end().await;
 }
 
-/// Shows G3b, G4a and G4b. `failover_ms_max` of the demo measures the time.
+/// Shows G3b, G4a, G4b.
 #[tokio::test(flavor = "multi_thread")]
 async fn g4_the_death_of_the_metadata_leader_moves_its_grains_and_leaves_all_others_alone() {
     let mut cluster = Cluster::start().await;

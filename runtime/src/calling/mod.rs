@@ -1,6 +1,6 @@
 //! How a grain is called, and the traits that generated code implements.
 //!
-//! `refs` sends a `message` through a `binding`, `wait` waits for its `reply`, and `slot` packs its arguments. `origin`
+//! `refs` sends a `message` through a `binding`, `wait` waits for its `reply` or `wire_reply`, and `slot` packs its arguments. `origin`
 //! is what a nested call inherits, `tell` sends tells to other nodes, and `receipt` answers theirs. `detached` calls from
 //! outside a turn, `many` calls several grains at once, `routed` finds the key in the arguments, and `rings` finds calls
 //! that wait for each other.
@@ -23,12 +23,14 @@ pub(crate) mod routed;
 pub mod slot;
 pub(crate) mod tell;
 pub(crate) mod wait;
+pub(crate) mod wire_reply;
 
 use bytes::Bytes;
 use millet_core::{ErrorKind, Method, MethodId, MethodInfo, PlatformError, Service};
 
 use crate::GrainRef;
-use reply::{Reply, WireReply};
+use reply::Reply;
+use wire_reply::WireReply;
 
 /// A service that this process can host: its mailbox carries `Msg`, a plain enum with one variant per
 /// method, each holding the arguments and a [`Reply`]. Arguments above 128 bytes are boxed.

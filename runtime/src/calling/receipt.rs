@@ -10,7 +10,7 @@ use bytes::Bytes;
 use millet_core::{GrainId, PlatformError};
 use parking_lot::Mutex;
 
-use super::reply::WireReply;
+use super::wire_reply::WireReply;
 use crate::deps::Deps;
 
 pub(crate) struct Receipt {

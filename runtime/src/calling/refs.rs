@@ -19,7 +19,8 @@ use super::{
     origin::{Origin, frozen},
     reply::Answer,
     tell::Source,
-    wait::{Heard, hear, too_late, unanswered},
+    wait::{Heard, hear, too_late},
+    wire_reply::unanswered,
 };
 use crate::{Hosted, HostedMethod, Reply, backlog::Weight, checks::LeaseStatus, metrics::meter::Waited};
 

@@ -3,7 +3,7 @@
 use millet_core::{BootTime, ErrorKind};
 use tokio::sync::oneshot;
 
-use super::message::Blocker;
+use super::{message::Blocker, wire_reply::unanswered};
 use crate::deps::Deps;
 
 /// How the wait for an answer ended.
@@ -34,10 +34,6 @@ pub(crate) async fn hear<T>(deps: &Deps, rx: &mut oneshot::Receiver<T>, deadline
             Err(_) => {}
         }
     }
-}
-
-pub(crate) fn unanswered() -> ErrorKind {
-    ErrorKind::Unknown { why: "the activation ended without an answer".into() }
 }
 
 /// The result of a call whose deadline has passed. Reads the blocker first and the answer second: a turn that had ended

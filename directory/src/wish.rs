@@ -1,0 +1,26 @@
+//! What one call asks of `locate` and `place`.
+
+use millet_core::{GrainType, SessionId};
+
+use crate::view::View;
+
+/// What one call asks of placement.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Wish<'a> {
+    /// These sessions have refused the grain.
+    pub(crate) avoid: &'a [SessionId],
+    /// The version of the interface that the call was written for, where that is not this build's.
+    pub(crate) version: Option<u32>,
+}
+
+impl Wish<'_> {
+    /// Its version while a host serves that, and then the oldest later one: a stored call outlives its build.
+    #[inline]
+    pub(crate) fn version_in(&self, view: &View, ty: &GrainType) -> Option<u32> {
+        let wanted = self.version?;
+        let offers =
+            view.sessions().filter(|s| view.is_eligible(s, ty)).map(|s| view.offer(s.id, ty).versions);
+        let served = offers.filter(|(_, newest)| *newest >= wanted).map(|(oldest, _)| oldest.max(wanted));
+        Some(served.min().unwrap_or(wanted))
+    }
+}
