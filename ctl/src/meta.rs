@@ -44,6 +44,10 @@ pub enum Command {
         /// Its peer address, as it calls itself; it runs with an empty data directory.
         #[arg(value_name = "HOST:PORT", value_parser = address)]
         addr: String,
+        /// It gets its vote only together with the next member that is added: so a cluster grows from one voter to
+        /// three, and never depends on both of two.
+        #[arg(long)]
+        standby: bool,
         #[command(flatten)]
         once: Once,
         #[command(flatten)]
@@ -188,11 +192,14 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
             let ask = wire::TransferLeadershipRequest { cluster, group, from, to, spread, operation_id };
             write(session, once, "leadership", Asked::Transfer(ask)).await
         }
-        Command::Add { addr, once, limit, since } => {
+        Command::Add { addr, standby, once, limit, since } => {
+            if *standby {
+                knows_standby(session).await?;
+            }
             let (limit_ms, operation_id) = (limit.ms(), once.id(session)?);
-            let (addr_of, if_revision) = (addr.clone(), since.if_revision);
-            let ask = wire::AddMemberRequest { cluster, addr: addr_of, limit_ms, operation_id, if_revision };
-            write(session, once, addr, Asked::Add(ask)).await
+            let (subject, addr, standby, if_revision) = (addr, addr.clone(), *standby, since.if_revision);
+            let ask = wire::AddMemberRequest { cluster, addr, limit_ms, operation_id, if_revision, standby };
+            write(session, once, subject, Asked::Add(ask)).await
         }
         Command::Replace { member, addr, once, limit, since } => {
             let (limit_ms, operation_id) = (limit.ms(), once.id(session)?);
@@ -216,6 +223,15 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
             write(session, once, "the change under way", Asked::Cancel(ask)).await
         }
     }
+}
+
+/// A member of an earlier build would pass over the flag, and give the vote. It is known by what its status lacks.
+async fn knows_standby(session: &Session) -> Result<(), Trouble> {
+    if status(session).await?.groups.iter().all(|group| group.members_at != 0) {
+        return Ok(());
+    }
+    Err(Trouble::new(Exit::Failed, "a member does not know --standby", "upgrade all members first")
+        .at(&session.admin))
 }
 
 /// The change that is meant where none was named. Asked again with its operation's id, it may be another one.

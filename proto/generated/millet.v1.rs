@@ -4369,6 +4369,9 @@ pub struct GroupLook {
     /// at the leader of `meta`: what the change under way waits for
     #[prost(string, tag = "9")]
     pub stage: ::prost::alloc::string::String,
+    /// the log index of the entry that names its members; 0: an earlier build
+    #[prost(uint64, tag = "10")]
+    pub members_at: u64,
 }
 impl ::prost::Name for GroupLook {
     const NAME: &'static str = "GroupLook";
@@ -4449,6 +4452,10 @@ pub struct AddMemberRequest {
     /// Refused if a change of members has begun after this metadata revision; 0: whatever has.
     #[prost(uint64, tag = "5")]
     pub if_revision: u64,
+    /// It copies everything but gets no vote yet. It gets one together with the next member that is added, so that a
+    /// cluster grows from one voter to three and never depends on both of two.
+    #[prost(bool, tag = "6")]
+    pub standby: bool,
 }
 impl ::prost::Name for AddMemberRequest {
     const NAME: &'static str = "AddMemberRequest";
@@ -4698,6 +4705,9 @@ pub struct BeginChangeRequest {
     /// see `AddMemberRequest`
     #[prost(uint64, tag = "8")]
     pub if_revision: u64,
+    /// see `AddMemberRequest`
+    #[prost(bool, tag = "9")]
+    pub standby: bool,
 }
 impl ::prost::Name for BeginChangeRequest {
     const NAME: &'static str = "BeginChangeRequest";
@@ -4735,7 +4745,7 @@ pub struct GroupStepRequest {
     pub to: u64,
     #[prost(uint32, tag = "3")]
     pub group: u32,
-    #[prost(oneof = "group_step_request::Step", tags = "4, 5, 6, 7, 8")]
+    #[prost(oneof = "group_step_request::Step", tags = "4, 5, 6, 7, 8, 9")]
     pub step: ::core::option::Option<group_step_request::Step>,
 }
 /// Nested message and enum types in `GroupStepRequest`.
@@ -4746,6 +4756,9 @@ pub mod group_step_request {
         pub id: u64,
         #[prost(string, tag = "2")]
         pub addr: ::prost::alloc::string::String,
+        /// refused unless the group's `members_at` is still this; 0: whatever it is
+        #[prost(uint64, tag = "3")]
+        pub members_at: u64,
     }
     impl ::prost::Name for Learner {
         const NAME: &'static str = "Learner";
@@ -4763,6 +4776,12 @@ pub mod group_step_request {
         pub add: u64,
         #[prost(uint64, tag = "2")]
         pub remove: u64,
+        /// see `Learner`
+        #[prost(uint64, tag = "3")]
+        pub members_at: u64,
+        /// the member that has stood by
+        #[prost(uint64, tag = "4")]
+        pub add_too: u64,
     }
     impl ::prost::Name for Voters {
         const NAME: &'static str = "Voters";
@@ -4772,6 +4791,23 @@ pub mod group_step_request {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "/millet.v1.GroupStepRequest.Voters".into()
+        }
+    }
+    /// Writes the group's members down once more, so that every step which names an earlier `members_at` is refused.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Fence {
+        /// see `Learner`
+        #[prost(uint64, tag = "1")]
+        pub members_at: u64,
+    }
+    impl ::prost::Name for Fence {
+        const NAME: &'static str = "Fence";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.GroupStepRequest.Fence".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.GroupStepRequest.Fence".into()
         }
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4828,6 +4864,8 @@ pub mod group_step_request {
         Transfer(Transfer),
         #[prost(message, tag = "8")]
         Read(Read),
+        #[prost(message, tag = "9")]
+        Fence(Fence),
     }
 }
 impl ::prost::Name for GroupStepRequest {

@@ -155,6 +155,8 @@ async fn made(world: &World, made: &Recovered, new: &NewMember) {
     println!("generation: {}", made.generation);
     println!("state:      {} values", made.values);
     println!("next:       start the node with node.data_dir = {:?}; it leads alone at once,", new.dir);
-    println!("            then add members with `milletctl meta add HOST:PORT`");
+    println!(
+        "            then add two members with `milletctl meta add HOST:PORT`, the first with --standby"
+    );
     println!("            nodes must name the new cluster or its members; those of {} are refused", made.old);
 }

@@ -313,6 +313,7 @@ pub fn members() -> wire::MembersStatus {
             nodes: [1, 2, 3, 4].map(node).to_vec(),
             joint: group == 0,
             settled: true,
+            members_at: 88_190,
             stage: String::new(),
         }
     };

@@ -14,14 +14,14 @@ use super::{
     Running,
     change::ANSWER,
     farewell::{Goes, farewell},
+    goal::Goal,
     groups::{GROUPS, group_name},
-    quorum,
-    steps::Step,
+    steps::{Step, settled_at},
 };
 use crate::{
     identity::Membership,
     log::GroupId,
-    machine::{Command, MemberChange, MemberStep, Reply},
+    machine::{Command, MemberChange, MemberStep, Reply, STANDBY_LEVEL},
     raft::Look,
 };
 
@@ -111,7 +111,7 @@ async fn bring(
     let knows = |l: &Look| l.node(id).is_some();
     let votes = looks.iter().any(|(_, l)| l.node(id).is_some_and(|n| n.voter || n.leaving));
     // Who votes already need not be there, nor anybody from the point of no return on: the others may be enough,
-    // and the change can only be completed. Both groups have known it since before: it is never adopted again.
+    // and the change goes on without it. Both groups have known it since before: it is never adopted again.
     let needed = !votes && !is_final(running, change);
     if !seen.there && needed {
         let found = running.inspect(addr, ANSWER).await;
@@ -195,9 +195,9 @@ async fn learn(
         if look.node(id).is_none() {
             // Also once more: a coordinator that was deposed while it waited for the adoption stops here, and
             // leaves no learner of a change that was given up.
-            let noted = running.machine.read().member_comes();
+            let (noted, at) = (running.machine.read().member_comes(), settled_at(group, &look)?);
             comes(running, change, noted.unwrap_or(0)).await?;
-            look = running.step(group, Step::Learner { id, addr: addr.to_owned() }).await?;
+            look = running.step(group, Step::Learner { id, addr: addr.to_owned(), at }).await?;
         }
         let end = seen.ends.insert(group.0, look.last_log);
         let Some(node) = look.node(id) else { return Err("the new member is not in the group yet".into()) };
@@ -237,35 +237,7 @@ async fn note(running: &Running, step: MemberStep) -> Result<Option<MemberChange
     }
 }
 
-/// Whether a group has a change, committed.
-fn has(look: &Look, change: &MemberChange) -> bool {
-    let come = change.add.as_ref().is_none_or(|(id, _)| look.node(*id).is_some_and(|n| n.voter));
-    come && change.remove.is_none_or(|id| look.node(id).is_none()) && !look.joint && look.settled
-}
-
-/// Whether a group can commit its new voters; what it waits for.
-fn can_commit(group: GroupId, look: &Look, change: &MemberChange) -> Result<(), String> {
-    // Once begun, it is to be ended whoever answers.
-    if look.joint {
-        return Ok(());
-    }
-    let (now, then) = voters(look, change);
-    quorum::joint(group_name(group), &now, &then)
-}
-
-/// Ids, and whether they answer.
-type Voters = Vec<(u64, bool)>;
-
-/// Who votes in a group, and who is to, as far as the group knows them.
-pub(super) fn voters(look: &Look, change: &MemberChange) -> (Voters, Voters) {
-    let comes = change.add.as_ref().map(|(id, _)| *id);
-    let will = |id: u64, voter: bool| Some(id) != change.remove && (voter || Some(id) == comes);
-    let now = look.nodes.iter().filter(|n| n.voter).map(|n| (n.id, n.answers)).collect();
-    let then = look.nodes.iter().filter(|n| will(n.id, n.voter)).map(|n| (n.id, n.answers)).collect();
-    (now, then)
-}
-
-/// Whether this very change can only be completed, as applied here.
+/// Whether a step of this very change was allowed, as applied here.
 fn is_final(running: &Running, change: &MemberChange) -> bool {
     let machine = running.machine.read();
     machine.member_change() == Some(change) && machine.member_change_is_final()
@@ -276,32 +248,42 @@ fn is_final(running: &Running, change: &MemberChange) -> bool {
 async fn vote(running: &Running, change: &MemberChange) -> Result<Option<String>, String> {
     // Confirmed: a leader that was deposed may still show voters that no quorum has.
     let mut looks = running.confirmed().await?;
-    if looks.iter().all(|(_, look)| has(look, change)) {
+    let goal = Goal::of(change, running.machine.read().standby_member());
+    if looks.iter().all(|(_, look)| goal.is_met(look)) {
+        // A step that was on its way when the change was given up would leave a learner behind.
+        if must_fence(running) {
+            running.fence(&looks).await?;
+        }
         return Ok(None);
     }
     running.probe(&mut looks).await;
-    let mut lacking = looks.iter().filter(|(_, look)| !has(look, change));
-    // Before the first one all must be able to: from then on there is no way back.
+    let mut lacking = looks.iter().filter(|(_, look)| !goal.is_met(look));
+    // Before the first one all must be able to: once a group has it, there is no way back.
     if !is_final(running, change) {
         for (group, look) in lacking.clone() {
-            if let Err(waits) = can_commit(*group, look, change) {
+            if let Err(waits) = goal.can_begin(*group, look) {
                 return Ok(Some(waits));
             }
         }
     }
     let Some((group, look)) = lacking.next() else { return Ok(None) };
-    if let Err(waits) = can_commit(*group, look, change) {
+    if let Err(waits) = goal.can_commit(*group, look) {
         return Ok(Some(waits));
     }
+    let at = settled_at(*group, look)?;
     // Before every step, also once more: only who leads `meta` now can commit it, and only for the change that
     // is under way. A coordinator that was deposed while it looked stops here.
     no_return(running, change, &looks).await?;
-    let add = change.add.as_ref().map(|(id, _)| *id);
-    running.step(*group, Step::Voters { add, remove: change.remove }).await?;
+    running.step(*group, Step::Voters { add: goal.votes, remove: goal.leaves, at }).await?;
     Ok(Some(format!("group {} has its new voters", group_name(*group))))
 }
 
-/// Notes that the change can only be completed, unless it was given up just before.
+fn must_fence(running: &Running) -> bool {
+    let machine = running.machine.read();
+    machine.member_change_is_given_up() && machine.feature_level() >= STANDBY_LEVEL
+}
+
+/// Has the log allow one more step, unless the change was given up just before.
 async fn no_return(
     running: &Running,
     change: &MemberChange,

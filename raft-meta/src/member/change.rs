@@ -19,7 +19,7 @@ use super::{
 use crate::{
     identity::{Membership, UNNOTED_LEVEL, is_named},
     log::GroupId,
-    machine::{Command, MemberChange, MemberStep, OUTCOMES_LEVEL, Reply},
+    machine::{Command, MemberChange, MemberStep, OUTCOMES_LEVEL, Reply, STANDBY_LEVEL},
     raft::Look,
 };
 
@@ -30,10 +30,17 @@ pub(super) const PROBE: Duration = Duration::from_secs(1);
 /// A note in the log is committed by then.
 const COMMIT: Duration = Duration::from_secs(5);
 
+/// How often a cancel is decided anew when the coordinator was faster.
+const CANCELS: u32 = 3;
+/// What is left to do where a change has taken the quorum away.
+const LAST_RESORT: &str = "if most voters are lost for good, see `millet meta force-new-cluster`";
+
 /// What is asked for.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Wish {
     pub(crate) add: Option<String>,
+    /// Who comes gets no vote yet.
+    pub(crate) standby: bool,
     pub(crate) remove: Option<u64>,
     /// Gives the change under way up.
     pub(crate) cancel: bool,
@@ -49,6 +56,8 @@ pub(crate) struct Wish {
 pub(super) enum Course {
     /// This change is to be given up.
     Cancel(MemberChange),
+    /// The same, after a step of it was allowed: the groups are fenced as they were seen, then the step is noted.
+    GiveUp(MemberChange, Vec<(GroupId, Look)>, MemberStep),
     /// A change is under way; the machine says whether it is this one.
     GoOn(MemberStep),
     /// Every group has it already; who came or went.
@@ -87,8 +96,25 @@ fn subject(change: &MemberChange) -> BegunChange {
 impl Running {
     /// Checks a wish and notes it, at the leader of `meta`.
     pub(crate) async fn begin(&self, place: &Membership, wish: Wish) -> Result<BegunChange, MemberError> {
-        match self.decide(place, &wish).await? {
+        let mut tries = if wish.cancel { CANCELS } else { 1 };
+        loop {
+            let course = self.decide(place, &wish).await?;
+            tries -= 1;
+            match self.take(course).await {
+                // The coordinator has had a step allowed meanwhile. The groups tell whether it was made.
+                Err(MemberError::Refused(_)) if tries > 0 => {}
+                taken => return taken,
+            }
+        }
+    }
+
+    async fn take(&self, course: Course) -> Result<BegunChange, MemberError> {
+        match course {
             Course::Cancel(change) => self.note(MemberStep::Cancel { id: change.id }).await,
+            Course::GiveUp(_, looks, give_up) => {
+                self.fence(&looks).await.map_err(|why| MemberError::Unavailable(format!("{why}; repeat")))?;
+                self.note(give_up).await
+            }
             Course::GoOn(begin) => self.note(begin).await,
             Course::Done(member) => Ok(BegunChange { change: 0, member }),
             Course::Begin(begin, _) => {
@@ -98,32 +124,37 @@ impl Running {
         }
     }
 
+    /// Whether every member understands a wish. To be asked before it is sent on: an earlier build would pass over
+    /// `standby`, and give the vote.
+    pub(crate) fn check_level(&self, wish: &Wish) -> Result<(), MemberError> {
+        if wish.standby && self.machine.read().feature_level() < STANDBY_LEVEL {
+            let why = "a member can stand by once all members are upgraded and have answered; repeat";
+            return Err(MemberError::Unavailable(why.into()));
+        }
+        Ok(())
+    }
+
     /// What a wish comes to, or why it is refused. Notes nothing.
     pub(super) async fn decide(&self, place: &Membership, wish: &Wish) -> Result<Course, MemberError> {
         wish.check_address()?;
-        let under_way = self.machine.read().member_change().cloned();
+        self.check_level(wish)?;
         if wish.cancel {
-            let Some(change) = under_way else { return Err(refused("no change of members is under way")) };
-            if wish.change != 0 && wish.change != change.id {
-                let ended = format!("change {} of members is not under way any more", wish.change);
-                return Err(refused(format!("{ended}; {change} is, and was not given up")));
-            }
-            let looks = self.looks().await.map_err(MemberError::Unavailable)?;
-            // The machine refuses from the point of no return on; what an earlier build has begun has none.
-            if let Some(why) = half_way(&looks, &change) {
-                return Err(refused(format!("{change} can only be completed: {why}")));
-            }
-            return Ok(Course::Cancel(change));
+            return self.decide_to_cancel(wish).await;
         }
+        let under_way = self.machine.read().member_change().cloned();
         let mut looks = self.looks().await.map_err(MemberError::Unavailable)?;
         let above = place.founders.iter().map(|(id, _)| *id);
         let above = above.chain(looks.iter().flat_map(|(_, l)| l.nodes.iter().map(|n| n.id)));
         let above = above.chain([self.machine.read().last_member_id()]).max().unwrap_or(0);
-        let begin = MemberStep::Begin { above, add: wish.add.clone(), remove: wish.remove };
+        let begin = match wish.add.clone() {
+            Some(add) if wish.standby => MemberStep::StandBy { above, add },
+            add => MemberStep::Begin { above, add, remove: wish.remove },
+        };
         if under_way.is_some() {
             return Ok(Course::GoOn(begin));
         }
-        if let Some(member) = already(&looks, wish).filter(|id| *id <= above) {
+        let standby = self.machine.read().standby_member();
+        if let Some(member) = already(&looks, wish, standby).filter(|id| *id <= above) {
             return Ok(Course::Done(member));
         }
         let last = self.machine.read().last_member_change();
@@ -141,6 +172,32 @@ impl Running {
             self.fresh(addr).await?;
         }
         Ok(Course::Begin(begin, looks))
+    }
+
+    async fn decide_to_cancel(&self, wish: &Wish) -> Result<Course, MemberError> {
+        // The revision is read before the looks: whatever was allowed up to it was decided on earlier ones.
+        let (under_way, is_late, fenced) = {
+            let machine = self.machine.read();
+            let is_late = machine.member_change_is_final()
+                && !machine.member_change_is_given_up()
+                && machine.feature_level() >= STANDBY_LEVEL;
+            (machine.member_change().cloned(), is_late, machine.revision().0)
+        };
+        let Some(change) = under_way else { return Err(refused("no change of members is under way")) };
+        if wish.change != 0 && wish.change != change.id {
+            let ended = format!("change {} of members is not under way any more", wish.change);
+            return Err(refused(format!("{ended}; {change} is, and was not given up")));
+        }
+        let looks =
+            self.looks().await.map_err(|why| MemberError::Unavailable(format!("{why}; {LAST_RESORT}")))?;
+        // Of a removal that every group has, `half_way` sees nothing.
+        let gone = change.remove.filter(|id| is_late && looks.iter().any(|(_, l)| l.node(*id).is_none()));
+        let gone = gone.map(|id| format!("member {id} has left a group already"));
+        if let Some(why) = half_way(&looks, &change).or(gone) {
+            return Err(refused(format!("{change} can only be completed: {why}; {LAST_RESORT}")));
+        }
+        let give_up = MemberStep::GiveUp { id: change.id, fenced };
+        Ok(if is_late { Course::GiveUp(change, looks, give_up) } else { Course::Cancel(change) })
     }
 
     /// Makes sure that the log may hold every step of a change.
@@ -287,15 +344,16 @@ fn too_old(known: u32, in_force: u32) -> Option<String> {
 }
 
 /// Who came or went, if the wish is what the groups already have.
-fn already(looks: &[(GroupId, Look)], wish: &Wish) -> Option<u64> {
+fn already(looks: &[(GroupId, Look)], wish: &Wish, standby: Option<u64>) -> Option<u64> {
     let gone = |id: u64| looks.iter().all(|(_, l)| l.node(id).is_none());
     if wish.remove.is_some_and(|id| !gone(id)) {
         return None;
     }
     let Some(addr) = &wish.add else { return wish.remove };
-    let voter = |l: &Look| l.nodes.iter().find(|n| n.addr == *addr && n.voter).map(|n| n.id);
-    let first = looks.first().and_then(|(_, l)| voter(l))?;
-    looks.iter().all(|(_, l)| voter(l) == Some(first) && !l.joint).then_some(first)
+    let is_in = |n: &&wire::GroupNode| n.voter || (wish.standby && standby == Some(n.id));
+    let there = |l: &Look| l.nodes.iter().filter(is_in).find(|n| n.addr == *addr).map(|n| n.id);
+    let first = looks.first().and_then(|(_, l)| there(l))?;
+    looks.iter().all(|(_, l)| there(l) == Some(first) && !l.joint).then_some(first)
 }
 
 /// Why a change cannot be given up: the groups might be left with different voters.

@@ -7,6 +7,7 @@ mod distance;
 mod drive;
 mod farewell;
 mod forward;
+mod goal;
 mod greet;
 mod greetings;
 mod groups;

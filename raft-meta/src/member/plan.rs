@@ -3,8 +3,8 @@
 
 use super::{
     MemberError, Running,
-    carry::voters,
     change::{Course, Wish, change_of},
+    goal::Goal,
     groups::group_name,
     quorum,
 };
@@ -20,11 +20,9 @@ impl Running {
     pub(crate) async fn weigh(&self, place: &Membership, wish: Wish) -> Result<Vec<String>, MemberError> {
         match self.decide(place, &wish).await? {
             Course::Cancel(change) => {
-                self.answer(MemberStep::Cancel { id: change.id })?;
-                let mut steps = vec![format!("{change} is given up")];
-                steps.extend(change.add.map(|(id, _)| goes(id)));
-                Ok(steps)
+                self.answer(MemberStep::Cancel { id: change.id }).map(|_| given_up(change))
             }
+            Course::GiveUp(change, _, step) => self.answer(step).map(|_| given_up(change)),
             Course::GoOn(begin) => {
                 Ok(vec![format!("{} is under way: this waits for its end", self.answer(begin)?)])
             }
@@ -36,7 +34,12 @@ impl Running {
                 if wish.add.is_some() {
                     self.probe(&mut looks).await;
                 }
-                Ok(steps(&self.answer(begin)?, &looks))
+                let change = self.answer(begin)?;
+                let standby = match wish.standby {
+                    true => change.add.as_ref().map(|(id, _)| *id),
+                    false => self.machine.read().standby_member(),
+                };
+                Ok(steps(&change, &Goal::of(&change, standby), &looks))
             }
         }
     }
@@ -47,13 +50,24 @@ impl Running {
     }
 }
 
+fn given_up(change: MemberChange) -> Vec<String> {
+    let mut steps = vec![format!("{change} is given up")];
+    steps.extend(change.add.map(|(id, _)| goes(id)));
+    steps
+}
+
 fn goes(member: u64) -> String {
     format!("member {member} leaves every group, and its data directory never takes part again")
 }
 
 /// What a change that begins now does to the groups.
-fn steps(change: &MemberChange, looks: &[(GroupId, Look)]) -> Vec<String> {
+fn steps(change: &MemberChange, goal: &Goal, looks: &[(GroupId, Look)]) -> Vec<String> {
     let comes = change.add.as_ref();
+    if let Some((id, addr)) = comes.filter(|_| goal.stands_by.is_some()) {
+        return vec![format!(
+            "member {id} at {addr} copies everything, and votes once another member is added"
+        )];
+    }
     let mut steps = Vec::new();
     steps.extend(
         comes.map(|(id, addr)| format!("member {id} at {addr} copies everything; only then it votes")),
@@ -63,13 +77,16 @@ fn steps(change: &MemberChange, looks: &[(GroupId, Look)]) -> Vec<String> {
         format!("group {} gets another leader than member {}", group_name(*group), look.leader)
     }));
     let how = match (comes, change.remove) {
-        (Some((new, _)), None) => format!("with member {new}"),
+        (Some((new, _)), None) => match goal.has_stood_by() {
+            Some(too) => format!("with members {too} and {new}"),
+            None => format!("with member {new}"),
+        },
         (Some((new, _)), Some(old)) => format!("with member {new} for member {old}"),
         (None, Some(old)) => format!("without member {old}"),
         (None, None) => "as before".into(),
     };
     for (group, look) in looks {
-        let (now, mut then) = voters(look, change);
+        let (now, mut then) = goal.voters(look);
         // It has just answered, and no group knows it yet.
         then.extend(comes.filter(|(id, _)| look.node(*id).is_none()).map(|(id, _)| (*id, true)));
         steps.push(quorum::balance(group_name(*group), &now, &how, &then));
@@ -105,7 +122,7 @@ mod tests {
         let replace = MemberChange { id: 9, add: Some((4, "m4:1".into())), remove: Some(3) };
         let (meta, state) =
             (group(1, &[(1, true), (2, true), (3, false)]), group(3, &[(1, true), (2, false), (3, true)]));
-        let told = steps(&replace, &[(META, meta), (STATE, state)]);
+        let told = steps(&replace, &Goal::of(&replace, None), &[(META, meta), (STATE, state)]);
         let wanted = [
             "member 4 at m4:1 copies everything; only then it votes",
             "group state gets another leader than member 3",
@@ -115,7 +132,7 @@ mod tests {
         ];
         assert_eq!(told, wanted);
         let silent = group(1, &[(1, true), (2, false), (3, false)]);
-        let told = steps(&replace, &[(META, silent)]);
+        let told = steps(&replace, &Goal::of(&replace, None), &[(META, silent)]);
         assert!(
             told.iter()
                 .any(|s| s.contains("waits until enough answer") && s.contains("2 must (silent: 2, 3)")),

@@ -7,7 +7,7 @@ use millet_proto::wire::{self, group_step_request::Step as Wire, member_steps_cl
 
 use super::{
     Running,
-    groups::{GROUPS, META},
+    groups::{GROUPS, META, group_name},
 };
 use crate::{
     log::GroupId,
@@ -21,8 +21,9 @@ const STEP: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Look,
-    Learner { id: u64, addr: String },
-    Voters { add: Option<u64>, remove: Option<u64> },
+    Learner { id: u64, addr: String, at: u64 },
+    Voters { add: Vec<u64>, remove: Option<u64>, at: u64 },
+    Fence { at: u64 },
     Transfer { to: Option<u64>, avoid: Vec<u64> },
     Read,
 }
@@ -39,8 +40,9 @@ impl Running {
         let work = async {
             match step {
                 Step::Look => Ok(()),
-                Step::Learner { id, addr } => roster.add_learner(id, addr).await.map_err(text),
-                Step::Voters { add, remove } => roster.change(add, remove).await.map_err(text),
+                Step::Learner { id, addr, at } => roster.add_learner(id, addr, at).await.map_err(text),
+                Step::Voters { add, remove, at } => roster.change(add, remove, at).await.map_err(text),
+                Step::Fence { at } => roster.fence(at).await.map_err(text),
                 Step::Transfer { to, avoid } => roster.hand_over(to, avoid).await.map(|_| ()),
                 Step::Read => roster.read().await.map_err(text),
             }
@@ -83,6 +85,15 @@ impl Running {
         self.all(&Step::Read).await
     }
 
+    /// Makes sure that the groups have the members that `looks` show, and that no step which was decided on before can
+    /// change them. Needs [`STANDBY_LEVEL`](crate::machine::STANDBY_LEVEL).
+    pub(super) async fn fence(&self, looks: &[(GroupId, Look)]) -> Result<(), String> {
+        for (group, look) in looks {
+            self.step(*group, Step::Fence { at: settled_at(*group, look)? }).await?;
+        }
+        Ok(())
+    }
+
     async fn all(&self, step: &Step) -> Result<Vec<(GroupId, Look)>, String> {
         let mut looks = Vec::new();
         for group in GROUPS {
@@ -101,6 +112,14 @@ impl Running {
     }
 }
 
+/// What a step names as its `at`. Only a committed entry will do: another leader may give the same index to a fence.
+pub(super) fn settled_at(group: GroupId, look: &Look) -> Result<u64, String> {
+    match look.settled {
+        true => Ok(look.members_at),
+        false => Err(format!("group {} has not committed its members yet", group_name(group))),
+    }
+}
+
 fn some(id: u64) -> Option<u64> {
     (id != 0).then_some(id)
 }
@@ -111,10 +130,14 @@ impl From<Step> for Wire {
         let or_none = Option::unwrap_or_default;
         match step {
             Step::Look => Self::Look(w::Look {}),
-            Step::Learner { id, addr } => Self::Learner(w::Learner { id, addr }),
-            Step::Voters { add, remove } => {
-                Self::Voters(w::Voters { add: or_none(add), remove: or_none(remove) })
-            }
+            Step::Learner { id, addr, at } => Self::Learner(w::Learner { id, addr, members_at: at }),
+            Step::Voters { add, remove, at } => Self::Voters(w::Voters {
+                add: or_none(add.first().copied()),
+                add_too: or_none(add.get(1).copied()),
+                remove: or_none(remove),
+                members_at: at,
+            }),
+            Step::Fence { at } => Self::Fence(w::Fence { members_at: at }),
             Step::Transfer { to, avoid } => Self::Transfer(w::Transfer { to: or_none(to), avoid }),
             Step::Read => Self::Read(w::Read {}),
         }
@@ -125,8 +148,12 @@ impl From<Wire> for Step {
     fn from(step: Wire) -> Self {
         match step {
             Wire::Look(_) => Self::Look,
-            Wire::Learner(l) => Self::Learner { id: l.id, addr: l.addr },
-            Wire::Voters(v) => Self::Voters { add: some(v.add), remove: some(v.remove) },
+            Wire::Learner(l) => Self::Learner { id: l.id, addr: l.addr, at: l.members_at },
+            Wire::Voters(v) => {
+                let add = [v.add, v.add_too].into_iter().filter_map(some).collect();
+                Self::Voters { add, remove: some(v.remove), at: v.members_at }
+            }
+            Wire::Fence(f) => Self::Fence { at: f.members_at },
             Wire::Transfer(t) => Self::Transfer { to: some(t.to), avoid: t.avoid },
             Wire::Read(_) => Self::Read,
         }
@@ -143,6 +170,7 @@ impl From<wire::GroupLook> for Look {
             nodes: l.nodes,
             joint: l.joint,
             settled: l.settled,
+            members_at: l.members_at,
             stage: l.stage,
         }
     }
@@ -159,6 +187,7 @@ pub(crate) fn look_to_wire(group: GroupId, l: Look) -> wire::GroupLook {
         nodes: l.nodes,
         joint: l.joint,
         settled: l.settled,
+        members_at: l.members_at,
         stage: l.stage,
     }
 }

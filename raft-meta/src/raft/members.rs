@@ -9,7 +9,7 @@ use std::{
 use millet_core::BoxFuture;
 use millet_proto::wire::GroupNode;
 use openraft::{
-    BasicNode, ChangeMembers, Instant as _, RaftMetrics, async_runtime::WatchReceiver as _,
+    BasicNode, ChangeMembers, Instant as _, Precondition, RaftMetrics, async_runtime::WatchReceiver as _,
     type_config::TypeConfigExt as _,
 };
 use tokio::sync::watch;
@@ -40,6 +40,8 @@ pub(crate) struct Look {
     pub(crate) joint: bool,
     /// Who is a member is committed, as far as this member knows.
     pub(crate) settled: bool,
+    /// The log index of the entry that names the members. A step names it, and is refused if they were written anew since.
+    pub(crate) members_at: u64,
     /// At the leader of `meta`: what the change under way waits for.
     pub(crate) stage: String,
 }
@@ -49,11 +51,15 @@ impl Look {
         self.nodes.iter().find(|n| n.id == id)
     }
 
+    /// Whether a member answers, and has nearly all of the log.
+    pub(crate) fn keeps_up(&self, node: &GroupNode) -> bool {
+        node.answers && node.matched + CLOSE >= self.last_log
+    }
+
     /// Whom the group's leader would hand leadership to: `to`, or the best voter that is not in `avoid`. One that
     /// is not heard or far behind is not chosen: a leader that waits for it answers nobody.
     pub(crate) fn heir(&self, to: Option<u64>, avoid: &[u64]) -> Result<u64, String> {
-        let fits =
-            |n: &GroupNode| n.voter && n.answers && n.id != self.leader && n.matched + CLOSE >= self.last_log;
+        let fits = |n: &GroupNode| n.voter && n.id != self.leader && self.keeps_up(n);
         let Some(id) = to else {
             let voters = self.nodes.iter().filter(|n| fits(n) && !avoid.contains(&n.id));
             let best = voters.max_by_key(|n| n.matched).map(|n| n.id);
@@ -70,17 +76,20 @@ impl Look {
     }
 }
 
-/// A group's members, whichever machine it has. Steps are done by its leader only.
+/// A group's members, whichever machine it has. Steps are done by its leader only, and only while
+/// [`Look::members_at`] is `at`; 0: whatever it is.
 pub(crate) trait Roster: Send + Sync + 'static {
     /// Who leads, from now on.
     fn leadership(&self) -> watch::Receiver<Leadership>;
     /// The group's members and how far each is, as this member sees them.
     fn look(&self) -> Look;
     /// Sends the log to a new member, which does not vote yet. Nothing, if it is known.
-    fn add_learner(&self, id: u64, addr: String) -> BoxFuture<'_, Result<(), ProposeError>>;
-    /// Lets one member vote and takes one out, in one joint change. Finishes one that was interrupted;
+    fn add_learner(&self, id: u64, addr: String, at: u64) -> BoxFuture<'_, Result<(), ProposeError>>;
+    /// Lets members vote and takes one out, in one joint change. Finishes one that was interrupted;
     /// nothing, where it is done.
-    fn change(&self, add: Option<u64>, remove: Option<u64>) -> BoxFuture<'_, Result<(), ProposeError>>;
+    fn change(&self, add: Vec<u64>, remove: Option<u64>, at: u64) -> BoxFuture<'_, Result<(), ProposeError>>;
+    /// Writes the members down once more, so that no step which is on its way can still be made.
+    fn fence(&self, at: u64) -> BoxFuture<'_, Result<(), ProposeError>>;
     /// Hands leadership to `to`, or to the best voter that is not in `avoid`.
     fn hand_over(&self, to: Option<u64>, avoid: Vec<u64>) -> BoxFuture<'_, Result<u64, String>>;
     /// The members' addresses as the group has them written down; they may call themselves otherwise now.
@@ -129,28 +138,29 @@ impl Roster for Group {
             nodes: m.membership_config.nodes().map(node).collect(),
             joint: configs.len() > 1,
             settled: m.committed_membership_config.log_id() == m.membership_config.log_id(),
+            members_at: m.membership_config.log_id().map_or(0, |id| ours(id.index)),
             stage: String::new(),
         }
     }
 
-    fn add_learner(&self, id: u64, addr: String) -> BoxFuture<'_, Result<(), ProposeError>> {
+    fn add_learner(&self, id: u64, addr: String, at: u64) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
             if self.look().node(id).is_some() {
                 return Ok(());
             }
             let nodes = BTreeMap::from([(id, BasicNode { addr })]);
-            let done = self.raft.change_membership(ChangeMembers::AddNodes(nodes), true).await;
-            done.map(|_| ()).map_err(failed)
+            self.change_if(at, ChangeMembers::AddNodes(nodes), true).await
         })
     }
 
-    fn change(&self, add: Option<u64>, remove: Option<u64>) -> BoxFuture<'_, Result<(), ProposeError>> {
+    fn change(&self, add: Vec<u64>, remove: Option<u64>, at: u64) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
             let look = self.look();
             let votes = |id: u64| look.node(id).is_some_and(|n| n.voter);
             let mut changes = Vec::new();
-            if let Some(id) = add.filter(|id| look.joint || !votes(*id)) {
-                changes.push(ChangeMembers::AddVoterIds([id].into()));
+            let add: BTreeSet<_> = add.into_iter().filter(|id| look.joint || !votes(*id)).collect();
+            if !add.is_empty() {
+                changes.push(ChangeMembers::AddVoterIds(add));
             }
             if let Some(node) = remove.and_then(|id| look.node(id)) {
                 let id = [node.id].into();
@@ -168,9 +178,12 @@ impl Roster for Group {
                 // Interrupted between its two steps: the set that is to be stays, alone.
                 changes.push(ChangeMembers::AddVoterIds(BTreeSet::new()));
             }
-            let done = self.raft.change_membership(ChangeMembers::Batch(changes), false).await;
-            done.map(|_| ()).map_err(failed)
+            self.change_if(at, ChangeMembers::Batch(changes), false).await
         })
+    }
+
+    fn fence(&self, at: u64) -> BoxFuture<'_, Result<(), ProposeError>> {
+        Box::pin(self.change_if(at, ChangeMembers::AddNodes(BTreeMap::new()), true))
     }
 
     fn hand_over(&self, to: Option<u64>, avoid: Vec<u64>) -> BoxFuture<'_, Result<u64, String>> {
@@ -227,6 +240,22 @@ fn failed(
 }
 
 impl Group {
+    /// Changes the members if the entry at `at` still names them. openraft checks that as it appends.
+    async fn change_if(
+        &self,
+        at: u64,
+        change: ChangeMembers<u64, BasicNode>,
+        retain: bool,
+    ) -> Result<(), ProposeError> {
+        let now = *self.raft.metrics().borrow_watched().membership_config.log_id();
+        if at != 0 && now.map(|id| ours(id.index)) != Some(at) {
+            return Err(ProposeError::Unknown("the group's members were written anew meanwhile".into()));
+        }
+        let unchanged =
+            (at != 0).then_some(Precondition::LastMembershipLogId { last_membership_log_id: now });
+        self.raft.change_membership_if(change, retain, unchanged).await.map(|_| ()).map_err(failed)
+    }
+
     /// How the group stands, and who has answered a heartbeat that was sent just now. Who was heard a moment ago may be
     /// gone.
     async fn asked(&self) -> Result<Look, String> {
@@ -352,7 +381,7 @@ mod tests {
         let joint = Membership::new(vec![[1].into(), [1].into()], nodes).expect("valid");
         group.raft.append_membership(joint, EntryPayload::Blank, []).await.expect("appended");
         until_async("it is joint", async || Roster::look(&group).joint, LIMIT).await;
-        Roster::change(&group, None, None).await.expect("done");
+        Roster::change(&group, Vec::new(), None, 0).await.expect("done");
         until_async("it is joint no more", async || !Roster::look(&group).joint, LIMIT).await;
         let look = Roster::look(&group);
         assert!(look.node(1).is_some_and(|n| n.voter) && look.nodes.len() == 1, "{look:?}");

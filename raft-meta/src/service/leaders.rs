@@ -54,7 +54,7 @@ pub(super) async fn ask_leader<T, F>(
 where
     F: Future<Output = Result<Response<T>, Status>>,
 {
-    wish.check_address().map_err(|e| failed(&e))?;
+    wish.check_address().and_then(|()| running.check_level(&wish)).map_err(|e| failed(&e))?;
     let request = wire::BeginChangeRequest {
         cluster: running.cluster.to_string(),
         to,
@@ -64,6 +64,7 @@ where
         confirm: wish.confirm,
         change: wish.change,
         if_revision: wish.if_revision,
+        standby: wish.standby,
     };
     let client = MemberStepsClient::new(running.forward.channel(&addr));
     match tokio::time::timeout(BEGIN, ask(client, request)).await {

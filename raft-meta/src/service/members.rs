@@ -65,6 +65,9 @@ async fn change(shared: &Shared, request: impl Wished) -> Result<Response<wire::
             begun.change, begun.member
         ))),
         Some(true) => answer(true, format!("change {} was given up; it has changed no group", begun.change)),
+        Some(false) if running.machine.read().standby_member() == Some(begun.member) => {
+            answer(true, "it stands by, and votes once another member is added".into())
+        }
         Some(false) => answer(true, "every group has it".into()),
         // Who leaves is told so when the change has ended, and may never apply its end.
         None if is_own && shared.has_left() => answer(true, "every group has it".into()),
@@ -182,6 +185,7 @@ impl Steps {
         }
         let wish = Wish {
             add: (!r.add.is_empty()).then_some(r.add),
+            standby: r.standby,
             remove: (r.remove != 0).then_some(r.remove),
             cancel: r.cancel,
             confirm: r.confirm,

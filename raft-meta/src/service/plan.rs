@@ -19,7 +19,12 @@ impl Wished for wire::AddMemberRequest {
         (
             self.cluster,
             self.limit_ms,
-            Wish { add: Some(self.addr), if_revision: self.if_revision, ..Wish::default() },
+            Wish {
+                add: Some(self.addr),
+                standby: self.standby,
+                if_revision: self.if_revision,
+                ..Wish::default()
+            },
         )
     }
 }

@@ -1,6 +1,7 @@
 //! Members that join, are replaced, leave and hand leadership over, over real sockets, while nodes write.
 
 mod half_way;
+mod standby;
 
 use std::{
     collections::BTreeMap,

@@ -11,7 +11,11 @@ use tonic::{
 };
 
 use super::*;
-use crate::{EngineKind, Member, MemberOptions, machine::Secret, member::META};
+use crate::{
+    EngineKind, Member, MemberOptions,
+    machine::Secret,
+    member::{META, Wish},
+};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -77,7 +81,7 @@ async fn noted(running: &Running, step: MemberStep) -> MemberChange {
 
 async fn learner(running: &Running, id: u64) {
     for group in GROUPS {
-        let step = Step::Learner { id, addr: format!("127.0.0.1:{id}") };
+        let step = Step::Learner { id, addr: format!("127.0.0.1:{id}"), at: 0 };
         running.step(group, step).await.expect("committed");
     }
 }
@@ -187,5 +191,74 @@ async fn r34_a_voter_counts_only_if_it_answers_as_itself() {
     assert!(running.is_itself(&itself, 2) && !running.is_itself(&itself, 3));
     serving.abort();
     other.abandon().await;
+    running.stop(false).await.expect("stopped");
+}
+
+/// One member at the feature level of fences, and a change that adds member 4, which does not answer.
+async fn adding_a_lost_member() -> (Running, Membership, MemberChange) {
+    let (running, place) = alone().await;
+    running.put(Command::FeatureLevel(STANDBY_LEVEL)).await.expect("committed");
+    let begin = MemberStep::Begin { above: 3, add: Some("127.0.0.1:4".into()), remove: None };
+    let change = noted(&running, begin).await;
+    (running, place, change)
+}
+
+/// Gives the change under way up, and carries out what undoes it.
+async fn cancelled(running: &Running, place: &Membership) {
+    running.begin(place, Wish { cancel: true, ..Wish::default() }).await.expect("given up");
+    let undo = running.machine.read().member_change().cloned().expect("it is undone");
+    let ended = async || {
+        let _tried_again = advance(running, place, &undo, &mut Seen::default()).await;
+        running.machine.read().member_change_ended(undo.id) == Some(true)
+    };
+    until_async("it has ended", ended, LIMIT).await;
+}
+
+/// R34: the newcomer to a cluster of one is lost after the first step was allowed, and before it was made. The change
+/// would wait for ever. It is given up, and the step, which would end the cluster, is refused when it comes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r34_a_change_that_no_group_has_is_given_up_and_its_late_step_is_refused() {
+    let (running, place, change) = adding_a_lost_member().await;
+    learner(&running, 4).await;
+    let settled = async || running.look_here(META).settled && running.look_here(META).node(4).is_some();
+    until_async("the learner is committed", settled, LIMIT).await;
+    let late = Step::Voters { add: vec![4], remove: None, at: running.look_here(META).members_at };
+    noted(&running, MemberStep::NoReturn { id: change.id, leaver: None }).await;
+    let waits = vote(&running, &change).await.expect("it leads").expect("it waits");
+    assert!(waits.contains("1 of its 2 new voters answer"), "{waits}");
+
+    let cancel = async || running.begin(&place, Wish { cancel: true, ..Wish::default() }).await.is_ok();
+    until_async("it is given up", cancel, LIMIT).await;
+    running.step(META, late).await.expect_err("it was fenced");
+    assert!(!running.look_here(META).joint);
+    cancelled(&running, &place).await;
+    for (group, look) in running.confirmed().await.expect("it leads") {
+        assert_eq!(look.nodes.len(), 1, "group {}", group.0);
+    }
+    running.stop(false).await.expect("stopped");
+}
+
+/// R34: the step that adds the learner is on its way while its change is given up and ends.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r34_a_step_that_comes_after_its_change_was_given_up_adds_no_learner() {
+    let (running, place, _) = adding_a_lost_member().await;
+    let late = Step::Learner { id: 4, addr: "127.0.0.1:4".into(), at: running.look_here(META).members_at };
+    cancelled(&running, &place).await;
+    running.step(META, late).await.expect_err("it was fenced");
+    assert!(running.look_here(META).node(4).is_none());
+    running.stop(false).await.expect("stopped");
+}
+
+/// R34: every group has a removal, and only its end is not noted yet. Given up, the member would be out and not know it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r34_a_removal_that_every_group_has_is_not_given_up() {
+    let (running, place) = alone().await;
+    running.put(Command::FeatureLevel(STANDBY_LEVEL)).await.expect("committed");
+    learner(&running, 7).await;
+    let change = noted(&running, MemberStep::Begin { above: 9, add: None, remove: Some(7) }).await;
+    until_async("every group has it", async || vote(&running, &change).await == Ok(None), LIMIT).await;
+    let refused =
+        running.begin(&place, Wish { cancel: true, ..Wish::default() }).await.expect_err("too late");
+    assert!(refused.to_string().contains("member 7 has left a group already"), "{refused}");
     running.stop(false).await.expect("stopped");
 }

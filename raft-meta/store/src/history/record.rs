@@ -31,8 +31,10 @@ impl Said {
     /// Before it is applied.
     pub(crate) fn of(command: &Command) -> Self {
         let member = match command {
-            Command::Members(MemberStep::Begin { .. }) => Some(("begun", None)),
-            Command::Members(MemberStep::Cancel { .. }) => Some(("given up", None)),
+            Command::Members(MemberStep::Begin { .. } | MemberStep::StandBy { .. }) => Some(("begun", None)),
+            Command::Members(MemberStep::Cancel { .. } | MemberStep::GiveUp { .. }) => {
+                Some(("given up", None))
+            }
             Command::Members(MemberStep::Ended { change }) => Some(("ended", Some(change.to_string()))),
             Command::Members(
                 MemberStep::End { .. } | MemberStep::NoReturn { .. } | MemberStep::Comes { .. },

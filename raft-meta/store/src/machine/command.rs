@@ -318,8 +318,8 @@ pub enum MemberStep {
         /// The id of the change.
         id: u64,
     },
-    /// From here on groups get their new voters, so that it can only be completed: given up, it might leave
-    /// the groups with different voters.
+    /// Allows one step that gives a group its new voters. From here on [`MemberStep::Cancel`] is refused: it
+    /// might leave the groups with different voters.
     NoReturn {
         /// The id of the change.
         id: u64,
@@ -338,6 +338,22 @@ pub enum MemberStep {
         id: u64,
         /// The directory's own id.
         node: u64,
+    },
+    /// As [`MemberStep::Begin`], for a member that gets no vote yet. It gets one together with the next member
+    /// that is added.
+    StandBy {
+        /// As in [`MemberStep::Begin`].
+        above: u64,
+        /// The address of who comes.
+        add: String,
+    },
+    /// As [`MemberStep::Cancel`], also after [`MemberStep::NoReturn`]. Its proposer has made sure that no group
+    /// has the change, and that no step which was allowed up to `fenced` can still be made.
+    GiveUp {
+        /// The id of the change.
+        id: u64,
+        /// A log index. Refused if a step was allowed after it.
+        fenced: u64,
     },
 }
 

@@ -10,5 +10,9 @@ pub const OUTCOMES_LEVEL: u32 = 3;
 /// and stop (R24).
 pub const PINS_LEVEL: u32 = 5;
 
+/// From this feature level on a member can stand by, and a change that no group has yet can be given up at any time.
+/// Every member then refuses a step whose group has other members than its coordinator saw.
+pub const STANDBY_LEVEL: u32 = 6;
+
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
-pub const FEATURE_LEVEL: u32 = PINS_LEVEL;
+pub const FEATURE_LEVEL: u32 = STANDBY_LEVEL;

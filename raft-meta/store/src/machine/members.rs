@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Machine, Reply, State,
     command::{MemberChange, MemberStep},
-    levels::{MEMBERS_LEVEL, OUTCOMES_LEVEL},
+    levels::{MEMBERS_LEVEL, OUTCOMES_LEVEL, STANDBY_LEVEL},
 };
 
 /// Changes that have ended and are remembered, some 60 bytes each. Who left before them is let in nowhere
@@ -36,6 +36,15 @@ pub(super) struct Outcomes {
     ended: VecDeque<EndedChange>,
     /// The data directory that comes, once known.
     comes: Option<u64>,
+}
+
+/// What came with [`STANDBY_LEVEL`].
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Pending {
+    /// The member that stands by, from the moment that its change begins.
+    standby: Option<u64>,
+    /// The log index of the last [`MemberStep::NoReturn`] of the change under way.
+    allowed: u64,
 }
 
 /// What the machine knows of members.
@@ -72,6 +81,16 @@ impl Machine {
         self.state.outcomes.no_return
     }
 
+    /// Whether the change under way only undoes one that was given up.
+    pub fn member_change_is_given_up(&self) -> bool {
+        self.state.more.roster.cancelled
+    }
+
+    /// The member that has no vote until the next one is added.
+    pub fn standby_member(&self) -> Option<u64> {
+        self.state.pending.standby
+    }
+
     /// The address of who goes in the change under way, once it was noted.
     pub fn member_leaver(&self) -> Option<&str> {
         self.state.outcomes.leaver.as_deref()
@@ -96,9 +115,10 @@ impl Machine {
     /// What the log would answer to a step now; it is not made.
     pub fn weigh_member_step(&self, step: MemberStep) -> Reply {
         let (mut roster, mut outcomes) = (self.state.more.roster.clone(), self.state.outcomes.clone());
+        let (roster, outcomes, pending) = (&mut roster, &mut outcomes, &mut self.state.pending.clone());
         // Whoever makes the step raises the level first.
-        let level = self.state.head.feature.max(OUTCOMES_LEVEL);
-        members(level, (&mut roster, &mut outcomes), self.revision().0 + 1, step)
+        let feature = self.state.head.feature.max(OUTCOMES_LEVEL);
+        Members { feature, roster, outcomes, pending }.step(self.revision().0 + 1, step)
     }
 
     /// Whether a member has left for good, as far back as is remembered: its id never comes back.
@@ -122,105 +142,160 @@ impl Machine {
 
 impl State {
     pub(super) fn members(&mut self, index: u64, step: MemberStep) -> Reply {
-        members(self.head.feature, (&mut self.more.roster, &mut self.outcomes), index, step)
+        let (roster, outcomes, pending) = (&mut self.more.roster, &mut self.outcomes, &mut self.pending);
+        Members { feature: self.head.feature, roster, outcomes, pending }.step(index, step)
     }
 }
 
-/// Makes a step, at a feature level.
-fn members(
+/// All that a step changes. What came with a feature level stays empty below it: other builds apply the same entries.
+struct Members<'a> {
     feature: u32,
-    (roster, outcomes): (&mut Roster, &mut Outcomes),
-    index: u64,
-    step: MemberStep,
-) -> Reply {
-    let level = match &step {
-        MemberStep::Begin { .. } | MemberStep::Cancel { .. } | MemberStep::End { .. } => MEMBERS_LEVEL,
-        MemberStep::NoReturn { .. } | MemberStep::Ended { .. } | MemberStep::Comes { .. } => OUTCOMES_LEVEL,
-    };
-    if feature < level {
-        return Reply::Refused(format!("this step of a change of members needs feature level {level}"));
+    roster: &'a mut Roster,
+    outcomes: &'a mut Outcomes,
+    pending: &'a mut Pending,
+}
+
+impl Members<'_> {
+    fn step(&mut self, index: u64, step: MemberStep) -> Reply {
+        let level = match &step {
+            MemberStep::Begin { .. } | MemberStep::Cancel { .. } | MemberStep::End { .. } => MEMBERS_LEVEL,
+            MemberStep::NoReturn { .. } | MemberStep::Ended { .. } | MemberStep::Comes { .. } => {
+                OUTCOMES_LEVEL
+            }
+            MemberStep::StandBy { .. } | MemberStep::GiveUp { .. } => STANDBY_LEVEL,
+        };
+        if self.feature < level {
+            return Reply::Refused(format!("this step of a change of members needs feature level {level}"));
+        }
+        match step {
+            MemberStep::Begin { above, add, remove } => self.begin(index, above, (add, remove), false),
+            MemberStep::StandBy { above, add } => self.begin(index, above, (Some(add), None), true),
+            MemberStep::Cancel { id } => self.cancel(id, None),
+            MemberStep::GiveUp { id, fenced } => self.cancel(id, Some(fenced)),
+            MemberStep::NoReturn { id, leaver } => match &self.roster.change {
+                Some(change) if change.id == id => {
+                    self.outcomes.no_return = true;
+                    self.outcomes.leaver = self.outcomes.leaver.take().or(leaver);
+                    if self.feature >= STANDBY_LEVEL {
+                        self.pending.allowed = index;
+                    }
+                    Reply::Change(change.clone())
+                }
+                Some(_) | None => not_under_way(id),
+            },
+            MemberStep::Comes { id, node } => match &self.roster.change {
+                Some(change) if change.id == id && change.add.is_some() => {
+                    match *self.outcomes.comes.get_or_insert(node) {
+                        noted if noted == node => Reply::Change(change.clone()),
+                        _ => Reply::Refused(format!("{change} is meant for another data directory")),
+                    }
+                }
+                Some(_) | None => not_under_way(id),
+            },
+            MemberStep::End { id } => {
+                if self.roster.change.as_ref().is_some_and(|change| change.id == id) {
+                    self.roster.change = None;
+                    self.roster.ended = Some((id, std::mem::take(&mut self.roster.cancelled)));
+                }
+                Reply::Done
+            }
+            MemberStep::Ended { change } => self.ended(change),
+        }
     }
-    // Below their level they stay empty: other builds apply the same entries.
-    let knows_outcomes = feature >= OUTCOMES_LEVEL;
-    match step {
-        MemberStep::Begin { above, add, remove } => {
-            if let Some(have) = &roster.change {
-                let same = have.add.as_ref().map(|(_, addr)| addr) == add.as_ref()
-                    && have.remove == remove
-                    && !roster.cancelled;
-                return if same { Reply::Change(have.clone()) } else { busy(have) };
-            }
-            let next = roster.last_id.max(above).checked_add(1);
-            let add = match (add, next) {
-                (None, _) => None,
-                (Some(addr), Some(id)) => {
-                    roster.last_id = id;
-                    Some((id, addr))
-                }
-                // An address book with such an id is wrong; a member that panics here does so for ever.
-                (Some(_), None) => return Reply::Refused("a member has the last id there is".into()),
-            };
-            let change = MemberChange { id: index, add, remove };
-            roster.change = Some(change.clone());
-            roster.cancelled = false;
-            (outcomes.no_return, outcomes.leaver, outcomes.comes) = (false, None, None);
-            Reply::Change(change)
+
+    fn begin(
+        &mut self,
+        index: u64,
+        above: u64,
+        (add, remove): (Option<String>, Option<u64>),
+        stands_by: bool,
+    ) -> Reply {
+        let Self { roster, outcomes, pending, .. } = self;
+        if let Some(have) = &roster.change {
+            let same = have.add.as_ref().map(|(_, addr)| addr) == add.as_ref()
+                && have.remove == remove
+                && have.add.as_ref().is_some_and(|(id, _)| pending.standby == Some(*id)) == stands_by
+                && !roster.cancelled;
+            return if same { Reply::Change(have.clone()) } else { busy(have) };
         }
-        MemberStep::Cancel { id } => match &mut roster.change {
-            Some(change) if change.id == id => {
-                if !roster.cancelled && outcomes.no_return {
-                    return Reply::Refused(format!(
-                        "{change} can only be completed: its groups get their new voters"
-                    ));
-                }
-                if !std::mem::replace(&mut roster.cancelled, true) {
-                    let (member, addr) = change.add.take().unzip();
-                    change.remove = member;
-                    outcomes.leaver = addr.filter(|_| knows_outcomes);
-                    outcomes.comes = None;
-                }
-                Reply::Change(change.clone())
+        match pending.standby {
+            Some(id) if stands_by => {
+                return Reply::Refused(format!(
+                    "member {id} stands by already: add this one with a vote, and both get theirs"
+                ));
             }
-            Some(_) | None => not_under_way(id),
-        },
-        MemberStep::NoReturn { id, leaver } => match &roster.change {
-            Some(change) if change.id == id => {
-                outcomes.no_return = true;
-                outcomes.leaver = outcomes.leaver.take().or(leaver);
-                Reply::Change(change.clone())
+            Some(id) if add.is_some() && remove == Some(id) => {
+                return Reply::Refused(format!(
+                    "member {id} only stands by: remove it, then add the new one"
+                ));
             }
-            Some(_) | None => not_under_way(id),
-        },
-        MemberStep::Comes { id, node } => match &roster.change {
-            Some(change) if change.id == id && change.add.is_some() => {
-                match *outcomes.comes.get_or_insert(node) {
-                    noted if noted == node => Reply::Change(change.clone()),
-                    _ => Reply::Refused(format!("{change} is meant for another data directory")),
-                }
-            }
-            Some(_) | None => not_under_way(id),
-        },
-        MemberStep::End { id } => {
-            if roster.change.as_ref().is_some_and(|change| change.id == id) {
-                roster.change = None;
-                roster.ended = Some((id, std::mem::take(&mut roster.cancelled)));
-            }
-            Reply::Done
+            Some(_) | None => {}
         }
-        MemberStep::Ended { change } => {
-            if roster.change.as_ref() != Some(&change) {
-                let known = outcomes.ended.iter().any(|ended| ended.change == change);
-                return if known { Reply::Done } else { not_under_way(change.id) };
+        let next = roster.last_id.max(above).checked_add(1);
+        let add = match (add, next) {
+            (None, _) => None,
+            (Some(addr), Some(id)) => {
+                roster.last_id = id;
+                Some((id, addr))
             }
-            let given_up = std::mem::take(&mut roster.cancelled);
-            (roster.change, roster.ended) = (None, Some((change.id, given_up)));
-            (outcomes.no_return, outcomes.leaver, outcomes.comes) = (false, None, None);
-            outcomes.ended.push_back(EndedChange { change, given_up });
-            if outcomes.ended.len() > ENDED {
-                outcomes.ended.pop_front();
-            }
-            Reply::Done
+            // An address book with such an id is wrong; a member that panics here does so for ever.
+            (Some(_), None) => return Reply::Refused("a member has the last id there is".into()),
+        };
+        if stands_by {
+            pending.standby = next;
         }
+        let change = MemberChange { id: index, add, remove };
+        roster.change = Some(change.clone());
+        roster.cancelled = false;
+        (outcomes.no_return, outcomes.leaver, outcomes.comes) = (false, None, None);
+        Reply::Change(change)
+    }
+
+    /// `fenced`: as in [`MemberStep::GiveUp`].
+    fn cancel(&mut self, id: u64, fenced: Option<u64>) -> Reply {
+        let Self { feature, roster, outcomes, pending } = self;
+        let Some(change) = roster.change.as_mut().filter(|change| change.id == id) else {
+            return not_under_way(id);
+        };
+        if roster.cancelled {
+            return Reply::Change(change.clone());
+        }
+        if outcomes.no_return && fenced.is_none_or(|fenced| fenced < pending.allowed) {
+            return Reply::Refused(format!(
+                "{change} can only be completed: its groups get their new voters"
+            ));
+        }
+        roster.cancelled = true;
+        let (member, addr) = change.add.take().unzip();
+        change.remove = member;
+        let leaver = addr.filter(|_| *feature >= OUTCOMES_LEVEL);
+        (outcomes.no_return, outcomes.leaver, outcomes.comes) = (false, leaver, None);
+        Reply::Change(change.clone())
+    }
+
+    fn ended(&mut self, change: MemberChange) -> Reply {
+        let Self { roster, outcomes, pending, .. } = self;
+        if roster.change.as_ref() != Some(&change) {
+            let known = outcomes.ended.iter().any(|ended| ended.change == change);
+            return if known { Reply::Done } else { not_under_way(change.id) };
+        }
+        let given_up = std::mem::take(&mut roster.cancelled);
+        (roster.change, roster.ended) = (None, Some((change.id, given_up)));
+        (outcomes.no_return, outcomes.leaver, outcomes.comes) = (false, None, None);
+        pending.standby.take_if(|id| change.remove == Some(*id) || change.gives_a_vote_to_standby(*id));
+        pending.allowed = 0;
+        outcomes.ended.push_back(EndedChange { change, given_up });
+        if outcomes.ended.len() > ENDED {
+            outcomes.ended.pop_front();
+        }
+        Reply::Done
+    }
+}
+
+impl MemberChange {
+    /// Whether the member that stands by gets its vote in this change: another one is added, and nobody goes.
+    pub fn gives_a_vote_to_standby(&self, standby: u64) -> bool {
+        self.remove.is_none() && self.add.as_ref().is_some_and(|(id, _)| *id != standby)
     }
 }
 

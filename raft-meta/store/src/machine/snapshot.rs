@@ -2,7 +2,7 @@
 //! are compared.
 //!
 //! Layout: magic, version byte, length (u32) and postcard of the head and, unless empty, of what came later (`More`, then
-//! `Outcomes`, then `Pins` with labels), row count (u64), rows of 36 or
+//! `Outcomes`, then `Pins` with labels, then `Pending`), row count (u64), rows of 36 or
 //! 48 bytes each behind a tag byte, xxh3-64 of all before. Numbers are little endian.
 
 use std::io::{self, Read, Write};
@@ -15,7 +15,7 @@ use super::{
     CodecError, FORMAT, Head, LeaseKey, Machine, More, State,
     lease::{LeaseRow, LeaseTable},
     levels::FEATURE_LEVEL,
-    members::Outcomes,
+    members::{Outcomes, Pending},
     pins::Pins,
 };
 
@@ -114,7 +114,8 @@ impl State {
 
     fn write_body(&self, out: &mut impl Write) -> io::Result<()> {
         let mut head = postcard::to_stdvec(&self.head).map_err(io::Error::other)?;
-        let pins = self.pins != Pins::default();
+        let pending = self.pending != Pending::default();
+        let pins = pending || self.pins != Pins::default();
         let outcomes = pins || self.outcomes != Outcomes::default();
         if outcomes || self.more != More::default() {
             head = postcard::to_extend(&self.more, head).map_err(io::Error::other)?;
@@ -124,6 +125,9 @@ impl State {
         }
         if pins {
             head = postcard::to_extend(&self.pins, head).map_err(io::Error::other)?;
+        }
+        if pending {
+            head = postcard::to_extend(&self.pending, head).map_err(io::Error::other)?;
         }
         let len = u32::try_from(head.len()).ok().filter(|n| *n <= HEAD_BYTES);
         let len = len.ok_or_else(|| damaged(format!("a head of {} bytes", head.len())))?;
@@ -167,7 +171,8 @@ impl State {
         let (head, rest) = postcard::take_from_bytes::<Head>(&head).map_err(damaged)?;
         let (more, rest) = part::<More>(rest)?;
         let (outcomes, rest) = part::<Outcomes>(rest)?;
-        let (pins, left) = part::<Pins>(rest)?;
+        let (pins, rest) = part::<Pins>(rest)?;
+        let (pending, left) = part::<Pending>(rest)?;
         if !left.is_empty() {
             return Err(damaged(format!("{} bytes behind its head", left.len())));
         }
@@ -184,7 +189,7 @@ impl State {
         if from.take::<8>()? != sum.to_le_bytes() {
             return Err(damaged("its checksum differs"));
         }
-        Ok(Self { head, more, outcomes, pins, leases })
+        Ok(Self { head, more, outcomes, pins, pending, leases })
     }
 
     fn read_rows<T: Read>(from: &mut Hashing<T>) -> io::Result<LeaseTable> {

@@ -93,8 +93,8 @@ async fn held_at_the_adoption(cluster: &mut Cluster, old: usize) -> Asked {
 /// `state`.
 async fn half_a_replacement(cluster: &mut Cluster, old: usize) -> Asked {
     let asked = held_at_the_adoption(cluster, old).await;
-    step(cluster, 0, Step::Learner(Learner { id: 4, addr: cluster.addrs[3].clone() })).await;
-    step(cluster, 0, Step::Voters(Voters { add: 4, remove: old as u64 + 1 })).await;
+    step(cluster, 0, Step::Learner(Learner { id: 4, addr: cluster.addrs[3].clone(), members_at: 0 })).await;
+    step(cluster, 0, Step::Voters(Voters { add: 4, remove: old as u64 + 1, ..Default::default() })).await;
     asked
 }
 
@@ -106,7 +106,7 @@ async fn r34_a_newcomer_that_lost_its_disk_while_it_copied_begins_anew() {
     let [_, _, old] = spread(&cluster).await;
     let through = (old + 1) % 3;
     let asked = held_at_the_adoption(&mut cluster, old).await;
-    step(&cluster, 0, Step::Learner(Learner { id: 4, addr: cluster.addrs[3].clone() })).await;
+    step(&cluster, 0, Step::Learner(Learner { id: 4, addr: cluster.addrs[3].clone(), members_at: 0 })).await;
     let fresh = cluster.fresh_at(&cluster.addrs[3].clone()).await;
     let noticed = async || {
         let stage = seen(&cluster, through).await.map(|s| s.stage).unwrap_or_default();

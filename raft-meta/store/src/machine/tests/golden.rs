@@ -75,6 +75,8 @@ fn commands() -> Vec<(&'static str, Command)> {
         ),
         ("members ended", Command::Members(MemberStep::Ended { change: change() })),
         ("members comes", Command::Members(MemberStep::Comes { id: 300, node: 5 })),
+        ("members stand by", Command::Members(MemberStep::StandBy { above: 3, add: "m4:1".into() })),
+        ("members give up", Command::Members(MemberStep::GiveUp { id: 300, fenced: 5 })),
         ("undrain", Command::Batch(vec![Op::Undrain { session: s }])),
         ("pin", Command::Pin(Pinning { ty: t, shard: ShardId(2), node: Some("n1".into()) })),
         ("unpin", Command::Pin(Pinning { ty: t, shard: ShardId(2), node: None })),
@@ -170,6 +172,8 @@ members end: 010802ac02
 members no return: 010803ac0201046d333a31
 members ended: 010804ac020104046d343a310103
 members comes: 010805ac0205
+members stand by: 01080603046d343a31
+members give up: 010807ac0205
 undrain: 0103010607
 pin: 0109a2220201026e31
 unpin: 0109a2220200

@@ -158,3 +158,52 @@ fn r34_below_the_level_of_outcomes_a_change_is_known_as_completed_while_the_next
     let next = begin(&mut rig, Some("m5:1"), None).id;
     assert_eq!([id, next].map(|id| rig.machine.member_change_ended(id)), [Some(false), None]);
 }
+
+/// A step that was allowed after the groups were fenced may still be made: then the change is not given up.
+#[test]
+fn r34_a_change_is_given_up_late_only_if_no_step_was_allowed_since_the_fence() {
+    let mut rig = rig(STANDBY_LEVEL);
+    let change = begin(&mut rig, Some("m4:1"), Some(3));
+    step(&mut rig, no_return(change.id));
+    let fenced = rig.machine.revision().0;
+    step(&mut rig, no_return(change.id));
+    assert_eq!(restored(&rig.machine), rig.machine);
+    assert!(matches!(step(&mut rig, MemberStep::GiveUp { id: change.id, fenced }), Reply::Refused(_)));
+    assert_eq!(rig.machine.member_change(), Some(&change));
+    let undone = changed(step(&mut rig, MemberStep::GiveUp { id: change.id, fenced: fenced + 1 }));
+    assert_eq!((undone.add.as_ref(), undone.remove), (None, Some(4)));
+    assert_eq!(rig.machine.member_leaver(), Some("m4:1"), "member 3 stays");
+    step(&mut rig, MemberStep::Ended { change: undone });
+    assert_eq!(rig.machine.member_change_ended(change.id), Some(true));
+    assert!(rig.machine.has_left(4) && !rig.machine.has_left(3));
+}
+
+#[test]
+fn r34_a_member_stands_by_until_it_goes_or_the_next_one_is_added() {
+    let stand_by = |addr: &str| MemberStep::StandBy { above: 3, add: addr.into() };
+    let end = |rig: &mut Rig, change| {
+        assert_eq!(step(rig, MemberStep::Ended { change }), Reply::Done);
+        assert_eq!(restored(&rig.machine), rig.machine);
+        rig.machine.standby_member()
+    };
+    assert!(matches!(step(&mut rig(STANDBY_LEVEL - 1), stand_by("m4:1")), Reply::Refused(_)));
+    let mut rig = rig(STANDBY_LEVEL);
+    let first = changed(step(&mut rig, stand_by("m4:1")));
+    let undone = changed(step(&mut rig, MemberStep::Cancel { id: first.id }));
+    assert_eq!(end(&mut rig, undone), None, "it was given up");
+
+    let first = changed(step(&mut rig, stand_by("m5:1")));
+    assert_eq!(changed(step(&mut rig, stand_by("m5:1"))), first, "the same wish again");
+    let with_a_vote = MemberStep::Begin { above: 3, add: Some("m5:1".into()), remove: None };
+    assert!(matches!(step(&mut rig, with_a_vote), Reply::Refused(_)));
+    assert_eq!(end(&mut rig, first), Some(5));
+    assert!(matches!(step(&mut rig, stand_by("m6:1")), Reply::Refused(_)), "one at a time");
+
+    let replaces = begin(&mut rig, Some("m6:1"), Some(3));
+    assert_eq!(end(&mut rig, replaces), Some(5));
+    let second = begin(&mut rig, Some("m7:1"), None);
+    let undone = changed(step(&mut rig, MemberStep::Cancel { id: second.id }));
+    assert_eq!(end(&mut rig, undone), Some(5));
+    let second = begin(&mut rig, Some("m8:1"), None);
+    assert_eq!(end(&mut rig, second), None, "both vote");
+}

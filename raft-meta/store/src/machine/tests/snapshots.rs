@@ -164,6 +164,8 @@ fn r24_bytes_behind_the_head_of_a_snapshot_are_refused() {
     assert!(with(&[&more[..], &outcomes].concat()).is_ok());
     let pins = postcard::to_stdvec(&super::super::pins::Pins::default()).unwrap();
     assert!(with(&[&more[..], &outcomes, &pins].concat()).is_ok());
-    let error = with(&[&more[..], &outcomes, &pins, &[0]].concat()).unwrap_err().to_string();
+    let pending = postcard::to_stdvec(&super::super::members::Pending::default()).unwrap();
+    assert!(with(&[&more[..], &outcomes, &pins, &pending].concat()).is_ok());
+    let error = with(&[&more[..], &outcomes, &pins, &pending, &[0]].concat()).unwrap_err().to_string();
     assert!(error.contains("1 bytes behind its head"), "{error}");
 }

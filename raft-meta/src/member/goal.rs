@@ -1,0 +1,70 @@
+//! What every group is to have at the end of a change of members, and whether a group can get there.
+
+use super::{groups::group_name, quorum};
+use crate::{log::GroupId, machine::MemberChange, raft::Look};
+
+/// Ids, and whether they answer.
+type Voters = Vec<(u64, bool)>;
+
+/// The end of a change.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Goal {
+    /// Who gets a vote: the member that comes, then the one that has stood by.
+    pub(super) votes: Vec<u64>,
+    /// Who comes only to stand by.
+    pub(super) stands_by: Option<u64>,
+    pub(super) leaves: Option<u64>,
+}
+
+impl Goal {
+    /// `standby`: the member that stands by, or comes to.
+    pub(super) fn of(change: &MemberChange, standby: Option<u64>) -> Self {
+        let comes = change.add.as_ref().map(|(id, _)| *id);
+        let stands_by = comes.filter(|_| comes == standby);
+        let too = standby.filter(|id| change.gives_a_vote_to_standby(*id));
+        let votes = comes.filter(|_| stands_by.is_none()).into_iter().chain(too).collect();
+        Self { votes, stands_by, leaves: change.remove }
+    }
+
+    /// The member that has stood by, if it gets its vote now.
+    pub(super) fn has_stood_by(&self) -> Option<u64> {
+        self.votes.get(1).copied()
+    }
+
+    /// Whether a group has it, committed.
+    pub(super) fn is_met(&self, look: &Look) -> bool {
+        self.votes.iter().all(|id| look.node(*id).is_some_and(|n| n.voter))
+            && self.stands_by.is_none_or(|id| look.node(id).is_some())
+            && self.leaves.is_none_or(|id| look.node(id).is_none())
+            && !look.joint
+            && look.settled
+    }
+
+    /// Who votes in a group, and who is to, as far as the group knows them.
+    pub(super) fn voters(&self, look: &Look) -> (Voters, Voters) {
+        let will = |id: u64, voter: bool| Some(id) != self.leaves && (voter || self.votes.contains(&id));
+        let now = look.nodes.iter().filter(|n| n.voter).map(|n| (n.id, n.answers)).collect();
+        let then = look.nodes.iter().filter(|n| will(n.id, n.voter)).map(|n| (n.id, n.answers)).collect();
+        (now, then)
+    }
+
+    /// Whether a group can commit its new voters; what it waits for.
+    pub(super) fn can_commit(&self, group: GroupId, look: &Look) -> Result<(), String> {
+        // Once begun, it is to be ended whoever answers.
+        if look.joint {
+            return Ok(());
+        }
+        let (now, then) = self.voters(look);
+        quorum::joint(group_name(group), &now, &then)
+    }
+
+    /// The same for the first step of all. Without the member that has stood by, the new voters would bear no loss.
+    pub(super) fn can_begin(&self, group: GroupId, look: &Look) -> Result<(), String> {
+        match self.has_stood_by().filter(|id| look.node(*id).is_none_or(|n| !look.keeps_up(n))) {
+            Some(id) => Err(format!(
+                "member {id} stands by and is silent or far behind: wait for it, or cancel and remove it"
+            )),
+            None => self.can_commit(group, look),
+        }
+    }
+}
