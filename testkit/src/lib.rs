@@ -7,6 +7,7 @@ mod clock;
 mod entropy;
 mod golden;
 mod own_process;
+#[cfg(feature = "tokio")]
 mod ports;
 pub mod sim_disk;
 mod skip;
@@ -22,6 +23,7 @@ pub use golden::{blessed_data_version, is_blessing};
 pub use millet_core::MemoryStore;
 pub use millet_process as process;
 pub use own_process::{ran_in_own_process, test_command, test_name};
+#[cfg(feature = "tokio")]
 pub use ports::free_addresses;
 pub use sim_disk::{Cut, SimDisk};
 pub use skip::{skip, skip_unprivileged};
