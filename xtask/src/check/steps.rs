@@ -84,11 +84,15 @@ const CLIENTS: &[Step] = &[
 const SIMULATION: &[Step] = &[
     BUILD,
     step("build-tests", "cargo test --quiet --workspace --benches --no-run"),
-    step("models", "cargo test --benches --package millet-model --package millet-sim"),
-    // One control each for fencing, durability, players, and a run that is empty.
+    // Without the largest model.
+    step(
+        "models",
+        "cargo test --benches --package millet-model --package millet-sim -- --skip opens_1_node_7_quarters_1_stall_1_one_way_cut",
+    ),
+    // One control each for fencing, players, and a run that is empty.
     step(
         "sim-controls",
-        "for off in Fence LogSync E10 faults; do cargo xtask sim --as-tests --controls --only $off || exit; done",
+        "for off in Fence E10 faults; do cargo xtask sim --as-tests --controls --only $off || exit; done",
     ),
     step("sim", "cargo xtask sim --as-tests --seeds 1..5"),
     step("sim-players", "cargo xtask sim --as-tests --seeds 1..3 --players"),
@@ -115,6 +119,7 @@ const DEPLOY: &[Step] = &[
 
 const LONG: &[Step] = &[
     BUILD,
+    step("all-models", "cargo test --benches --package millet-model"),
     step("all-sim-controls", "cargo xtask sim --controls"),
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
