@@ -4,6 +4,7 @@
 //! Knows the cluster only through `millet-client` and the wire contracts.
 
 mod audit;
+mod backup;
 mod bench;
 mod call;
 mod check;
