@@ -6,6 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tokio::sync::watch;
+
 use crate::abuse::{
     call::{Connection, good, is_served},
     child::Target,
@@ -34,7 +36,8 @@ impl Others {
         let seen = Arc::new(Mutex::new(Seen::default()));
         let mut tasks = tokio::task::JoinSet::new();
         for (port, addr) in target.ports() {
-            tasks.spawn(calls(port, addr, seen.clone()));
+            let answered = (addr == target.admin).then(|| target.admin_served.clone());
+            tasks.spawn(calls(port, addr, seen.clone(), answered));
         }
         Self { seen, tasks }
     }
@@ -51,7 +54,12 @@ impl Others {
     }
 }
 
-async fn calls(port: &'static str, addr: SocketAddr, seen: Arc<Mutex<Seen>>) {
+async fn calls(
+    port: &'static str,
+    addr: SocketAddr,
+    seen: Arc<Mutex<Seen>>,
+    answered: Option<watch::Sender<()>>,
+) {
     let note = |result: Result<Duration, String>| {
         let mut seen = seen.lock().expect("no panic holds it");
         match result {
@@ -74,6 +82,9 @@ async fn calls(port: &'static str, addr: SocketAddr, seen: Arc<Mutex<Seen>>) {
         note(if served { Ok(start.elapsed()) } else { Err(answer.short()) });
         if !served {
             return;
+        }
+        if let Some(answered) = &answered {
+            answered.send_replace(());
         }
         // tidy: sleep: the pace of a client
         tokio::time::sleep(PACE).await;

@@ -9,7 +9,7 @@ use futures::future::{join_all, try_join_all};
 
 use super::{Row, row};
 use crate::abuse::{
-    call::{Connection, KEY, STRIKE, good},
+    call::{Connection, KEY, LIMIT, STRIKE, good},
     child::Target,
     raw::{HEADERS, PREFACE, Raw, frame, request},
 };
@@ -87,6 +87,10 @@ async fn silent(target: &Target) -> Result<String, String> {
 
 /// More connections than the admin port takes: quiet, and well behaved otherwise. Whoever comes then is a probe.
 async fn seats(target: &Target) -> Result<String, String> {
+    // Who has never asked gives way first, so the other client must have been answered once.
+    if tokio::time::timeout(LIMIT, target.admin_served.subscribe().changed()).await.is_err() {
+        return Err("the other client is not served".into());
+    }
     let mut held = Vec::new();
     for _ in 0..5 {
         held.extend(try_join_all((0..100).map(|_| Connection::open(target.admin))).await?);
