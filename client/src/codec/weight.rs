@@ -17,6 +17,9 @@ pub fn heap_bytes<T: Serialize>(value: &T) -> usize {
     scale.0.min(limits::MESSAGE_BYTES)
 }
 
+/// What a text, list or map takes beside its content.
+const HANDLE: usize = size_of::<Vec<u8>>();
+
 struct Scale(usize);
 
 #[derive(Debug)]
@@ -44,25 +47,14 @@ impl Scale {
         self.0 = self.0.saturating_add(bytes);
         if self.0 < limits::MESSAGE_BYTES { Ok(()) } else { Err(Stop) }
     }
-
-    /// An item of a list or map: its place there, and what it points to.
-    fn item<T: Serialize + ?Sized>(&mut self, item: &T) -> Weighed {
-        // serde hands over references to most items, so small ones count as eight bytes.
-        self.add(size_of_val(item).max(1))?;
-        item.serialize(self)
-    }
-
-    fn field<T: Serialize + ?Sized>(&mut self, field: &T) -> Weighed {
-        field.serialize(self)
-    }
 }
 
-/// Values that lie in their parent's memory.
-macro_rules! inline {
-    ($($method:ident($($ty:ty),*))*) => {$(
+/// Values without parts.
+macro_rules! scalars {
+    ($($method:ident($ty:ty))*) => {$(
         #[inline]
-        fn $method(self, $(_: $ty),*) -> Weighed {
-            Ok(())
+        fn $method(self, _: $ty) -> Weighed {
+            self.add(size_of::<$ty>())
         }
     )*};
 }
@@ -90,25 +82,48 @@ impl Serializer for &mut Scale {
     type SerializeStruct = Self;
     type SerializeStructVariant = Self;
 
-    inline! {
+    scalars! {
         serialize_bool(bool) serialize_char(char) serialize_f32(f32) serialize_f64(f64)
         serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
         serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
-        serialize_none() serialize_unit() serialize_unit_struct(Name) serialize_unit_variant(Name, u32, Name)
     }
 
     compound! {
-        serialize_seq(Option<usize>) serialize_map(Option<usize>) serialize_tuple(usize)
+        serialize_tuple(usize)
         serialize_tuple_struct(Name, usize) serialize_tuple_variant(Name, u32, Name, usize)
         serialize_struct(Name, usize) serialize_struct_variant(Name, u32, Name, usize)
     }
 
+    fn serialize_none(self) -> Weighed {
+        self.add(1)
+    }
+
+    fn serialize_unit(self) -> Weighed {
+        self.add(1)
+    }
+
+    fn serialize_unit_struct(self, _: Name) -> Weighed {
+        self.add(1)
+    }
+
+    fn serialize_unit_variant(self, _: Name, _: u32, _: Name) -> Weighed {
+        self.add(1)
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self, Stop> {
+        self.add(HANDLE).map(|()| self)
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Self, Stop> {
+        self.add(HANDLE).map(|()| self)
+    }
+
     fn serialize_str(self, text: &str) -> Weighed {
-        self.add(text.len())
+        self.add(HANDLE + text.len())
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Weighed {
-        self.add(bytes.len())
+        self.add(HANDLE + bytes.len())
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Weighed {
@@ -134,14 +149,14 @@ impl Serializer for &mut Scale {
     }
 }
 
-/// Implements one of serde's traits for parts: each of its methods hands the part to `$weigh`.
+/// Implements one of serde's traits for parts: each of its methods weighs the part.
 macro_rules! parts {
-    ($($trait:ident { $($method:ident($($ty:ty),*))* } => $weigh:ident)*) => {$(
+    ($($trait:ident { $($method:ident($($ty:ty),*))* })*) => {$(
         impl ser::$trait for &mut Scale {
             type Ok = ();
             type Error = Stop;
             $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $ty,)* part: &T) -> Weighed {
-                self.$weigh(part)
+                part.serialize(&mut **self)
             })*
             fn end(self) -> Weighed {
                 Ok(())
@@ -151,13 +166,13 @@ macro_rules! parts {
 }
 
 parts! {
-    SerializeSeq { serialize_element() } => item
-    SerializeMap { serialize_key() serialize_value() } => item
-    SerializeTuple { serialize_element() } => field
-    SerializeTupleStruct { serialize_field() } => field
-    SerializeTupleVariant { serialize_field() } => field
-    SerializeStruct { serialize_field(Name) } => field
-    SerializeStructVariant { serialize_field(Name) } => field
+    SerializeSeq { serialize_element() }
+    SerializeMap { serialize_key() serialize_value() }
+    SerializeTuple { serialize_element() }
+    SerializeTupleStruct { serialize_field() }
+    SerializeTupleVariant { serialize_field() }
+    SerializeStruct { serialize_field(Name) }
+    SerializeStructVariant { serialize_field(Name) }
 }
 
 #[cfg(test)]
@@ -167,8 +182,10 @@ mod tests {
     #[test]
     fn texts_and_lists_weigh_what_they_hold_up_to_the_limit_of_a_message() {
         assert_eq!(heap_bytes(&(7_u64, [1_u8; 9])), 0);
-        assert_eq!(heap_bytes(&(7_u64, Some("x".repeat(1_000)))), 1_000);
-        assert!((800..=1_600).contains(&heap_bytes(&vec![0_u64; 100])));
+        assert_eq!(heap_bytes(&(7_u64, Some("x".repeat(1_000)))), 8 + HANDLE + 1_000);
+        assert_eq!(heap_bytes(&vec![0_u8; 1_000]), HANDLE + 1_000);
+        assert_eq!(heap_bytes(&vec![[0_u64; 32]; 10]), HANDLE + 2_560);
+        assert_eq!(heap_bytes(&vec![String::new(); 10]), 11 * HANDLE);
         assert_eq!(heap_bytes(&vec!["x".repeat(1 << 20); 9]), limits::MESSAGE_BYTES);
     }
 }
