@@ -37,7 +37,7 @@ pub fn context(id: &Id, series: u64, Timing { due_ms, count, .. }: &Timing) -> A
     Arc::new(vec![(KEY.into(), format!("{series} {count} {due_ms} {}", id.name))])
 }
 
-/// `None` also in the turns that the reminded one calls or tells: they inherit its context, but not its request.
+/// `None` also in the turns that the reminded one calls or tells: a node of 0.1.0 hands on its context, but not its request.
 pub fn read(context: &[(String, String)], grain: GrainId, turn: RequestId) -> Option<Reminded> {
     let mut words = context.iter().find(|(key, _)| key == KEY)?.1.splitn(4, ' ');
     let mut number = || words.next()?.parse::<u64>().ok();

@@ -49,6 +49,7 @@ pub enum Job {
     Report,
     Fail { repeats: bool },
     Panic,
+    CallOneThatPanics,
     Take { seconds: u32 },
 }
 
@@ -115,6 +116,9 @@ macro_rules! clerk {
                             (seen.count("failed") > 3).then_some(()).ok_or("not yet")?;
                         }
                         Job::Panic => panic!("a fault in the handler"),
+                        Job::CallOneThatPanics => {
+                            let _ignored = ctx.get::<ClerkService>(u64::MAX).work(Job::Panic).await;
+                        }
                         Job::Take { seconds } => {
                             pass(SECOND * seconds).await;
                             seen.note(format!("took {seconds}"));
@@ -235,6 +239,17 @@ async fn a_grain_answers_however_many_of_its_reminders_panic() {
     pass(5 * SECOND).await;
     assert_eq!(cluster.node(0).runtime().stats().panics, 4);
     assert_eq!(cluster.get::<old::ClerkService>(1).count(false).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_grain_that_panics_when_reminders_call_it_is_not_excused() {
+    let (cluster, _) = start(None).await;
+    for name in ["a", "b", "c", "d"] {
+        set(&cluster, 1, name, Job::CallOneThatPanics, 1).await;
+    }
+    pass(5 * SECOND).await;
+    let refused = cluster.get::<old::ClerkService>(u64::MAX).count(false).await.expect_err("it rests");
+    assert!(refused.to_string().contains("quarantine"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -256,13 +256,20 @@ impl<G: Grain> Ctx<G> {
         GrainRef::new(self.act.host.deps.binding::<S>(), key, Some(self.origin().clone()))
     }
 
+    /// Whether this turn is the call of a reminder, whose context holds nothing else.
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.context().iter().any(|(name, _)| name == crate::REPEATED_CALL)
+    }
+
     fn origin(&self) -> &Arc<Origin> {
         self.origin.get_or_init(|| {
             let grain = self.grain();
             let fence: Arc<dyn Fence> = self.act.clone();
             let chain = self.header.trail.chain().with(Frame { grain: grain.clone(), shared: self.shared });
+            // What a reminder's turn calls or tells is not repeated by Millet, and its panics are not excused.
+            let context = self.header.trail.context().filter(|_| !self.is_repeated());
             Arc::new(Origin {
-                trail: Trail::new(chain, self.header.trail.context().cloned()),
+                trail: Trail::new(chain, context.cloned()),
                 grain,
                 deadline: self.header.deadline,
                 request: self.header.request,

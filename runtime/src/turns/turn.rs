@@ -15,7 +15,6 @@ use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
     activation::{Activation, flags::Flag, panics::answer_panic},
     calling::{
-        detached::REPEATED_CALL,
         message::{Blocker, Message},
         origin::frozen,
     },
@@ -59,7 +58,7 @@ pub(crate) async fn shared_turn<G: Grain>(
 /// Whether a turn panicked. If so, answers its callers.
 pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
     let Err(panic) = ended else { return false };
-    if ctx.context().iter().any(|(name, _)| name == REPEATED_CALL) {
+    if ctx.is_repeated() {
         ctx.activation().flags.set(Flag::Excused);
     }
     answer_panic(ctx.activation(), panic, name);
