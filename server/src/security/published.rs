@@ -18,7 +18,7 @@ use super::{
     keys::Keys,
 };
 
-/// A key that the issuer has withdrawn counts for this long at most, while the issuer answers.
+/// A key that the issuer has withdrawn counts for this long at most, while the issuer publishes a usable one.
 const RENEW: Duration = Duration::from_secs(600);
 /// Anybody can invent a key's name. That causes one fetch in this time at most.
 const ASKED: Duration = Duration::from_secs(10);
