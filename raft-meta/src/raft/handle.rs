@@ -26,6 +26,7 @@ use super::{
     log::Log,
     machine::{Machine, Place, settle},
     network::{Factory, Left, Origin},
+    opaque::Opaque,
     port::{GroupPort, Port},
     shortening::Shortening,
     speakers::Speakers,
@@ -148,7 +149,7 @@ pub(crate) struct GroupMetrics {
 /// A running group.
 #[derive(Clone)]
 pub(crate) struct Group {
-    pub(super) raft: Raft<Cfg, Machine>,
+    pub(super) raft: Opaque<Raft<Cfg, Machine>>,
     pub(super) machine: Arc<Mutex<dyn GroupMachine>>,
     pub(super) member: u64,
     core: Core,
@@ -228,9 +229,10 @@ impl Group {
         // Why the group has stopped is said by `Group::failed`.
         core.spawn(beat(raft.clone(), options.timing, core.grid).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
-        let port = GroupPort { raft: raft.clone(), files, threads: options.threads, contacts, stops };
+        let port =
+            GroupPort { raft: Opaque::new(raft.clone()), files, threads: options.threads, contacts, stops };
         let port = Arc::new(port);
-        Ok(Self { raft, machine, member, core, leadership, port, opened, book })
+        Ok(Self { raft: Opaque::new(raft), machine, member, core, leadership, port, opened, book })
     }
 
     /// Stands for elections from now on: for when the whole member can serve. A leader whose entrance is

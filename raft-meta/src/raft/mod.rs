@@ -13,6 +13,7 @@ mod members;
 mod network;
 mod notices;
 mod offline;
+mod opaque;
 mod port;
 mod shortening;
 mod speakers;

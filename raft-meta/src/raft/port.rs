@@ -20,6 +20,7 @@ use super::{
     files::{SnapshotFile, SnapshotFiles},
     machine::Machine,
     network::checksum,
+    opaque::Opaque,
     types::{Cfg, LogId, SnapshotMeta, Vote},
 };
 
@@ -43,7 +44,7 @@ pub(crate) trait Port: Send + Sync + 'static {
 }
 
 pub(super) struct GroupPort {
-    pub(super) raft: Raft<Cfg, Machine>,
+    pub(super) raft: Opaque<Raft<Cfg, Machine>>,
     pub(super) files: Arc<SnapshotFiles>,
     pub(super) threads: Arc<dyn Threads>,
     pub(super) contacts: Arc<Contacts>,
