@@ -60,7 +60,16 @@ struct Item {
 
 /// What is kept of `json`, from which `value` was read.
 pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(json: &str, value: &T) -> Option<Kept> {
-    let Written { json: known, shapes } = written(value, Form::Stored, false).ok()?;
+    let passes = |places: &[usize]| read_with::<T>(json, Form::Stored, places, &mut Seen::default()).is_ok();
+    beyond(json, written(value, Form::Stored, false).ok()?, &passes)
+}
+
+/// The part of [`unread`] that is the same for all types. `passes` says whether the type passes over these places.
+fn beyond(
+    json: &str,
+    Written { json: known, shapes }: Written,
+    passes: &dyn Fn(&[usize]) -> bool,
+) -> Option<Kept> {
     if known == json {
         return None;
     }
@@ -72,7 +81,6 @@ pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(json: &str, value
     }
     left.sort_unstable();
     // A field may be read and not written, on purpose: to be dropped.
-    let passes = |places: &[usize]| read_with::<T>(json, Form::Stored, places, &mut Seen::default()).is_ok();
     let mut places: Vec<usize> = left.iter().map(|(at, _)| *at).collect();
     let mut lost = BTreeSet::new();
     if !passes(&places) {

@@ -29,21 +29,27 @@ pub(crate) struct Panic {
 }
 
 impl Panic {
+    #[cold]
+    fn with_orphans(payload: Box<dyn Any + Send>) -> Self {
+        Self { payload, orphans: ORPHANS.take() }
+    }
+
     /// Says that it happened in this hook of a grain.
     pub(crate) fn in_hook(&self, hook: &str) -> String {
         format!("`{hook}` panicked: {}", panic_message(&*self.payload))
     }
 }
 
-/// Runs user code: a panic becomes a value.
-pub(crate) async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panic> {
-    Caught(pin!(work)).await
+/// Runs user code: a panic becomes a value. Through `dyn`, so that the catching is not compiled for every future.
+pub(crate) async fn caught<T>(work: impl Future<Output = T> + Send) -> Result<T, Panic> {
+    let work: Pin<&mut (dyn Future<Output = T> + Send)> = pin!(work);
+    Caught(work).await
 }
 
 /// As [`caught`], for a pinned future. It avoids moving the future and storing it twice.
-pub(crate) struct Caught<'a, F>(pub(crate) Pin<&'a mut F>);
+pub(crate) struct Caught<'a, F: ?Sized>(pub(crate) Pin<&'a mut F>);
 
-impl<F: Future> Future for Caught<'_, F> {
+impl<F: Future + ?Sized> Future for Caught<'_, F> {
     type Output = Result<F::Output, Panic>;
 
     #[inline]
@@ -61,7 +67,7 @@ pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     TURNS.set(TURNS.get() + 1);
     let done = std::panic::catch_unwind(AssertUnwindSafe(work));
     TURNS.set(TURNS.get() - 1);
-    done.map_err(|payload| Panic { payload, orphans: ORPHANS.take() })
+    done.map_err(Panic::with_orphans)
 }
 
 /// The message of a panic.

@@ -179,12 +179,13 @@ impl<G: Runnable> Catalog<G> {
         self.parts.iter().map(|p| p.lock().len()).sum()
     }
 
-    /// Up to `limit` activations of one part that `wanted` accepts.
+    /// Up to `limit` activations of one part that `wanted` accepts. It is `dyn`, or this walk would be compiled for every
+    /// caller of every grain type.
     pub(crate) fn pick(
         &self,
         part: usize,
         limit: usize,
-        wanted: impl Fn(&Activation<G>) -> bool,
+        wanted: &dyn Fn(&Activation<G>) -> bool,
     ) -> Vec<Arc<Activation<G>>> {
         self.parts[part % PARTS].lock().iter().filter(|a| wanted(a)).take(limit).cloned().collect()
     }

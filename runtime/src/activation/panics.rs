@@ -27,7 +27,7 @@ pub(crate) fn run_caught<G: Runnable, T>(
 /// Awaits a save outside a turn, where nothing else would catch a panic of `persist`. An error ends the activation.
 pub(crate) async fn save_caught<G: Runnable>(
     act: &Activation<G>,
-    save: impl Future<Output = Result<(), ErrorKind>>,
+    save: impl Future<Output = Result<(), ErrorKind>> + Send,
 ) -> Result<(), EndReason> {
     match caught(save).await {
         Ok(saved) => saved.map_err(|_| EndReason::SaveFailed),

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, GrainType, Key};
+use millet_core::{BootTime, GrainId, GrainType, Key};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{
@@ -12,6 +13,7 @@ use crate::{
         failures::Failed,
         host::Host,
         report::{GrainPhase, GrainRow},
+        trouble::Troubles,
     },
 };
 
@@ -46,11 +48,9 @@ impl<G: Grain> Inspected for Host<G> {
     fn rows(&self, part: usize, after: Option<&Key>, filter: &GrainFilter) -> Rows {
         let now = self.deps.clock.boottime();
         if filter.quarantined {
-            let waits: Vec<_> =
-                self.troubles.lock().quarantined(now).map(|(key, left)| (key.clone(), left)).collect();
-            return quarantined(&self.ty, waits.into_iter(), after);
+            return quarantined(&self.ty, &self.troubles, now, after);
         }
-        let acts = self.catalog.pick(part, usize::MAX, |a| after.is_none_or(|key| a.key > *key));
+        let acts = self.catalog.pick(part, usize::MAX, &|a| after.is_none_or(|key| a.key > *key));
         Rows { looked_at: acts.len(), found: acts.iter().filter_map(|a| a.row(filter, now)).collect() }
     }
 
@@ -79,12 +79,10 @@ pub(crate) struct Rows {
 }
 
 /// The rows of grains in quarantine whose key comes after `after`.
-pub(crate) fn quarantined(
-    ty: &GrainType,
-    waits: impl Iterator<Item = (Key, Duration)>,
-    after: Option<&Key>,
-) -> Rows {
+fn quarantined(ty: &GrainType, troubles: &Mutex<Troubles>, now: BootTime, after: Option<&Key>) -> Rows {
+    let waits: Vec<_> = troubles.lock().quarantined(now).map(|(key, left)| (key.clone(), left)).collect();
     let found: Vec<_> = waits
+        .into_iter()
         .filter(|(key, _)| after.is_none_or(|a| key > a))
         .map(|(key, left)| quarantined_row(GrainId::new(ty.clone(), key), left))
         .collect();

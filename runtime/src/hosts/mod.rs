@@ -92,7 +92,7 @@ impl<G: Grain> AnyHost for Host<G> {
     fn session_ended(&self, session: SessionId) -> (u64, u64) {
         let (mut ended, mut dirty) = (0, 0);
         for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
+            for act in self.catalog.pick(part, usize::MAX, &|a| a.session() == Some(session)) {
                 ended += 1;
                 dirty += self.drop_revoked(&act, EndReason::SessionEnded);
             }
@@ -102,7 +102,7 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn session_frozen(&self, session: SessionId) {
         for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, |a| a.session() == Some(session)) {
+            for act in self.catalog.pick(part, usize::MAX, &|a| a.session() == Some(session)) {
                 act.refuse_if_frozen(|act| act.take_where(&Header::is_call));
             }
         }
@@ -115,12 +115,12 @@ impl<G: Grain> AnyHost for Host<G> {
             // Its claim may just have been granted: it ends before its first turn.
             None => shard_of(key_hash(self.ty.id(), &a.key), shards) == shard,
         };
-        self.end_where(of_shard, EndReason::ShardMoved, guard);
+        self.end_where(&of_shard, EndReason::ShardMoved, guard);
     }
 
     fn drain(&self, guard: &EndGuard) {
         if self.options.ownership == Ownership::Leased {
-            self.end_where(|_| true, EndReason::Drain, guard);
+            self.end_where(&|_| true, EndReason::Drain, guard);
         }
     }
 
@@ -171,9 +171,9 @@ impl<G: Grain> Host<G> {
         dirty
     }
 
-    fn end_where(&self, wanted: impl Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
+    fn end_where(&self, wanted: &dyn Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
         for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, &wanted) {
+            for act in self.catalog.pick(part, usize::MAX, wanted) {
                 act.push_system(System::End(reason, Some(guard.clone())));
             }
         }

@@ -30,19 +30,39 @@ pub(crate) trait Placed {
 
 impl<G: Grain> Host<G> {
     fn keys_where(&self, most: usize, from: usize, wanted: &dyn Fn(&Activation<G>) -> bool) -> Vec<Key> {
-        let of_part = |part| {
-            self.catalog.pick(from % PARTS + part, most, |act| act.lease.get().is_some() && wanted(act))
-        };
-        (0..PARTS).flat_map(of_part).take(most).map(|act| act.key.clone()).collect()
+        let is_wanted = |act: &Activation<G>| act.lease.get().is_some() && wanted(act);
+        let mut keys = Vec::new();
+        for part in 0..PARTS {
+            if keys.len() == most {
+                break;
+            }
+            for act in self.catalog.pick(from % PARTS + part, most - keys.len(), &is_wanted) {
+                keys.push(act.key.clone());
+            }
+        }
+        keys
     }
 
-    fn sheddable(&self, ages_ms: &RangeInclusive<u32>) -> impl Iterator<Item = (u32, Arc<Activation<G>>)> {
+    /// Offers the activations that may be ended early, with their ages, until `most` are taken. Returns how many.
+    fn offer_sheddable(
+        &self,
+        ages_ms: &RangeInclusive<u32>,
+        most: usize,
+        mut take: impl FnMut(u32, &Arc<Activation<G>>) -> bool,
+    ) -> usize {
         let now = self.deps.ms(self.deps.clock.boottime());
         let parts = if self.is_bounded && self.idle_ms.is_some() { PARTS } else { 0 };
-        let age = move |act: &Activation<G>| act.idle_for(now).filter(|age| ages_ms.contains(age));
-        let found =
-            (0..parts).flat_map(move |part| self.catalog.pick(part, usize::MAX, |act| age(act).is_some()));
-        found.filter_map(move |act| Some((age(&act)?, act)))
+        let age = |act: &Activation<G>| act.idle_for(now).filter(|age| ages_ms.contains(age));
+        let mut taken = 0;
+        for part in 0..parts {
+            for act in self.catalog.pick(part, usize::MAX, &|act| age(act).is_some()) {
+                if taken == most {
+                    return taken;
+                }
+                taken += usize::from(age(&act).is_some_and(|age| take(age, &act)));
+            }
+        }
+        taken
     }
 }
 
@@ -75,11 +95,15 @@ impl<G: Grain> Placed for Host<G> {
     }
 
     fn idle_ages(&self, least_ms: u32) -> Vec<u32> {
-        self.sheddable(&(least_ms..=u32::MAX)).map(|(age, _)| age).collect()
+        let mut ages = Vec::new();
+        self.offer_sheddable(&(least_ms..=u32::MAX), usize::MAX, |age, _| {
+            ages.push(age);
+            true
+        });
+        ages
     }
 
     fn shed(&self, ages_ms: &RangeInclusive<u32>, most: usize) -> usize {
-        let asked = |(idle_ms, act): &(u32, Arc<Activation<G>>)| act.push_system(System::Collect(*idle_ms));
-        self.sheddable(ages_ms).filter(asked).take(most).count()
+        self.offer_sheddable(ages_ms, most, |idle_ms, act| act.push_system(System::Collect(idle_ms)))
     }
 }

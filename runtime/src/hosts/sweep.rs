@@ -41,7 +41,7 @@ impl<G: Grain> Host<G> {
         let now = self.deps.ms(clock);
         let first = self.swept.fetch_add(PARTS_AT_ONCE, Ordering::Relaxed);
         for part in first..first + PARTS_AT_ONCE {
-            for act in self.catalog.pick(part, SWEPT_AT_ONCE, |a| a.is_idle_since(now, idle_ms)) {
+            for act in self.catalog.pick(part, SWEPT_AT_ONCE, &|a| a.is_idle_since(now, idle_ms)) {
                 if !act.push_system_with(System::Collect(idle_ms), FirstPoll::With(others)) {
                     act.touch(clock);
                 }

@@ -7,7 +7,7 @@ use millet_core::{ErrorKind, store::Version};
 
 use super::{
     Stateful, loading,
-    saving::{self, panic_as_error, visit},
+    saving::{self, load_into, visit},
 };
 use crate::{
     activation::{
@@ -84,7 +84,7 @@ pub(crate) fn fits<G: Stateful>(g: &mut G, state: &str, value: Option<&Bytes>) -
     let mut loaded = Ok(());
     visit(g, |field| {
         if field.slot().name == state {
-            loaded = panic_as_error(|| field.load(Version(0), value.map(|v| &v[..])));
+            loaded = load_into(field, Version(0), value.map(|v| &v[..]));
         }
     });
     loaded

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use millet_core::{
-    BootTime, ErrorKind, GrainId,
+    BootTime, BoxFuture, ErrorKind, GrainId,
     control::{Point, reached},
     limits,
     model::Ownership,
@@ -13,7 +13,7 @@ use millet_core::{
 
 use super::{
     Stateful,
-    saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, panic_as_error, visit},
+    saving::{FIRST_PAUSE, LONGEST_PAUSE, answered, load_into, visit},
 };
 use crate::{
     activation::{Activation, Lease, slots::Slot},
@@ -36,14 +36,13 @@ pub(crate) async fn load<G: Stateful>(
     let one = |slot: usize| load_one(act, &grain, &slots[slot], lease, reopen, until);
     let stored = match slots.len() {
         1 => vec![one(0).await?],
-        // Concurrently, so that the store can batch them.
-        count => join_all((0..count).map(one)).await.into_iter().collect::<Result<_, _>>()?,
+        count => load_all(count, &|slot| Box::pin(one(slot))).await?,
     };
     let mut error = None;
     let mut stored = stored.into_iter();
     visit(g, |f| {
         if let Some(s) = stored.next()
-            && let Err(why) = panic_as_error(|| f.load(s.version, s.value.as_deref()))
+            && let Err(why) = load_into(f, s.version, s.value.as_deref())
         {
             error.get_or_insert(why);
         }
@@ -55,6 +54,17 @@ pub(crate) async fn load<G: Stateful>(
         act.host.mark_settled(&act.key);
     }
     Ok(())
+}
+
+type Loading<'a, T> = BoxFuture<'a, Result<T, ErrorKind>>;
+
+/// Loads concurrently, so that the store can batch. Boxed, so that it is compiled once for all grain types.
+fn load_all<'a>(
+    count: usize,
+    one: &(dyn Fn(usize) -> Loading<'a, Stored> + Sync),
+) -> Loading<'a, Vec<Stored>> {
+    let all = join_all((0..count).map(one));
+    Box::pin(async { all.await.into_iter().collect() })
 }
 
 /// Opens one state even if a shard's floor guards it. For a write that no load precedes.

@@ -98,7 +98,7 @@ pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> R
 async fn save_where<G: Stateful>(
     act: &Arc<Activation<G>>,
     g: &mut G,
-    which: impl Fn(Mode) -> bool,
+    which: fn(Mode) -> bool,
     until: BootTime,
 ) -> Result<(), ErrorKind> {
     let mut changed = Vec::new();
@@ -129,13 +129,20 @@ pub(crate) fn panic_as_error<T>(convert: impl FnOnce() -> Result<T, String>) -> 
         .unwrap_or_else(|panic| Err(format!("a state panicked: {}", panic_message(&*panic.payload))))
 }
 
+/// Gives a state what its store has.
+pub(super) fn load_into(field: &mut dyn Field, version: Version, value: Option<&[u8]>) -> Result<(), String> {
+    panic_as_error(|| field.load(version, value))
+}
+
 pub(crate) fn encoded(field: &mut dyn Field) -> Result<Bytes, String> {
     panic_as_error(|| field.encode())
 }
 
 /// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
 /// an activation that never ends.
-pub(crate) async fn answered<T>(call: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+pub(crate) async fn answered<T>(
+    call: impl Future<Output = Result<T, StoreError>> + Send,
+) -> Result<T, StoreError> {
     let said =
         |panic: Panic| StoreError::Unknown(format!("the store panicked: {}", panic_message(&*panic.payload)));
     caught(call).await.unwrap_or_else(|panic| Err(said(panic)))

@@ -10,12 +10,9 @@ use millet_directory::Residents;
 use millet_testkit::until_async;
 use tokio::sync::Notify;
 
-use crate::common::{Bench, Kind, LONG, begin_blocking, envelope, grain, hold, kind, until_it_ends, waiting};
-
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
+use crate::common::{
+    A, Bench, Kind, LONG, begin_blocking, envelope, grain, hold, kind, until_it_ends, waiting,
+};
 
 /// A long turn under a dead session keeps nobody from the grain, which is active elsewhere by now.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,12 +8,7 @@ use millet_testkit::until_async;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::common::{Bench, Kind, LONG, envelope, grain, hold};
-
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
+use crate::common::{A, B, Bench, Kind, LONG, envelope, grain, hold};
 
 /// A lane: its task waits on the grains' threads for what there is to write.
 struct Lane {
@@ -131,11 +126,6 @@ async fn every_call_of_a_frame_is_answered_once_whatever_becomes_of_it() {
     for (answer, expected) in lane.written().values().zip(expected) {
         assert!(answer.contains(expected), "{answer} instead of {expected}");
     }
-}
-
-struct B;
-impl Kind for B {
-    const NAME: &'static str = "t.B";
 }
 
 /// What a lane says at a call's deadline tells what is in its way, and whether it has run (R13).

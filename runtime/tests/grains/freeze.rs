@@ -9,14 +9,10 @@ use millet_runtime::Create;
 use millet_testkit::until_async;
 
 use crate::common::{
-    Bench, Kind, LONG, Probe, States, TTL, begin_blocking, boxed, envelope, hold, kind, until_it_ends,
+    A, Bench, Kind, LONG, Probe, States, TTL, begin_blocking, boxed, envelope, hold, kind, until_it_ends,
     waiting,
 };
 
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
 struct Saved;
 impl Kind for Saved {
     const NAME: &'static str = "t.Saved";

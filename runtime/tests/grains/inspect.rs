@@ -15,7 +15,7 @@ use millet_runtime::{Create, GrainFilter, GrainOptions, GrainOrder, GrainPhase, 
 use millet_testkit::until_async;
 use tokio::{sync::Notify, task::JoinHandle};
 
-use crate::common::{Bench, Heard, Kind, LONG, Probe, States, boxed, grain};
+use crate::common::{B, Bench, Heard, Kind, LONG, Probe, States, boxed, grain};
 
 struct A;
 impl Kind for A {
@@ -23,10 +23,6 @@ impl Kind for A {
     fn options() -> GrainOptions {
         GrainOptions::default().mailbox(100_000)
     }
-}
-struct B;
-impl Kind for B {
-    const NAME: &'static str = "t.B";
 }
 /// With a state that is saved late, and collected quickly.
 struct Kept;

@@ -14,12 +14,8 @@ use millet_runtime::{Create, EndReason, GrainOptions};
 use millet_testkit::until_async;
 use tokio::sync::Notify;
 
-use crate::common::{self, Bench, Kind, LONG, Probe, Service, States, boxed, envelope, grain, kind};
+use crate::common::{self, A, Bench, Kind, LONG, Probe, Service, States, boxed, envelope, grain, kind};
 
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
 /// With a write-through state, collected quickly.
 struct Short;
 impl Kind for Short {

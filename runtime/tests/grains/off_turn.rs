@@ -14,12 +14,8 @@ use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions};
 use millet_testkit::until_async;
 use tokio::sync::Notify;
 
-use crate::common::{Bench, Kind, LONG, Probe, ProbeRef, Service, States, boxed, grain, kind};
+use crate::common::{A, Bench, Kind, LONG, Probe, ProbeRef, Service, States, boxed, grain, kind};
 
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
 struct Short;
 impl Kind for Short {
     const NAME: &'static str = "t.Short";

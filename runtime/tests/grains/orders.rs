@@ -11,26 +11,7 @@ use millet_core::{
 };
 use millet_runtime::{Create, GrainOptions, NotWritten, StateWrite, StateWritten};
 
-use crate::common::{Bench, Kind, LONG, Probe, States, grain, hold};
-
-struct Kept;
-impl Kind for Kept {
-    const NAME: &'static str = "t.Kept";
-    fn states(c: &mut Create<'_, Probe<Self>>) -> States {
-        let one = c.state::<i64>("one").write_behind(Duration::from_secs(3600));
-        States { one: Some(one), ..States::default() }
-    }
-}
-struct Stub;
-impl Kind for Stub {
-    const NAME: &'static str = "t.Stub";
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(1)
-    }
-    fn states(c: &mut Create<'_, Probe<Self>>) -> States {
-        States { one: Some(c.state("one")), ..States::default() }
-    }
-}
+use crate::common::{Bench, Kept, Kind, LONG, Probe, States, Stub, grain, hold};
 
 fn write(value: Option<&'static str>, if_version: Option<u64>) -> StateWrite {
     let value = value.map(|v| Bytes::from_static(v.as_bytes()));

@@ -9,12 +9,7 @@ use futures::FutureExt as _;
 use millet_core::{CallError, ErrorKind};
 use tokio::sync::Notify;
 
-use crate::common::{Bench, Kind, ProbeRef, Service, boxed, kind};
-
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
+use crate::common::{A, Bench, Kind, ProbeRef, Service, boxed, kind};
 
 /// Readers that come faster than they run do not keep those from going on that came first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

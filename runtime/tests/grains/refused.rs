@@ -9,12 +9,7 @@ use millet_directory::Residents;
 use millet_runtime::{GrainFilter, GrainPhase};
 use millet_testkit::until_async;
 
-use crate::common::{Bench, Do, Kind, LONG, boxed, hold, waiting};
-
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
+use crate::common::{A, Bench, Do, Kind, LONG, boxed, hold, waiting};
 
 /// A message's argument whose `Drop` panics.
 struct Bomb;

@@ -14,7 +14,7 @@ use millet_runtime::{Create, EndReason, GrainOptions};
 use millet_testkit::until_async;
 use tokio::sync::Semaphore;
 
-use crate::common::{Bench, FlakyStore, Kind, LONG, Probe, Service, States, boxed, grain, kind};
+use crate::common::{Bench, FlakyStore, Kind, LONG, Probe, Service, States, Stub, boxed, grain, kind};
 
 struct Through;
 impl Kind for Through {
@@ -74,16 +74,6 @@ impl Kind for Wordy {
     const NAME: &'static str = "t.Wordy";
     fn states(c: &mut Create<'_, Probe<Self>>) -> States {
         States { one: Some(c.state("one")), text: Some(c.state("text")), ..States::default() }
-    }
-}
-struct Stub;
-impl Kind for Stub {
-    const NAME: &'static str = "t.Stub";
-    fn options() -> GrainOptions {
-        GrainOptions::sharded(1)
-    }
-    fn states(c: &mut Create<'_, Probe<Self>>) -> States {
-        States { one: Some(c.state("one")), ..States::default() }
     }
 }
 

@@ -14,17 +14,8 @@ use millet_runtime::{Create, Deactivated, EndReason, GrainOptions, Migrated};
 use millet_testkit::until_async;
 use tokio::{sync::Notify, task::JoinHandle};
 
-use crate::common::{Bench, Heard, Kind, LONG, Probe, States, boxed, grain};
+use crate::common::{Bench, Heard, Kept, Kind, LONG, Probe, States, boxed, grain};
 
-/// With a state that is saved late.
-struct Kept;
-impl Kind for Kept {
-    const NAME: &'static str = "t.Kept";
-    fn states(c: &mut Create<'_, Probe<Self>>) -> States {
-        let one = c.state::<i64>("one").write_behind(Duration::from_secs(3600));
-        States { one: Some(one), ..States::default() }
-    }
-}
 struct Stub;
 impl Kind for Stub {
     const NAME: &'static str = "t.Stub";

@@ -9,12 +9,8 @@ use millet_directory::Residents;
 use millet_runtime::{Ctx, GrainOptions, TimerHandle};
 use millet_testkit::until_async;
 
-use crate::common::{Bench, Kind, LONG, Probe, boxed};
+use crate::common::{A, Bench, Kind, LONG, Probe, boxed};
 
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
 struct Short;
 impl Kind for Short {
     const NAME: &'static str = "t.Short";

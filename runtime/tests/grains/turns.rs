@@ -17,16 +17,8 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::common::{self, Bench, Heard, Kind, LONG, Service, boxed, envelope, kind};
+use crate::common::{self, A, B, Bench, Heard, Kind, LONG, Service, boxed, envelope, kind};
 
-struct A;
-impl Kind for A {
-    const NAME: &'static str = "t.A";
-}
-struct B;
-impl Kind for B {
-    const NAME: &'static str = "t.B";
-}
 struct Small;
 impl Kind for Small {
     const NAME: &'static str = "t.Small";

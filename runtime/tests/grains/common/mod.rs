@@ -2,6 +2,7 @@
 //! turns are closures, a directory in memory, a clock that runs and can be pushed forward.
 #![allow(dead_code, unused_imports, reason = "each test binary uses a part of it")]
 
+mod kinds;
 mod owners;
 mod probe;
 mod store;
@@ -21,6 +22,7 @@ use millet_runtime::{GrainFilter, GrainPhase, Runtime, RuntimeBuilder, RuntimeDe
 use millet_testkit::{SeededEntropy, TokioSpawner, until_async};
 use tokio::{sync::Notify, task::JoinHandle};
 
+pub use kinds::{A, B, Kept, Stub};
 pub use owners::{FakeOwners, TTL};
 pub use probe::{
     Add, Do, Get, Heard, Hooks, Kind, Look, Msg, Probe, ProbeRef, Relay, Service, States, boxed, kind,
