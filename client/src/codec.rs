@@ -4,6 +4,7 @@
 //! An error that a receiver finds in arguments is `BadArgument` (nothing ran); one found in a result is
 //! `Unknown` (the turn may have run).
 
+mod arguments;
 mod weight;
 
 use std::{convert::Infallible, marker::PhantomData};
@@ -13,8 +14,12 @@ use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
 };
 use millet_json::{named, travel};
-use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, DeserializeSeed},
+};
 
+pub use arguments::{Arguments, argument};
 pub use weight::heap_bytes;
 
 /// What may travel as an argument, result or error of a Rust-first method.
@@ -135,27 +140,49 @@ fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// `BadArgument` with the path of the field. Arguments that a caller wrote as JSON are read by its rules, and
 /// none may be missing.
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
+    decode_seed(bytes, place, PhantomData)
+}
+
+/// As [`decode_named`], for the arguments of a method, which have these `names`.
+///
+/// # Errors
+/// The same.
+pub fn decode_arguments<A: Arguments>(
+    bytes: &[u8],
+    names: &'static [&'static str],
+    place: &str,
+) -> Result<A, ErrorKind> {
+    decode_seed(bytes, place, arguments::Named(names, PhantomData))
+}
+
+fn decode_seed<T>(
+    bytes: &[u8],
+    place: &str,
+    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
+) -> Result<T, ErrorKind> {
     let decode = || match travel::is_packed(bytes) {
-        true => travel::unpack(bytes).map_err(|e| e.to_string()),
-        false => rmp_serde::from_slice(bytes).map_err(|e| locate::<T>(bytes, &e)),
+        true => travel::unpack_seed(bytes, seed).map_err(|e| e.to_string()),
+        false => {
+            let read = seed.clone().deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes));
+            read.map_err(|e| locate(bytes, seed, &e))
+        }
     };
     let decoded = named::reading(bytes, decode).unwrap_or_else(|e| Err(e.to_string()));
     decoded.map_err(|why| ErrorKind::BadArgument { why: format!("{place}: {why}") })
 }
 
-/// Reads an argument that was sent. Nil counts as not sent only where the type has no value for it.
-///
-/// # Errors
-/// The type's own.
-pub fn argument<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
-    Ok(Option::deserialize(from)?.or_else(travel::null))
-}
-
 /// The error with its path: only failures pay for finding it.
-fn locate<T: DeserializeOwned>(bytes: &[u8], plain: &rmp_serde::decode::Error) -> String {
-    let mut de = rmp_serde::Deserializer::from_read_ref(bytes);
-    match serde_path_to_error::deserialize::<_, T>(&mut de) {
-        Err(e) if e.path().iter().len() > 0 => format!("field {}: {}", e.path(), e.inner()),
+fn locate<'de>(
+    bytes: &'de [u8],
+    seed: impl DeserializeSeed<'de>,
+    plain: &rmp_serde::decode::Error,
+) -> String {
+    let (mut de, mut track) =
+        (rmp_serde::Deserializer::from_read_ref(bytes), serde_path_to_error::Track::new());
+    let read = seed.deserialize(serde_path_to_error::Deserializer::new(&mut de, &mut track));
+    let path = track.path();
+    match read {
+        Err(e) if path.iter().len() > 0 => format!("field {path}: {e}"),
         Err(_) | Ok(_) => plain.to_string(),
     }
 }

@@ -113,3 +113,28 @@ fn some_of_nothing_is_refused_unless_its_type_reads_it_back() {
     let sent = codec::encode_named_value(Ok(Patch { title: Some(None) }), "test");
     assert_eq!(codec::decode_named_value(sent, "test"), Ok(Patch { title: Some(None) }));
 }
+
+/// The released builds read arguments by such a struct.
+#[test]
+fn arguments_are_read_as_a_derived_struct_reads_them() {
+    #[derive(serde::Deserialize)]
+    struct Derived {
+        #[serde(default, deserialize_with = "codec::argument")]
+        a: Option<u8>,
+        #[serde(default, deserialize_with = "codec::argument")]
+        b: Option<Option<String>>,
+    }
+    type Pairs = (Option<Option<u8>>, (Option<Option<Option<String>>>, ()));
+    // Maps and lists of up to three; names as text, bytes and numbers; nil.
+    let heads = [0x80, 0x81, 0x82, 0x90, 0x91, 0x92, 0x93, 0xc0, 0xc4];
+    let parts: [&[u8]; 7] = [b"\xa1a", b"\xa1b", b"\xa1c", b"\xc4\x01a", b"\x01", b"\x07", b"\xc0"];
+    for head in heads {
+        for choice in 0..parts.len().pow(4) {
+            let body = (0..4).flat_map(|place| parts[choice / parts.len().pow(place) % parts.len()]);
+            let bytes: Vec<u8> = [head].iter().chain(body).copied().collect();
+            let derived = codec::decode_named(&bytes, "test").map(|Derived { a, b }| (a, b));
+            let pairs = codec::decode_arguments::<Pairs>(&bytes, &["a", "b"], "test");
+            assert_eq!(pairs.ok().map(|(a, (b, ()))| (a.flatten(), b.flatten())), derived.ok(), "{bytes:x?}");
+        }
+    }
+}

@@ -69,11 +69,23 @@ pub fn is_packed(arguments: &[u8]) -> bool {
 /// # Errors
 /// With the path of the field, in the words of JSON.
 pub fn unpack<T: for<'de> Deserialize<'de>>(arguments: &[u8]) -> Result<T, Error> {
+    unpack_seed(arguments, std::marker::PhantomData)
+}
+
+/// As [`unpack`], by a seed.
+///
+/// # Errors
+/// The same.
+pub fn unpack_seed<T>(
+    arguments: &[u8],
+    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
+) -> Result<T, Error> {
     let json = write(&Copy::new(&mut rmp_serde::Deserializer::from_read_ref(arguments)), Form::Stored)?;
     let members = members(&json)?;
     let doubtful = Cell::new(false);
-    let read =
-        |guess, compact| T::deserialize(Arguments { members: &members, guess, compact, doubtful: &doubtful });
+    let read = |guess, compact| {
+        seed.clone().deserialize(Arguments { members: &members, guess, compact, doubtful: &doubtful })
+    };
     let guessing = |compact| match read(Guess::Text, compact) {
         Err(first) if doubtful.get() => read(Guess::Number, compact).map_err(|_| first),
         read => read,

@@ -258,23 +258,21 @@ fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
 fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
     let Args::Fields(fields) = &m.args else { return quote!() };
     let (root, args) = (&i.root, args_type(i, m));
-    let serde = format!("{}::rt::serde", quote!(#root).to_string().replace(' ', ""));
     let (names, types) = split(fields);
-    let argument = format!("{}::rt::codec::argument", quote!(#root).to_string().replace(' ', ""));
-    let texts = names.iter().map(|n| n.to_string().trim_start_matches("r#").to_owned());
-    let read = fields.iter().zip(texts).map(|((name, ty), text)| {
-        let missing = quote_spanned!(ty.span()=> (&#root::rt::codec::Missing::<#ty>::new(#place)).missing(#text)?);
-        quote!(#name: match wire.#name { ::core::option::Option::Some(v) => v, ::core::option::Option::None => #missing })
+    let texts: Vec<_> = names.iter().map(|n| n.to_string().trim_start_matches("r#").to_owned()).collect();
+    let option = quote!(::core::option::Option);
+    let pairs = types.iter().rfold(quote!(()), |rest, ty| quote!((#option<#option<#ty>>, #rest)));
+    let pattern = names.iter().rfold(quote!(()), |rest, name| quote!((#name, #rest)));
+    let read = fields.iter().zip(&texts).map(|((name, ty), text)| {
+        let missing =
+            quote_spanned!(ty.span()=> (&#root::rt::codec::Missing::<#ty>::new(#place)).missing(#text)?);
+        quote!(#name: match #name { #option::Some(#option::Some(v)) => v, _ => #missing })
     });
     quote! {
         #(#root::rt::codec::must_travel::<#types>();)*
         #[allow(unused_imports)]
         use #root::rt::codec::{MissingDefault as _, MissingRequired as _};
-        #[derive(#root::rt::serde::Deserialize)]
-        #[serde(crate = #serde)]
-        struct __Wire { #(#[serde(default, deserialize_with = #argument)] #names: ::core::option::Option<#types>),* }
-        let wire: __Wire = #root::rt::codec::decode_named(&args, #place)?;
-        let _ = &wire;
+        let #pattern: #pairs = #root::rt::codec::decode_arguments(&args, &[#(#texts),*], #place)?;
         ::core::result::Result::Ok(#args { #(#read),* })
     }
 }

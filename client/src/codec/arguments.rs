@@ -1,0 +1,136 @@
+//! Reads the arguments of a Rust-first method as a derived struct of `Option`s would. Their names are data here, so methods
+//! with the same types share one compiled reader.
+
+use std::{fmt, marker::PhantomData};
+
+use millet_json::travel;
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor},
+};
+
+/// Reads an argument that was sent. Nil counts as not sent only where the type has no value for it.
+///
+/// # Errors
+/// The type's own.
+pub fn argument<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    Ok(Option::deserialize(from)?.or_else(travel::null))
+}
+
+/// The arguments of a method as nested pairs: `(Option<Option<A>>, (Option<Option<B>>, ()))`. The outer `Option` says
+/// whether the field was there, and the inner one is what [`argument`] returns.
+pub trait Arguments: Default {
+    /// Reads the next value as the argument at `index`, or passes over it if there is none. False if it was read before.
+    ///
+    /// # Errors
+    /// Those of the argument's type.
+    fn read_one<'de, M: MapAccess<'de>>(&mut self, index: usize, map: &mut M) -> Result<bool, M::Error>;
+
+    /// Reads all in their order.
+    ///
+    /// # Errors
+    /// Those of their types.
+    fn read_all<'de, S: SeqAccess<'de>>(list: S) -> Result<Self, S::Error>;
+}
+
+impl Arguments for () {
+    fn read_one<'de, M: MapAccess<'de>>(&mut self, _: usize, map: &mut M) -> Result<bool, M::Error> {
+        map.next_value().map(|IgnoredAny| true)
+    }
+
+    fn read_all<'de, S: SeqAccess<'de>>(_: S) -> Result<Self, S::Error> {
+        Ok(())
+    }
+}
+
+impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Rest) {
+    #[inline]
+    fn read_one<'de, M: MapAccess<'de>>(&mut self, index: usize, map: &mut M) -> Result<bool, M::Error> {
+        match index {
+            0 => Ok(self.0.replace(map.next_value::<Sent<T>>()?.0).is_none()),
+            _ => self.1.read_one(index - 1, map),
+        }
+    }
+
+    fn read_all<'de, S: SeqAccess<'de>>(mut list: S) -> Result<Self, S::Error> {
+        Ok((list.next_element()?.map(|Sent(first)| first), Rest::read_all(list)?))
+    }
+}
+
+struct Sent<T>(Option<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Sent<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        argument(from).map(Self)
+    }
+}
+
+/// Reads arguments with these names.
+pub(super) struct Named<A>(pub(super) &'static [&'static str], pub(super) PhantomData<A>);
+
+impl<A> Clone for Named<A> {
+    fn clone(&self) -> Self {
+        Self(self.0, PhantomData)
+    }
+}
+
+impl<'de, A: Arguments> DeserializeSeed<'de> for Named<A> {
+    type Value = A;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<A, D::Error> {
+        from.deserialize_struct("Arguments", self.0, self)
+    }
+}
+
+impl<'de, A: Arguments> Visitor<'de> for Named<A> {
+    type Value = A;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("named arguments")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<A, M::Error> {
+        let mut arguments = A::default();
+        while let Some(index) = map.next_key_seed(IndexIn(self.0))? {
+            if !arguments.read_one(index, &mut map)? {
+                return Err(Error::duplicate_field(self.0.get(index).unwrap_or(&"")));
+            }
+        }
+        Ok(arguments)
+    }
+
+    fn visit_seq<S: SeqAccess<'de>>(self, list: S) -> Result<A, S::Error> {
+        A::read_all(list)
+    }
+}
+
+/// Reads a field's name as its index among these names. That of an unknown one lies beyond them.
+struct IndexIn(&'static [&'static str]);
+
+impl<'de> DeserializeSeed<'de> for IndexIn {
+    type Value = usize;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<usize, D::Error> {
+        from.deserialize_identifier(self)
+    }
+}
+
+impl Visitor<'_> for IndexIn {
+    type Value = usize;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the name of an argument")
+    }
+
+    fn visit_u64<E: Error>(self, index: u64) -> Result<usize, E> {
+        Ok(usize::try_from(index).unwrap_or(usize::MAX))
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<usize, E> {
+        self.visit_bytes(name.as_bytes())
+    }
+
+    fn visit_bytes<E: Error>(self, name: &[u8]) -> Result<usize, E> {
+        Ok(self.0.iter().position(|known| known.as_bytes() == name).unwrap_or(usize::MAX))
+    }
+}
