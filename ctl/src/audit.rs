@@ -19,7 +19,7 @@ const COLUMNS: &[Column<OperationRecord>] = &[
     wide("REQUEST", |o| o.request.clone()),
 ];
 
-pub async fn run(session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(session: &Session) -> Result<Answer, Trouble> {
     let mut cluster = session.cluster().await?;
     let list = session.read(cluster.list_operations(ListOperationsRequest {})).await?;
     Ok(Answer::list(&list, &list.operations, COLUMNS, |o| o.operation_id.clone()))

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Writes the file, and checks it.
-pub async fn backup(session: &Session, file: &Path) -> Result<Answer, Trouble> {
+pub(crate) async fn backup(session: &Session, file: &Path) -> Result<Answer, Trouble> {
     let disk = |e: io::Error| {
         let next = "name a file that does not exist, in a folder with room";
         Trouble::new(Exit::Failed, e.to_string(), next).at(file.display().to_string())

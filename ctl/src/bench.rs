@@ -130,7 +130,7 @@ impl Tally {
     }
 }
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let (Command::Call { load, .. } | Command::Activate { load, .. } | Command::Lease { load, .. }) = command;
     refuse_remote(session, load, matches!(command, Command::Lease { .. }))?;
     let client = connect(session)?;

@@ -56,7 +56,7 @@ pub fn connect(session: &Session) -> Result<Client, Trouble> {
     })
 }
 
-pub async fn run(call: &Call, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(call: &Call, session: &Session) -> Result<Answer, Trouble> {
     let client = connect(session)?;
     let GrainName { r#type, key } = &call.grain;
     let grain = shown(Some(&call.grain));

@@ -111,7 +111,7 @@ impl Verdict {
     }
 }
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let (name, look) = match command {
         Command::Cluster(look) => ("cluster", look),
         Command::Meta { look, .. } => ("meta", look),

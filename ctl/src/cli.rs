@@ -136,7 +136,7 @@ impl Command {
         matches!(self, Self::Context(_) | Self::Completion(_) | Self::Man(_) | Self::New(_) | Self::Sdk(_))
     }
 
-    pub async fn run(&self, session: &Session, global: &Global) -> Result<Done, Trouble> {
+    pub(crate) async fn run(&self, session: &Session, global: &Global) -> Result<Done, Trouble> {
         Ok(match self {
             Self::Status => status::run(session).await?.into(),
             Self::Node(node) => node::run(node, session).await?.into(),

@@ -85,7 +85,7 @@ const COLUMNS: &[Column<ClientState>] = &[
     col("CONNECTED", |c| span(c.connected_ms)),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     ask(command, session).await.map_err(|trouble| match trouble.exit {
         Exit::NotFound => Trouble { next: "see who is there: milletctl client list".into(), ..trouble },
         _ => trouble,

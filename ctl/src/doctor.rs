@@ -59,7 +59,7 @@ fn row(check: impl Into<String>, is_good: bool, detail: impl Into<String>) -> Ro
     Row { check: check.into(), is_good, detail: detail.into() }
 }
 
-pub async fn run(doctor: &Doctor, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(doctor: &Doctor, session: &Session) -> Result<Answer, Trouble> {
     let mut rows = Vec::new();
     for addr in &doctor.port {
         rows.push(look_at_port(addr).await);

@@ -85,7 +85,7 @@ fn kind(event: &Event) -> String {
     event.kind().as_str_name().trim_start_matches("EVENT_KIND_").to_lowercase()
 }
 
-pub async fn run(events: &Events, session: &Session) -> Result<Done, Trouble> {
+pub(crate) async fn run(events: &Events, session: &Session) -> Result<Done, Trouble> {
     let backlog = events.backlog.unwrap_or(if events.follow { 10 } else { 50 });
     let (after, after_index) = events.after.unwrap_or_default();
     let mut ask = WatchEventsRequest {

@@ -179,7 +179,7 @@ pub const GRAINS: &[Column<GrainState>] = &[
     wide("QUARANTINE", |g| if g.quarantined_ms == 0 { String::new() } else { span(g.quarantined_ms) }),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     match command {
         Command::Kinds => {
             let mut grains = session.grains().await?;

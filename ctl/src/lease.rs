@@ -55,7 +55,7 @@ const FINDINGS: &[Column<LeaseFinding>] = &[
     col("FINDING", |f| f.what.clone()),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     match command {
         Command::List => {
             let mut placement = session.placement().await?;
@@ -95,7 +95,7 @@ pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble
     }
 }
 
-pub async fn check(session: &Session) -> Result<CheckLeasesResponse, Trouble> {
+pub(crate) async fn check(session: &Session) -> Result<CheckLeasesResponse, Trouble> {
     let mut placement = session.placement().await?;
     session.read(placement.check_leases(CheckLeasesRequest {})).await
 }

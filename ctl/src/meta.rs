@@ -159,7 +159,7 @@ const HASHES: &[Column<StateHash>] = &[
 ];
 
 /// Runs a command.
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let cluster = String::new();
     match command {
         Command::Status => {
@@ -312,7 +312,7 @@ fn see(id: &str) -> String {
     format!("see milletctl meta status; {}", again(id))
 }
 
-pub async fn status(session: &Session) -> Result<wire::MembersStatus, Trouble> {
+pub(crate) async fn status(session: &Session) -> Result<wire::MembersStatus, Trouble> {
     let mut members = session.members().await?;
     session.read(members.status(wire::MembersRequest { cluster: String::new() })).await
 }

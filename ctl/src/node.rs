@@ -99,7 +99,7 @@ fn name(node: &NodeState) -> String {
     if node.name.is_empty() { node.id.to_string() } else { node.name.clone() }
 }
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     match command {
         Command::List { labels } => {
             let mut nodes = session.nodes().await?;

@@ -73,7 +73,7 @@ fn filter(of: &str, name: Option<&String>) -> Option<ReminderFilter> {
     Some(ReminderFilter { r#type: ty.to_owned(), key, name: name.cloned() })
 }
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let mut reminders = session.reminders().await?;
     match command {
         Command::List { of, name, token } => {

@@ -43,7 +43,7 @@ const COLUMNS: &[Column<RingPlan>] = &[
     col("LEASES", |p| p.leases.to_string()),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let mut placement = session.placement().await?;
     match command {
         Command::Owner { grain } => {

@@ -29,7 +29,7 @@ const COLUMNS: &[Column<RoomState>] = &[
     col("NODES", |r| r.nodes.join(",")),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let mut clients = session.clients().await?;
     match command {
         Command::List(page) => {

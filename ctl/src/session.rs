@@ -84,7 +84,7 @@ impl Session {
     }
 
     /// A connection to the first admin listener that answers.
-    pub async fn channel(&self) -> Result<Link, Trouble> {
+    pub(crate) async fn channel(&self) -> Result<Link, Trouble> {
         const NEXT: &str =
             "name admin listeners of nodes (node.admin_listen) with --admin, MILLET_ADMIN or a context";
         let Place { addresses, authority, token, .. } = &self.places.admin;
@@ -134,36 +134,36 @@ impl Session {
         Ok(Show(Some(value)))
     }
 
-    pub async fn cluster(&self) -> Result<ClusterServiceClient<Link>, Trouble> {
+    pub(crate) async fn cluster(&self) -> Result<ClusterServiceClient<Link>, Trouble> {
         Ok(ClusterServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn nodes(&self) -> Result<NodeServiceClient<Link>, Trouble> {
+    pub(crate) async fn nodes(&self) -> Result<NodeServiceClient<Link>, Trouble> {
         Ok(NodeServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn grains(&self) -> Result<GrainServiceClient<Link>, Trouble> {
+    pub(crate) async fn grains(&self) -> Result<GrainServiceClient<Link>, Trouble> {
         Ok(GrainServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn clients(&self) -> Result<ClientServiceClient<Link>, Trouble> {
+    pub(crate) async fn clients(&self) -> Result<ClientServiceClient<Link>, Trouble> {
         Ok(ClientServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn reminders(&self) -> Result<ReminderServiceClient<Link>, Trouble> {
+    pub(crate) async fn reminders(&self) -> Result<ReminderServiceClient<Link>, Trouble> {
         Ok(ReminderServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn placement(&self) -> Result<PlacementServiceClient<Link>, Trouble> {
+    pub(crate) async fn placement(&self) -> Result<PlacementServiceClient<Link>, Trouble> {
         Ok(PlacementServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
-    pub async fn members(&self) -> Result<MembersClient<Link>, Trouble> {
+    pub(crate) async fn members(&self) -> Result<MembersClient<Link>, Trouble> {
         Ok(MembersClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     /// The answer to a question, or what its absence means.
-    pub async fn read<T>(
+    pub(crate) async fn read<T>(
         &self,
         answer: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Trouble> {

@@ -81,7 +81,7 @@ impl Command {
     }
 }
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     match command {
         Command::Get { grain, state, to } => {
             let mut grains = session.grains().await?;

@@ -57,12 +57,12 @@ pub fn said(node: &NodeState, text: String) -> String {
     if node.answers { text } else { String::new() }
 }
 
-pub async fn ask(session: &Session) -> Result<GetStatusResponse, Trouble> {
+pub(crate) async fn ask(session: &Session) -> Result<GetStatusResponse, Trouble> {
     let mut cluster = session.cluster().await?;
     session.read(cluster.get_status(GetStatusRequest {})).await
 }
 
-pub async fn run(session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(session: &Session) -> Result<Answer, Trouble> {
     let status = ask(session).await?;
     let text = screen(&status, session.form.colour.0);
     Ok(Answer::one(&status, text, vec![status.cluster.clone()]))

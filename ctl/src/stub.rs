@@ -92,7 +92,7 @@ const COLUMNS: &[Column<ShardInfo>] = &[
     col("GENERATION", |s| s.generation.to_string()),
 ];
 
-pub async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     match command {
         Command::List { ty } => {
             let mut placement = session.placement().await?;

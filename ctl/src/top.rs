@@ -39,7 +39,7 @@ pub struct Top {
     count: Option<u32>,
 }
 
-pub async fn run(top: &Top, session: &Session) -> Result<Done, Trouble> {
+pub(crate) async fn run(top: &Top, session: &Session) -> Result<Done, Trouble> {
     if session.form.output != Output::Table {
         let next = "take milletctl status or grain list --sort mailbox";
         return Err(Trouble::usage("top has one form", next));

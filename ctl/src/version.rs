@@ -6,7 +6,7 @@ use crate::{exit::Trouble, output::Answer, session::Session, status, text::clean
 
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 
-pub async fn run(session: &Session) -> Result<Answer, Trouble> {
+pub(crate) async fn run(session: &Session) -> Result<Answer, Trouble> {
     let mut text = format!("milletctl {OWN}\n");
     // Without a node there is still an answer.
     let (node, note) = match status::ask(session).await {

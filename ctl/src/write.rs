@@ -117,7 +117,7 @@ impl Write {
     }
 
     /// Sends a write and waits for its answer.
-    pub async fn send<T>(
+    pub(crate) async fn send<T>(
         &self,
         session: &Session,
         operation: &str,

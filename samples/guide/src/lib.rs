@@ -8,5 +8,3 @@ pub mod cart;
 pub mod exchange;
 pub mod inn;
 pub mod places;
-#[cfg(test)]
-mod tests;

@@ -16,7 +16,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::{
+use guide::{
     account::{Account, AccountService, account},
     auction::{Auction, AuctionService},
     board::{Board, BoardService},

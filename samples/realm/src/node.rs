@@ -137,7 +137,7 @@ const LOOK: Duration = Duration::from_millis(5);
 /// Looks between two lines of figures.
 const LOOKS_A_LINE: u64 = 100;
 /// Runs a node until SIGTERM.
-pub async fn run(o: Options) -> Result<()> {
+pub(crate) async fn run(o: Options) -> Result<()> {
     say(&Line::Started { pid: std::process::id() });
     let config = o.settings()?;
     let _logging = o.reads_settings().then(|| millet::logs::start(&config));

@@ -71,7 +71,7 @@ impl Bots {
     }
 
     /// Everybody logs in and joins a guild; guilds are founded.
-    pub async fn enter(self: &Arc<Self>) {
+    pub(crate) async fn enter(self: &Arc<Self>) {
         let me = self.clone();
         spread(self.guilds(), 32, move |guild| {
             let me = me.clone();
@@ -105,7 +105,7 @@ impl Bots {
     }
 
     /// Measures how many calls a second the cluster takes from `callers` that do wait.
-    pub async fn capacity(self: &Arc<Self>, seed: u64, callers: usize, time: Duration) -> f64 {
+    pub(crate) async fn capacity(self: &Arc<Self>, seed: u64, callers: usize, time: Duration) -> f64 {
         let done = Arc::new(AtomicU64::new(0));
         let until = Instant::now() + time;
         let mut tasks = tokio::task::JoinSet::new();
@@ -123,7 +123,7 @@ impl Bots {
     }
 
     /// Issues `rate` calls a second until `until` (driver's clock).
-    pub async fn run(self: Arc<Self>, seed: u64, rate: f64, until: Duration) {
+    pub(crate) async fn run(self: Arc<Self>, seed: u64, rate: f64, until: Duration) {
         let mut dice = Dice(seed);
         let begin = self.now();
         let mut issued = 0u64;
@@ -197,7 +197,7 @@ impl Bots {
     }
 
     /// Waits for one call and enters its outcome.
-    pub async fn record<T>(
+    pub(crate) async fn record<T>(
         &self,
         target: Target,
         _who: u64,
@@ -232,7 +232,7 @@ impl Bots {
 }
 
 /// Runs `f(0..count)` with at most `width` at a time.
-pub async fn spread<F, R>(count: u64, width: usize, f: F)
+pub(crate) async fn spread<F, R>(count: u64, width: usize, f: F)
 where
     F: Fn(u64) -> R,
     R: Future<Output = ()> + Send + 'static,

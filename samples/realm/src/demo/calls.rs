@@ -74,7 +74,7 @@ impl Calls {
     }
 
     /// Waits until the node answers a write-through call.
-    pub async fn until_serving(&self, node: usize, player: u64) -> Result<()> {
+    pub(crate) async fn until_serving(&self, node: usize, player: u64) -> Result<()> {
         let until = Instant::now() + SERVING;
         loop {
             let request = pb::LoginRequest { name: "first".into() };
@@ -88,29 +88,34 @@ impl Calls {
         }
     }
 
-    pub async fn login(&self, player: u64, r: pb::LoginRequest) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn login(&self, player: u64, r: pb::LoginRequest) -> Result<Answer<()>, Failure> {
         self.call::<pb::player::Login, _>(player, self.number(player), || r.clone(), |p| (p.host_session, ()))
             .await
     }
-    pub async fn deed(&self, player: u64, r: pb::DeedRequest) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn deed(&self, player: u64, r: pb::DeedRequest) -> Result<Answer<()>, Failure> {
         self.call::<pb::player::Deed, _>(player, self.number(player), || r.clone(), |d| (d.host_session, ()))
             .await
     }
-    pub async fn profile(&self, player: u64) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn profile(&self, player: u64) -> Result<Answer<()>, Failure> {
         let r = pb::ProfileRequest {};
         self.call::<pb::player::Profile, _>(player, self.number(player), || r, |p| (p.host_session, ())).await
     }
-    pub async fn ledger(&self, player: u64) -> Result<Answer<pb::LedgerReply>, Failure> {
+    pub(crate) async fn ledger(&self, player: u64) -> Result<Answer<pb::LedgerReply>, Failure> {
         self.call::<pb::player::Ledger, _>(player, self.number(player), || pb::LedgerRequest {}, |l| (0, l))
             .await
     }
-    pub async fn found(&self, guild: u64, r: pb::FoundRequest) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn found(&self, guild: u64, r: pb::FoundRequest) -> Result<Answer<()>, Failure> {
         self.call::<pb::org::Found, _>(guild, self.number(guild), || r, |o| (o.host_session, ())).await
     }
-    pub async fn join(&self, guild: u64, player: u64, r: pb::JoinRequest) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn join(
+        &self,
+        guild: u64,
+        player: u64,
+        r: pb::JoinRequest,
+    ) -> Result<Answer<()>, Failure> {
         self.call::<pb::org::Join, _>(player, self.number(guild), || r, |o| (o.host_session, ())).await
     }
-    pub async fn transfer(
+    pub(crate) async fn transfer(
         &self,
         guild: u64,
         player: u64,
@@ -119,10 +124,10 @@ impl Calls {
         let r = pb::TransferRequest { to: self.first + r.to, ..r };
         self.call::<pb::org::Transfer, _>(player, self.number(guild), || r, |o| (o.host_session, ())).await
     }
-    pub async fn settle(&self, guild: u64) -> Result<Answer<pb::OrgReply>, Failure> {
+    pub(crate) async fn settle(&self, guild: u64) -> Result<Answer<pb::OrgReply>, Failure> {
         self.call::<pb::org::Settle, _>(guild, self.number(guild), || pb::SettleRequest {}, |o| (0, o)).await
     }
-    pub async fn treasury(&self, guild: u64) -> Result<Answer<pb::OrgReply>, Failure> {
+    pub(crate) async fn treasury(&self, guild: u64) -> Result<Answer<pb::OrgReply>, Failure> {
         self.call::<pb::org::Treasury, _>(
             guild,
             self.number(guild),
@@ -131,7 +136,7 @@ impl Calls {
         )
         .await
     }
-    pub async fn top(&self, board: u64, player: u64) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn top(&self, board: u64, player: u64) -> Result<Answer<()>, Failure> {
         let key = Key::Text(format!("board-{board}").into());
         self.call::<rank::rank::Top, _>(
             player,
@@ -141,11 +146,11 @@ impl Calls {
         )
         .await
     }
-    pub async fn announce(&self, text: &str) -> Result<Answer<()>, Failure> {
+    pub(crate) async fn announce(&self, text: &str) -> Result<Answer<()>, Failure> {
         let r = pb::AnnounceRequest { text: text.into() };
         self.call::<pb::gm::Announce, _>(0, Key::Text(gm::KEY.into()), || r.clone(), |_| (0, ())).await
     }
-    pub async fn hear(&self, player: u64, since: u64) -> Result<Answer<u64>, Failure> {
+    pub(crate) async fn hear(&self, player: u64, since: u64) -> Result<Answer<u64>, Failure> {
         let r = pb::HearRequest { since };
         self.call::<pb::gm::Hear, _>(player, Key::Text(gm::KEY.into()), || r, |h| (h.host_session, h.last))
             .await

@@ -176,7 +176,7 @@ impl Cluster {
     }
 
     /// The certificate of the nodes' authority, once the first of them has made it; `None` without TLS.
-    pub async fn authority(&self) -> Result<Option<PathBuf>> {
+    pub(crate) async fn authority(&self) -> Result<Option<PathBuf>> {
         let Some(dir) = &self.authority else { return Ok(None) };
         let (file, until) = (dir.join("ca.pem"), Instant::now() + READY);
         while !file.exists() {
@@ -206,7 +206,7 @@ impl Cluster {
     }
 
     /// Waits until the node at this position says it is ready.
-    pub async fn until_ready(&mut self, i: usize) -> Result<()> {
+    pub(crate) async fn until_ready(&mut self, i: usize) -> Result<()> {
         let until = Instant::now() + READY;
         while !self.heard.lock().ready[i] {
             if let Some(child) = &mut self.children[i]
@@ -226,7 +226,7 @@ impl Cluster {
     }
 
     /// `kill -9`.
-    pub async fn kill(&mut self, i: usize) -> Result<()> {
+    pub(crate) async fn kill(&mut self, i: usize) -> Result<()> {
         let mut child = self.children[i].take().context("the node is running")?;
         if self.launcher {
             self.signal(i, Signal::KILL)?;
@@ -255,7 +255,7 @@ impl Cluster {
     }
 
     /// Waits for a node that was told to leave.
-    pub async fn until_gone(&mut self, i: usize) -> Result<()> {
+    pub(crate) async fn until_gone(&mut self, i: usize) -> Result<()> {
         if let Some(child) = self.children[i].as_mut() {
             let status = tokio::time::timeout(LEAVE, child.wait())
                 .await
@@ -267,7 +267,7 @@ impl Cluster {
     }
 
     /// Ends every node.
-    pub async fn stop(&mut self) {
+    pub(crate) async fn stop(&mut self) {
         for child in self.children.iter_mut().flatten().chain(&mut self.bereft) {
             // A process that has ended already needs no end.
             let _ = child.start_kill();

@@ -88,7 +88,7 @@ const RESTART_AFTER: Duration = Duration::from_secs(6);
 const SETTLE: Duration = Duration::from_secs(12);
 
 /// Runs the demo. The process's exit code: 0 if nothing was lost, doubled or a survivor's fault.
-pub async fn run(o: Options) -> Result<i32> {
+pub(crate) async fn run(o: Options) -> Result<i32> {
     let dir = tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
     let mut cluster = Cluster::start(dir.path(), &o)?;
     let result = play(&o, &mut cluster).await;

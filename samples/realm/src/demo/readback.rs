@@ -20,7 +20,7 @@ pub struct Read {
 
 /// Looks at one ledger while the bots play: every deed that was acknowledged before must be in it once.
 /// `None` if the hero cannot be asked right now.
-pub async fn spot_check(bots: &Bots, player: u64) -> Option<bool> {
+pub(crate) async fn spot_check(bots: &Bots, player: u64) -> Option<bool> {
     let known = bots.accounts.lock().acknowledged(player);
     let ledger = bots.calls.ledger(player).await.ok()?.value.deeds;
     let mut times = HashMap::new();
@@ -34,7 +34,7 @@ pub async fn spot_check(bots: &Bots, player: u64) -> Option<bool> {
 const TRIES: u32 = 40;
 
 /// Reads everything.
-pub async fn read_back(bots: &Arc<Bots>) -> Read {
+pub(crate) async fn read_back(bots: &Arc<Bots>) -> Read {
     let read = Arc::new(Mutex::new(Read::default()));
     let players = Arc::new(bots.accounts.lock().players());
     let (me, into, all) = (bots.clone(), read.clone(), players.clone());

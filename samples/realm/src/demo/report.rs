@@ -53,7 +53,7 @@ impl Table {
     }
 
     /// Prints lines until `end` (driver's clock).
-    pub async fn until(&mut self, end: Duration) {
+    pub(crate) async fn until(&mut self, end: Duration) {
         while self.next <= end {
             self.line().await;
         }
@@ -61,7 +61,7 @@ impl Table {
     }
 
     /// Prints lines while something else is done.
-    pub async fn meanwhile<T>(&mut self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn meanwhile<T>(&mut self, work: impl Future<Output = T>) -> T {
         tokio::pin!(work);
         loop {
             tokio::select! {
@@ -72,7 +72,7 @@ impl Table {
     }
 
     /// Waits for the next full second and prints its line. Cancel safe: a line is printed or still due.
-    pub async fn line(&mut self) {
+    pub(crate) async fn line(&mut self) {
         tokio::time::sleep(self.next.saturating_sub(self.bots.now())).await;
         let sec = (self.next - self.begin).as_secs();
         self.next += Duration::from_secs(1);

@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Replaces every node, the last one first, as a StatefulSet does.
-pub async fn roll(cluster: &mut Cluster, bots: &Arc<Bots>, table: &mut Table) -> Result<()> {
+pub(crate) async fn roll(cluster: &mut Cluster, bots: &Arc<Bots>, table: &mut Table) -> Result<()> {
     table.until(bots.now() + CALM).await;
     for node in (0..cluster.apis().len()).rev() {
         table.say(format!("SIGTERM to node {}, of the earlier build", node + 1));

@@ -54,7 +54,7 @@ fn shown(o: &Options) -> Result<client::Options> {
 
 /// Plays, then reads everything back. The process's exit code: 0 if every call was answered and nothing was
 /// lost or doubled.
-pub async fn run(o: Options) -> Result<i32> {
+pub(crate) async fn run(o: Options) -> Result<i32> {
     let heard = Arc::new(Mutex::new(Heard::of_strangers(o.api.len())));
     let bots = Bots::new(Calls::connect(&o.api, &shown(&o)?, heard)?.from(o.first), o.players);
     for (i, _) in o.api.iter().enumerate() {

@@ -123,7 +123,7 @@ impl Client {
     }
 
     /// Connects and logs in, again if that fails.
-    pub async fn logged_in(hero: u64, balancer: Arc<Balancer>) -> Result<Arc<Self>> {
+    pub(crate) async fn logged_in(hero: u64, balancer: Arc<Balancer>) -> Result<Arc<Self>> {
         let end = Instant::now() + LIMIT;
         loop {
             let client = Self::new(hero, balancer.clone(), PATIENCE);
@@ -137,17 +137,17 @@ impl Client {
     }
 
     /// Calls the method that logs it in.
-    pub async fn enter(&self) -> Result<Value, String> {
+    pub(crate) async fn enter(&self) -> Result<Value, String> {
         self.call("game.Door.Enter", json!({ "hero": self.hero })).await
     }
 
     /// The answer, or the error's name.
-    pub async fn call(&self, route: &str, args: Value) -> Result<Value, String> {
+    pub(crate) async fn call(&self, route: &str, args: Value) -> Result<Value, String> {
         self.bot.call(route, args).await.map_err(|failure| failure.error)
     }
 
     /// Calls a method without arguments until it succeeds.
-    pub async fn insist(self: Arc<Self>, route: String) -> Result<()> {
+    pub(crate) async fn insist(self: Arc<Self>, route: String) -> Result<()> {
         let end = Instant::now() + LIMIT;
         while let Err(error) = self.call(&route, json!({})).await {
             ensure!(Instant::now() < end, "{route} of hero {} keeps failing: {error}", self.hero);
@@ -170,7 +170,11 @@ pub fn stamp(json: &Value) -> Option<Stamp> {
 }
 
 /// What the clients' avatars have heard. Waits up to `wait` for the LEFT of each.
-pub async fn visits(cluster: &Cluster, clients: &[Arc<Client>], wait: Duration) -> Result<Vec<Vec<Visit>>> {
+pub(crate) async fn visits(
+    cluster: &Cluster,
+    clients: &[Arc<Client>],
+    wait: Duration,
+) -> Result<Vec<Vec<Visit>>> {
     let api =
         Arc::new(millet::client::Client::connect(&cluster.apis()[..1]).context("the first node's API")?);
     let end = Instant::now() + wait;

@@ -54,7 +54,7 @@ struct Report {
 }
 
 /// Runs it. Returns the exit code.
-pub async fn run(o: Options) -> Result<i32> {
+pub(crate) async fn run(o: Options) -> Result<i32> {
     let flags = vec![format!("--grace-ms={}", o.grace_ms)];
     o.run.on(&SEPARATE_GATEWAYS, flags, async |cluster, network| idle(&o, network, cluster).await).await
 }

@@ -64,7 +64,7 @@ struct Report {
 }
 
 /// Runs it. Returns the exit code.
-pub async fn run(o: Options) -> Result<i32> {
+pub(crate) async fn run(o: Options) -> Result<i32> {
     o.run
         .on(&SEPARATE_GATEWAYS, Vec::new(), async |cluster, network| rounds(o.races, network, cluster).await)
         .await

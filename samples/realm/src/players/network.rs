@@ -112,7 +112,7 @@ impl Balancer {
 
     /// Connects from a new address. On a rough network, setting `roams` makes the client lose that address right
     /// after its next write; `roams` is then cleared.
-    pub async fn dial(self: Arc<Self>, roams: Arc<AtomicBool>) -> io::Result<Box<dyn Socket>> {
+    pub(crate) async fn dial(self: Arc<Self>, roams: Arc<AtomicBool>) -> io::Result<Box<dyn Socket>> {
         let gateway = self.connect().await?;
         gateway.set_nodelay(true)?;
         if self.network == Network::Direct {

@@ -64,7 +64,7 @@ struct Report {
 }
 
 /// Runs it. Returns the exit code.
-pub async fn run(o: Options) -> Result<i32> {
+pub(crate) async fn run(o: Options) -> Result<i32> {
     o.run.on(&ROLES, Vec::new(), async |cluster, network| play(&o, network, cluster).await).await
 }
 

@@ -76,7 +76,7 @@ pub struct Tables {
 
 impl Tables {
     /// Logs the heroes in and seats them. Nobody steps yet, so each must hear every message of its table.
-    pub async fn seat(count: u32, balancer: &Arc<Balancer>) -> Result<Arc<Self>> {
+    pub(crate) async fn seat(count: u32, balancer: &Arc<Balancer>) -> Result<Arc<Self>> {
         let clients = all((0..count).map(|hero| Client::logged_in(hero.into(), balancer.clone()))).await?;
         let tables = count.div_ceil(SEATS);
         let (mut parts, mut sitting) = (Vec::new(), Vec::new());
@@ -116,12 +116,12 @@ impl Tables {
     }
 
     /// Waits until every stream has brought every client a new message. False if one has not.
-    pub async fn until_flowing(&self) -> bool {
+    pub(crate) async fn until_flowing(&self) -> bool {
         self.until_reached(|count| count).await
     }
 
     /// Ends the calls, waits for the last messages, and judges every stream.
-    pub async fn finish(&self, calls: JoinSet<()>) -> Streams {
+    pub(crate) async fn finish(&self, calls: JoinSet<()>) -> Streams {
         self.is_over.store(true, Relaxed);
         calls.join_all().await;
         self.until_reached(|count| count.saturating_sub(1)).await;
