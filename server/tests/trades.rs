@@ -108,6 +108,13 @@ impl Trader {
         tick.late_ticks(late);
     }
 
+    async fn count_down(&mut self, ctx: &Ctx<Self>, left: u64) {
+        self.ticks += 1;
+        if left > 1 {
+            ctx.timer(SECOND, None, move |trader, ctx| Box::pin(trader.count_down(ctx, left - 1)));
+        }
+    }
+
     async fn facts(&self, ctx: &Ctx<Self>) -> Result<(u64, u64, SystemTime, u64), PlatformError> {
         Ok((ctx.int_key(), ctx.new_id().await?, ctx.now(), self.ticks))
     }
@@ -242,4 +249,13 @@ async fn a_turn_knows_its_key_the_tests_date_and_new_ids() {
     cluster.skip(86_400 * SECOND).await;
     let (_, later_id, later, _) = facts(1).await;
     assert!(later_id > first_id && later == cluster.now() && later >= now + 86_400 * SECOND);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_method_sets_a_timer_for_itself() {
+    let node = traders(Node::builder().in_memory()).start().await.expect("starts");
+    let trader = node.get::<TraderService>(1);
+    trader.count_down(3).await.expect("answers");
+    pass(SECOND * 5).await;
+    assert_eq!(trader.facts().await.expect("answers").3, 3);
 }

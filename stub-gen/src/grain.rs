@@ -1,7 +1,7 @@
 //! The Rust-first front: `#[grain(name = "realm.Rank", key = text)] impl Rank { … }`.
 //!
 //! Every function of the block is a method that callers can call; helpers belong into a plain `impl`.
-//! The block itself stays as it was written. For a struct `Rank` the names `RankService` (the marker for
+//! The block itself stays as written, but for `recursion`. For a struct `Rank` the names `RankService` (the marker for
 //! `type Service`), `RankRef`, `RankMsg` and the module `rank` are generated beside it.
 
 use proc_macro2::{Span, TokenStream, TokenTree};
@@ -45,6 +45,7 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
     let (interface, details) = read(options, &block)?;
     let code = crate::emit::emit_with(&interface, &details)?;
     strip(&mut block);
+    crate::recursion::allow(&mut block);
     Ok(quote!(#block #code))
 }
 

@@ -11,5 +11,6 @@ pub mod grain;
 pub mod ir;
 #[cfg(feature = "proto")]
 pub mod proto;
+mod recursion;
 #[cfg(feature = "proto")]
 pub mod typescript;
