@@ -28,7 +28,8 @@ fn grain_trait(i: &Whole<'_>) -> TokenStream {
     let (root, vis, marker, deprecated) = (&i.root, &i.vis, &i.marker, deprecated(i));
     let line = format!(" A grain that implements `{}`.", i.name);
     let methods = i.methods.iter().map(|m| {
-        let (function, args, result, error) = (&m.function, args_type(i, m), &m.result, error_type(i, m));
+        let (function, args, result) = (&m.function, args_type(i, m), &m.result);
+        let error = m.error.as_ref().map_or_else(|| error_type(i, m), |error| quote!(#error));
         let receiver = if m.shared { quote!(&self) } else { quote!(&mut self) };
         let lines =
             if m.docs.is_empty() { vec![format!("The method `{}.{}`.", i.name, m.name)] } else { m.docs.clone() };

@@ -146,7 +146,10 @@ impl Generator {
             marker,
             args: Args::Message(syn::parse_quote!(())),
             result: syn::parse_quote!(()),
-            error: Some(syn::parse_quote!(#root::rt::Refusal)),
+            error: Some(match m.passes_errors {
+                true => syn::parse_quote!(#root::rt::CallError<#root::rt::Refusal>),
+                false => syn::parse_quote!(#root::rt::Refusal),
+            }),
             shared: false,
             idempotent: false,
             outside: m.outside,

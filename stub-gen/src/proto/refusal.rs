@@ -143,6 +143,9 @@ fn option(why: &str, text: &str) -> String {
         (true, false) if why.contains("millet.client") || why.contains("millet.ClientMark") => {
             "an rpc says once { option (millet.client) = OWN; }, or ANY, OPEN, JOINED or LEFT".to_owned()
         }
+        (true, false) if why.contains("millet.passes_errors") => {
+            "an rpc says { option (millet.passes_errors) = true; }".to_owned()
+        }
         (true, false) if why.contains("millet.event") => {
             "a message says option (millet.event) = true;".to_owned()
         }

@@ -38,6 +38,8 @@ pub(crate) struct Method {
     pub(crate) name: String,
     /// Whether callers outside a secured cluster may call it.
     pub(crate) outside: bool,
+    /// Whether it may return an error of the platform.
+    pub(crate) passes_errors: bool,
     pub(crate) client: Option<ClientMark>,
     pub(crate) docs: Vec<String>,
 }
@@ -110,11 +112,11 @@ impl Service {
         methods: Vec<MethodDescriptor>,
         deprecated: Option<String>,
     ) -> Option<Self> {
-        let outside = pool.get_extension_by_name("millet.outside");
         let file = service.parent_file();
         let method = |m: MethodDescriptor| Method {
             name: m.name().to_owned(),
-            outside: outside.as_ref().is_some_and(|o| m.options().get_extension(o).as_bool() == Some(true)),
+            outside: is_marked(&m, "millet.outside"),
+            passes_errors: is_marked(&m, "millet.passes_errors"),
             client: client_mark(&m),
             docs: comment(&file, m.path()),
         };
@@ -127,6 +129,11 @@ impl Service {
             deprecated,
         })
     }
+}
+
+fn is_marked(m: &MethodDescriptor, option: &str) -> bool {
+    let option = m.parent_pool().get_extension_by_name(option);
+    option.is_some_and(|option| m.options().get_extension(&option).as_bool() == Some(true))
 }
 
 /// The numbers are those of `millet/options.proto`.

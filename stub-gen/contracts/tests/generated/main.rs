@@ -7,6 +7,7 @@ mod contract;
 mod features;
 mod grain;
 mod live;
+mod passing;
 mod proto;
 mod types;
 mod versions;
