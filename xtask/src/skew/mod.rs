@@ -31,8 +31,9 @@ const PROGRAMS: [&str; 3] = ["realm", "millet", "milletctl"];
 const NODES: usize = 3;
 /// The load: enough that every moment has some, on two busy cores.
 const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
-/// Gives an earlier commit the features of its tests, by naming the smallest test that it has.
-const AS_EARLIER_TESTS: [&str; 4] = ["--workspace", "--test", "same_seed", "--features=millet/otlp"];
+/// An earlier commit has its own features and profile, so it shares little with this build. It is not optimized.
+const EARLIER: [&str; 3] =
+    ["--workspace", "--features=millet/bin,millet/otlp", "--config=profile.dev.opt-level=0"];
 /// A build that refuses a directory has said so by then.
 const REFUSED: Duration = Duration::from_secs(20);
 
@@ -49,9 +50,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     fs::create_dir_all(&dir).context("a folder for the earlier build")?;
     let start = Instant::now();
     let old = earlier(root, &target, &dir, &commit)?.join("realm");
-    let new = dir.join("build-now");
-    build(root, &target, &new)?;
-    let new = new.join("realm");
+    let new = cargo::programs(root)?.join("realm");
     println!("skew: both builds are there after {:.0} s", start.elapsed().as_secs_f64());
 
     let data = dir.join("data");
@@ -100,10 +99,9 @@ pub fn published_chart(root: &Path, dir: &Path) -> Result<PathBuf> {
     Ok(dir.join("helm/millet"))
 }
 
-/// Builds the programs as the tests are built, in the same target directory: the two builds share their dependencies.
+/// Builds the programs of an earlier tree, and keeps them in `to`.
 fn build(tree: &Path, target: &Path, to: &Path) -> Result<()> {
-    let built =
-        cargo::build(cargo::command(tree).env("CARGO_TARGET_DIR", target), &PROGRAMS, &AS_EARLIER_TESTS);
+    let built = cargo::build(cargo::command(tree).env("CARGO_TARGET_DIR", target), &PROGRAMS, &EARLIER);
     built.with_context(|| tree.display().to_string())?;
     // The next build takes its place.
     let new = to.with_extension("new");
