@@ -50,6 +50,8 @@ pub(crate) struct Seen {
     pub doubtful: bool,
     /// Something that a type did not read, or may not have read.
     pub unread: bool,
+    /// An integer beyond 64 bits that was read as text.
+    pub large: bool,
 }
 
 /// A value from JSON.
@@ -250,8 +252,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
                     // As a float it would lose digits.
                     Number::Large(text)
                         if self.form == Form::Sent
+                            && self.guess == Guess::Text
                             && !text.parse().is_ok_and(|n: f64| n.to_string() == text) =>
                     {
+                        (self.seen.doubtful, self.seen.large) = (true, true);
                         visitor.visit_borrowed_str(text)
                     }
                     number => match number.to_f64() {

@@ -3,8 +3,11 @@
 //! They travel as MessagePack with named fields, as those of nodes do. One field more, `MARK`, says where they
 //! come from; builds that do not know it pass over it. Who reads them then takes a number from a text, and
 //! misses what is missing.
+//!
+//! MessagePack has no integer beyond 64 bits, so one travels as text. `MARK` then holds that argument's JSON, in which
+//! it is still a number.
 
-use std::cell::Cell;
+use std::{cell::Cell, collections::BTreeMap};
 
 use serde::{
     Deserialize,
@@ -14,7 +17,7 @@ use serde::{
 };
 
 use crate::{
-    Any, Copy, Error, Form, members,
+    Any, Copy, Error, Form, members, parse,
     read::{Guess, Reader},
     write,
 };
@@ -38,16 +41,26 @@ pub fn pack(json: &str, known: &[&str]) -> Result<Vec<u8>, Error> {
             return Err(Error::new(format!("field {name} is there twice")));
         }
     }
+    let exact: BTreeMap<_, _> = members.iter().filter(|(_, json)| has_large_integer(json)).cloned().collect();
     let mut packed = Vec::with_capacity(json.len() + 8);
     let mut to = rmp_serde::Serializer::new(&mut packed).with_struct_map();
     let mut write = || {
         let mut map = to.serialize_map(Some(members.len() + 1))?;
-        map.serialize_entry(MARK, &())?;
+        map.serialize_entry(MARK, &(!exact.is_empty()).then_some(&exact))?;
         members.iter().try_for_each(|(name, value)| map.serialize_entry(name, &Any(value)))?;
         map.end()
     };
     write().map_err(|e: rmp_serde::encode::Error| Error::new(e.to_string()))?;
     Ok(packed)
+}
+
+fn has_large_integer(json: &str) -> bool {
+    /// Every integer with fewer digits fits into 64 bits.
+    const DIGITS: usize = 19;
+    let mut reader = Reader::new(json, Form::Sent, Guess::Text, &[]);
+    json.as_bytes().split(|byte| !byte.is_ascii_digit()).any(|digits| digits.len() >= DIGITS)
+        && write(&Copy::new(&mut reader), Form::Stored).is_ok()
+        && reader.seen.large
 }
 
 /// Whether [`pack`] made it.
@@ -81,7 +94,14 @@ pub fn unpack_seed<T>(
     seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
 ) -> Result<T, Error> {
     let json = write(&Copy::new(&mut rmp_serde::Deserializer::from_read_ref(arguments)), Form::Stored)?;
-    let members = members(&json)?;
+    let mut members = members(&json)?;
+    let exact: BTreeMap<String, String> = match members.first() {
+        Some((name, json)) if name == MARK && *json != "null" => parse(json)?,
+        _ => BTreeMap::new(),
+    };
+    for (name, json) in &mut members {
+        *json = exact.get(name).map_or(*json, String::as_str);
+    }
     let doubtful = Cell::new(false);
     let read = |guess, compact| {
         seed.clone().deserialize(Arguments { members: &members, guess, compact, doubtful: &doubtful })

@@ -88,6 +88,28 @@ fn what_is_missing_or_wrong_is_told_in_the_words_of_json() {
     assert!(no_object.starts_with("arguments are one JSON object"), "{no_object}");
 }
 
+#[test]
+fn a_number_beyond_64_bits_is_no_text() {
+    for n in ["18446744073709551616", "-9223372036854775809"] {
+        let refused = arrive(&with("note", n)).expect_err(n);
+        assert!(refused.starts_with("field note: expected text"), "{refused}");
+        assert_eq!(arrive(&with("note", &format!("{n:?}"))).map(|a| a.note), Ok(Some(Some(n.into()))));
+        assert_eq!(arrive(&with("rate", n)).map(|a| a.rate), Ok(n.parse().ok()));
+        let order = format!(r#"{{"kind":"Buy","item":1,"prices":{{"7":{n}}},"name":""}}"#);
+        assert_eq!(arrive(&with("order", &order)).err(), None);
+
+        #[derive(Deserialize)]
+        struct One<T> {
+            who: Option<T>,
+        }
+        let packed = pack(&format!(r#"{{"who":[{n}]}}"#), KNOWN).expect("packed");
+        assert!(unpack::<One<[String; 1]>>(&packed).is_err());
+        assert_eq!(unpack::<One<[i128; 1]>>(&packed).expect("fits").who, n.parse().ok().map(|n| [n]));
+        let older: One<[String; 1]> = rmp_serde::from_slice(&packed).expect("older nodes read its digits");
+        assert_eq!(older.who, Some([n.into()]));
+    }
+}
+
 /// A node that knows nothing of JSON reads them, too.
 #[test]
 fn they_are_named_fields_for_everybody() {
