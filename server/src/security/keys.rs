@@ -58,25 +58,37 @@ impl Keys {
     /// # Errors
     /// What is wrong with it; never what it holds.
     pub fn read(file: &[u8]) -> Result<Self, String> {
+        let keys = Self::listed(file)?.unwrap_or_default();
+        keys.check_count().map(|()| keys)
+    }
+
+    /// The keys of a file, however many. `None` if it is neither a key set nor PEM, and has no secret.
+    pub(super) fn listed(file: &[u8]) -> Result<Option<Self>, String> {
         let file = text::unmarked(file);
         let mut keys = Self::default();
-        if file.trim_ascii_start().starts_with(b"{") {
+        let is_set = file.trim_ascii_start().starts_with(b"{");
+        if is_set {
             keys.set(file)?;
         } else {
             let (public, secrets) = split(file);
             keys.pem(&public, !secrets.is_empty())?;
             secrets.into_iter().try_for_each(|bytes| keys.secret(bytes))?;
         }
-        match keys.all.len() {
+        Ok((is_set || !keys.all.is_empty() || !keys.unused.is_empty()).then_some(keys))
+    }
+
+    /// Refuses none, and too many.
+    pub(super) fn check_count(&self) -> Result<(), String> {
+        match self.all.len() {
             0 => {
-                let found = keys.unused.join(", ");
+                let found = self.unused.join(", ");
                 let but = if found.is_empty() { String::new() } else { format!(" but {found}") };
                 Err(format!(
                     "holds no public key of RSA, P-256 or Ed25519{but}; name a PEM file that begins with BEGIN PUBLIC KEY, \
                      or a JSON web key set, or write hs256: before a secret that signs with HS256"
                 ))
             }
-            1..=MOST_KEYS => Ok(keys),
+            1..=MOST_KEYS => Ok(()),
             n => Err(format!("has {n} keys, over the limit of {MOST_KEYS}; take old ones out")),
         }
     }
@@ -93,6 +105,12 @@ impl Keys {
     /// Whether a key is in both, however each file writes it.
     pub(super) fn overlap(&self, other: &Self) -> bool {
         self.all.iter().any(|own| other.all.iter().any(|key| own.kind.is_same(&key.kind)))
+    }
+
+    /// Drops the keys that `other` does not have.
+    pub(super) fn keep_those_of(&mut self, other: &Self) {
+        self.all.retain(|own| other.all.iter().any(|key| own.kind.is_same(&key.kind)));
+        self.all.truncate(MOST_KEYS);
     }
 
     /// How many there are.

@@ -1,7 +1,7 @@
 //! The clients' keys from the URL at which their issuer publishes them (`security.client_jwt_keys_url`).
 //!
 //! They are fetched at the start, every ten minutes, and when a token names a key that is not among them. A fetch that
-//! fails changes nothing.
+//! fails changes nothing. A key set that is refused adds no key, but withdraws those that it lacks.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use super::{
     keys::Keys,
 };
 
-/// A key that the issuer has withdrawn counts for this long at most, while the issuer publishes a usable one.
+/// A key that the issuer has withdrawn counts for this long at most, while the issuer answers.
 const RENEW: Duration = Duration::from_secs(600);
 /// Anybody can invent a key's name. That causes one fetch in this time at most.
 const ASKED: Duration = Duration::from_secs(10);
@@ -84,7 +84,7 @@ impl Published {
                 tracing::error!(
                     url = self.download.shown(),
                     keys = self.keys.get().count(),
-                    "security.client_jwt_keys_url {why}; the keys from before stay in force, and it is tried again"
+                    "security.client_jwt_keys_url {why}; keys that the issuer has not withdrawn stay in force, and it is tried again"
                 );
                 sleep(pause).await;
                 pause = (2 * pause).min(RETRY.1);
@@ -99,17 +99,12 @@ impl Published {
 
     async fn fetch(&self) -> Result<(), String> {
         self.fetches.state.lock().begun += 1;
-        let keys = Keys::read(&self.download.get().await?)?;
-        if keys.have_secret() {
-            return Err("has a secret, with which everybody could sign; publish public keys only".into());
-        }
-        let operators = self.operators.as_ref().map(|operators| operators.get());
-        if operators
-            .as_ref()
-            .and_then(|operators| operators.keys())
-            .is_some_and(|theirs| theirs.overlap(&keys))
-        {
-            return Err("has a key of security.jwt_key_file; give clients a key of their own".into());
+        let mut keys =
+            Keys::listed(&self.download.get().await?)?.ok_or("holds neither a JSON web key set nor PEM")?;
+        if let Err(why) = self.check(&keys) {
+            keys.keep_those_of(&self.keys.get());
+            self.keys.set(keys);
+            return Err(why);
         }
         if keys.unused != self.keys.get().unused {
             for what in &keys.unused {
@@ -120,5 +115,20 @@ impl Published {
         let mut state = self.fetches.state.lock();
         state.succeeded = state.begun;
         Ok(())
+    }
+
+    fn check(&self, keys: &Keys) -> Result<(), String> {
+        if keys.have_secret() {
+            return Err("has a secret, with which everybody could sign; publish public keys only".into());
+        }
+        let operators = self.operators.as_ref().map(|operators| operators.get());
+        if operators
+            .as_ref()
+            .and_then(|operators| operators.keys())
+            .is_some_and(|theirs| theirs.overlap(keys))
+        {
+            return Err("has a key of security.jwt_key_file; give clients a key of their own".into());
+        }
+        keys.check_count()
     }
 }

@@ -169,3 +169,42 @@ async fn keys_come_from_a_url_and_follow_the_issuer() {
         node.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_the_issuer_has_withdrawn_stops_counting_also_if_the_new_set_is_refused() {
+    if ran_in_own_process() {
+        return;
+    }
+    let (log, authority, page) = (Log::start(), Authority::new("public"), Arc::<Mutex<String>>::default());
+    let files = Files(tempfile::tempdir().expect("a folder"));
+    files.trust(&[&authority]);
+    let url = publish(authority.issue("127.0.0.1", 2099), page.clone()).await;
+    let [a, b, new] = ["a", "b", "new"].map(|kid| {
+        let pair = KeyPair::generate_for(&rcgen::PKCS_ED25519).expect("a key");
+        let jwk = json!({ "kty": "OKP", "crv": "Ed25519", "kid": kid, "x": encode(pair.der_bytes()) });
+        (jwk, token(("EdDSA", kid), json!({ "aud": "game" }), |it| pair.sign(it).expect("signed")))
+    });
+    let set = |keys: &[&Value]| json!({ "keys": keys }).to_string();
+    let secret = json!({ "kty": "oct", "k": encode([7; 32]) });
+    *page.lock() = set(&[&a.0, &b.0]);
+    let config = settings(&files, |s| {
+        (s.client_jwt_keys_url, s.client_jwt_keys_ca_file) = (url, files.path("ca.pem"))
+    });
+    let node = start(&config).await.expect("starts");
+    until_async("the keys", async || login(&node, &a.1).await == "ann", LIMIT).await;
+
+    let mut answers = Vec::new();
+    for (published, why) in [
+        ("<html>back soon</html>".to_owned(), "keys=2"),
+        (set(&[&b.0, &new.0, &secret]), "has a secret"),
+        (set(&[&json!({ "kty": "EC", "crv": "P-384" })]), "of another kind"),
+    ] {
+        *page.lock() = published;
+        assert_eq!(login(&node, &new.1).await, "busy", "this causes a fetch");
+        until_async(why, async || log.text().contains(why), LIMIT).await;
+        answers.push([login(&node, &a.1).await, login(&node, &b.1).await]);
+    }
+    assert_eq!(answers, [["ann", "ann"], ["busy", "ann"], ["busy", "busy"]]);
+    *page.lock() = set(&[&new.0]);
+    until_async("the new key", async || login(&node, &new.1).await == "ann", LIMIT).await;
+}
