@@ -57,6 +57,8 @@ pub(super) struct Streams {
     /// Gaps that no copy tells, by the client's name for the stream.
     pub(super) lost: BTreeMap<String, Position>,
     version: u64,
+    /// The client is done with the leaves up to this version; `u64::MAX` if its resume has shown no version.
+    retired: u64,
     /// A room in the list was left. Without one, a write need not look through the list.
     has_ending: bool,
     /// Rooms that have come before the login's answer.
@@ -127,13 +129,17 @@ impl Streams {
         };
         self.list.iter_mut().for_each(resume);
         self.version = version.unwrap_or_default().max(admit.inherited);
+        self.retired = version.map_or(u64::MAX, |_| self.version);
+        // Each join and each leave makes one version.
+        let has_left_any = rooms.version > rooms.list.len() as u64;
         self.follow(rooms, |membership| {
             let mut heard = Heard::of(membership, admit.inherited);
             resume(&mut heard);
             heard
         });
         let known: BTreeSet<&str> = self.list.iter().map(|heard| heard.name.for_client()).collect();
-        self.lost.extend(positions.into_iter().filter(|(name, _)| !known.contains(name.as_str())));
+        self.lost
+            .extend(positions.into_iter().filter(|(name, _)| has_left_any && !known.contains(name.as_str())));
     }
 
     pub(super) fn change(&mut self, rooms: Rooms) {
@@ -150,18 +156,21 @@ impl Streams {
         *self = Self { is_new_to_driver: true, ..Self::default() };
     }
 
-    /// Ends every stream at its position in `last`. A room without one has a gap, unless no room has one.
+    /// Ends every stream at its position in `last`. One without a position has a gap, and so has a room in `last` whose
+    /// join has not arrived.
     pub(super) fn end_at(&mut self, last: Vec<(StreamName, Position)>) {
-        let has_rooms = last.iter().any(|(name, _)| matches!(name, StreamName::Room(_)));
-        let last = BTreeMap::from_iter(last);
+        let mut last = BTreeMap::from_iter(last);
         for heard in self.list.iter_mut().chain(&mut self.queued) {
             match last.get(&heard.name) {
                 Some(until) => heard.end_at(*until, u64::MAX),
                 None if heard.end.is_some() => {}
-                None if has_rooms => heard.give_up(u64::MAX, &mut self.lost),
-                None => heard.end_at(Position::default(), u64::MAX),
+                None => heard.give_up(u64::MAX, &mut self.lost),
             }
         }
+        for heard in &self.list {
+            last.remove(&heard.name);
+        }
+        self.lost.extend(last.into_iter().map(|(name, until)| (name.for_client().to_owned(), until)));
         self.is_new_to_driver = true;
     }
 
@@ -191,6 +200,7 @@ impl Streams {
     /// Drops the rooms that are finished.
     pub(super) fn retire(&mut self) {
         while let Some(at) = self.finished() {
+            self.retired = self.retired.max(self.list[at].left().unwrap_or_default());
             let name = self.list.remove(at).name;
             if let Some(next) = self.queued.iter().position(|heard| heard.name == name) {
                 self.list.push(self.queued.remove(next));
@@ -212,21 +222,32 @@ impl Streams {
     }
 
     /// The rooms, and the version that a resume shows for them.
+    ///
+    /// The client forgets everything else. So both leave out no gap that it has yet to hear: the next resume finds it again.
     pub(super) fn tell_rooms(&mut self) -> (Value, u64) {
         self.is_new_to_client = false;
         let ending = self.list.iter().filter_map(Heard::left).min();
-        let rooms = self.list.iter().skip(1).map(|heard| heard.name.for_client()).collect();
-        (rooms, ending.map_or(self.version, |version| version - 1))
+        let version = ending.map_or(self.version, |version| version - 1);
+        let heard = self.list.iter().skip(1).map(|heard| heard.name.for_client());
+        let rooms = heard.chain(self.lost_rooms().map(|(name, _)| name)).collect();
+        (rooms, if self.lost.is_empty() { version } else { version.min(self.retired) })
     }
 
     pub(super) fn positions(&self) -> Value {
-        let position = |heard: &Heard| match heard.place {
-            Place::At(at) => {
-                Some((heard.name.for_client().to_owned(), json!([at.stream.to_string(), at.offset])))
-            }
+        let heard = self.list.iter().filter_map(|heard| match heard.place {
+            Place::At(at) => Some((heard.name.for_client(), at)),
             Place::Before(..) | Place::Newest(_) => None,
-        };
-        self.list.iter().filter_map(position).collect()
+        });
+        heard
+            .chain(self.lost_rooms())
+            .map(|(name, at)| (name, json!([at.stream.to_string(), at.offset])))
+            .collect()
+    }
+
+    /// The rooms of which only a gap is left to tell.
+    fn lost_rooms(&self) -> impl Iterator<Item = (&str, Position)> {
+        let lost = self.lost.iter().map(|(name, at)| (name.as_str(), *at));
+        lost.filter(|(name, _)| self.list.iter().all(|heard| heard.name.for_client() != *name))
     }
 
     /// Takes the changes after `self.version`. `new` makes the memberships that are not heard yet.

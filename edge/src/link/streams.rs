@@ -27,7 +27,9 @@ impl Link {
 
     /// Whether [`Link::changed_streams`] will drop a room that was left.
     pub(crate) fn has_finished_rooms(&self) -> bool {
-        !self.admission.is_closing() && self.streams.finished().is_some()
+        // The login's answer comes before the gaps, and must not say that the client is done with their leaves.
+        let owes_gaps = self.pending.is_some() && !self.streams.lost.is_empty();
+        !self.admission.is_closing() && !owes_gaps && self.streams.finished().is_some()
     }
 
     /// Tells our own clients of their rooms, if those have changed.
@@ -90,10 +92,10 @@ impl Link {
         at.offset + count == last
     }
 
-    /// As [`Link::close`], but the farewell follows the streams' messages up to `last`, or a gap (C2).
+    /// As [`Link::close`], but the farewell of a kick follows the streams' messages up to `last`, or a gap (C2).
     pub(super) fn close_after(&mut self, farewell: Farewell, last: Vec<(StreamName, Position)>, now: Now) {
         let is_open = self.session.is_some() && self.pending.is_none() && !self.admission.is_closing();
-        if !is_open || last.is_empty() {
+        if !is_open || farewell.reason != Reason::Kicked {
             return self.close(farewell);
         }
         let mut streams = std::mem::take(&mut self.streams);

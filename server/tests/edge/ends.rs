@@ -4,9 +4,17 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millet::{
-    Node,
+    GrainId, Node,
     clients::{RoomHandle, RoomOptions},
-    edge::{bot::Heard, limits},
+    core::{Call, RequestId},
+    edge::{
+        Reason,
+        bot::Heard,
+        limits,
+        protocol::{ConnectionId, Order, Ordered, Request as _, StreamName},
+        stream::Position,
+    },
+    world::World,
 };
 use serde_json::{Value, json};
 
@@ -56,6 +64,43 @@ async fn c2_a_kicked_client_hears_what_was_pushed_and_published_before() {
     ada.hears(Heard::Offline { error: "kicked".into() }).await;
     assert_eq!(ada.notes("inn", "ada is banned").await, ["ada is banned"]);
     assert_eq!(ada.notes("", "49").await.len(), 50);
+}
+
+/// Shows C2.
+#[tokio::test]
+async fn c2_a_kick_tells_a_gap_in_each_stream_whose_end_it_does_not_know() {
+    let Alone { node, dir: _dir } = &Alone::start(|_| ()).await;
+    let (own, room) = (|id: &str| StreamName::User(id.into()), |name: &str| StreamName::Room(name.into()));
+    let mut heard = Vec::new();
+    for (user, known) in [
+        // No room has answered in time.
+        ("ada", vec![own("ada")]),
+        // The user's grain was activated again after it had stored the kick.
+        ("bob", vec![]),
+        // The kick has overtaken the news of a join.
+        ("cy", vec![own("cy"), room("everybody"), room("inn"), room("hall")]),
+    ] {
+        let (mut raw, _) = Raw::login(node, json!({ "token": token(user) })).await;
+        node.room("inn").join(user).await.unwrap();
+        raw.until("millet.rooms").await;
+        let context = raw.call("test.Player.context", json!({})).await;
+        let connection = ConnectionId::parse(context[0][1].as_str().unwrap()).unwrap();
+        let mut end = Ordered::new(connection, Order::End(Reason::Kicked.into()));
+        end.last = known.into_iter().map(|name| (name, Position::default())).collect();
+        let call = Call {
+            target: GrainId::of_gateway(connection.gateway),
+            method: Ordered::METHOD,
+            args: end.encode(),
+            request: RequestId(1),
+            deadline: World::here().clock.boottime().after(LIMIT),
+            context: Default::default(),
+        };
+        node.caller().call(call).await.unwrap();
+        assert_eq!(raw.until("Kick").await["error"], "kicked");
+        let gaps = raw.passed.iter().filter(|(_, body)| body[3] == "gap");
+        heard.push(gaps.map(|(_, body)| body[0].clone()).collect::<Value>());
+    }
+    assert_eq!(heard, [json!(["everybody", "inn"]), json!(["", "everybody", "inn"]), json!(["hall"])]);
 }
 
 /// Resumes, and returns the notes and gaps that come until the session is in `everybody` only.
@@ -109,16 +154,35 @@ async fn c2_a_client_that_was_away_at_the_leave_gets_the_last_messages_once_or_a
     assert_eq!((heard[0].as_str(), heard.len()), ("gap in \"\"", 1 + limits::DEPARTURES), "{heard:?}");
 }
 
+/// Shows C2.
 #[tokio::test]
-async fn a_client_cannot_reach_everybody_by_choosing_the_key_and_a_program_still_can() {
-    let town = Town::new();
-    let (node, ada) = (town.node(config("worker gateway")).await, town.visitor("ada").await);
-    let refused = ada.bot.call("test.Player/everybody.say", json!({ "text": "spam" })).await.unwrap_err();
-    assert!(refused.message.contains("ctx.everybody()"), "{refused:?}");
-    ada.call("publish", json!({ "room": "everybody", "text": "by name" })).await;
-    player(&node, "everybody").say("no client".into()).await.unwrap();
-    ada.bot.call("test.Player/everybody.announce", json!({ "text": "on purpose" })).await.unwrap();
-    assert_eq!(ada.notes("everybody", "on purpose").await, ["by name", "no client", "on purpose"]);
+async fn c2_a_gap_outlives_a_connection_that_drops_after_the_answer_to_its_resume() {
+    let Alone { node, dir: _dir } = &Alone::start(|_| ()).await;
+    let (mut raw, session) = Raw::login(node, json!({ "token": token("ada") })).await;
+    // The client has missed a message in room 0, whose leave is forgotten. It has heard the others to their ends.
+    let mut positions = json!({});
+    for n in 0..=limits::DEPARTURES {
+        let room = node.room(n);
+        room.join("ada").await.unwrap();
+        room.publish(&note(n)).await.unwrap();
+        let head = room.status().await.unwrap().head;
+        positions[n.to_string()] = json!([head.stream.to_string(), head.offset - u64::from(n == 0)]);
+        room.leave("ada").await.unwrap();
+    }
+    for (version, gaps) in
+        [(&session["rooms_version"], &["gap in \"\"", "gap in \"0\""][..]), (&Value::Null, &["gap in \"0\""])]
+    {
+        let shown = json!({ "user": "ada", "secrets": [raw.secret], "positions": positions, "rooms_version": version });
+        let answer;
+        (raw, answer) = Raw::login(node, json!({ "token": token("ada"), "resume": shown })).await;
+        // It reads no more, and keeps what the answer tells it to.
+        let rooms = answer["rooms"].as_array().unwrap().iter().map(|room| room.as_str().unwrap());
+        let kept = rooms.map(|room| (room, answer["positions"][room].clone())).collect();
+        let version = if version.is_null() { version } else { &answer["rooms_version"] };
+        let (heard, version) = resume(node, &mut raw, kept, version).await;
+        assert_eq!(heard, gaps);
+        assert_eq!(resume(node, &mut raw, json!({}), &version).await.0, [""; 0], "it has had them");
+    }
 }
 
 #[tokio::test]
