@@ -156,3 +156,17 @@ fn for_page(mut response: Response<Body>, origin: Option<HeaderValue>) -> Respon
     }
     response
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preflight_allows_the_headers_that_tracing_libraries_add() {
+        let response = preflight();
+        let allowed = response.headers()[header::ACCESS_CONTROL_ALLOW_HEADERS].to_str().expect("text");
+        for name in ["traceparent", "tracestate", "baggage", "sentry-trace"] {
+            assert!(allowed.split(", ").any(|other| other == name), "{name} is not in {allowed}");
+        }
+    }
+}
