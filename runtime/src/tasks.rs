@@ -18,8 +18,10 @@ use std::{
 use millet_core::{BoxFuture, limits, world::Spawner};
 use parking_lot::Mutex;
 
+/// A run, and the name of its grain's type. Its task has that name, by which a node limits the threads that it blocks.
+type Run = (&'static str, BoxFuture<'static, ()>);
 /// Runs that wait for their first poll.
-type Runs = Mutex<VecDeque<BoxFuture<'static, ()>>>;
+type Runs = Mutex<VecDeque<Run>>;
 
 /// The runs of a smaller group get a task each.
 const MIN_GROUP: usize = 4;
@@ -36,9 +38,26 @@ pub(crate) fn note_woken_task() {
     HAS_WOKEN.set(true);
 }
 
+/// Runs `work`. Every run that it starts gets a task of its own, and none is polled on this stack.
+pub fn without_inline_turns<T>(work: impl FnOnce() -> T) -> T {
+    struct Restore(u32);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            DEPTH.set(self.0);
+        }
+    }
+    let _restore = Restore(DEPTH.replace(limits::INLINE_DEPTH));
+    work()
+}
+
+/// Whether a task is polled within [`without_inline_turns`]. A node does that while turns block its threads.
+pub(crate) fn is_isolated() -> bool {
+    DEPTH.get() >= limits::INLINE_DEPTH
+}
+
 /// Collects runs and has them polled when it is dropped. Runs own their grains, so even a panic must not lose one.
 pub(crate) struct RunGroup<'a> {
-    runs: RefCell<VecDeque<BoxFuture<'static, ()>>>,
+    runs: RefCell<VecDeque<Run>>,
     spawner: &'a Arc<dyn Spawner>,
 }
 
@@ -46,8 +65,8 @@ impl<'a> RunGroup<'a> {
     pub(crate) fn new(spawner: &'a Arc<dyn Spawner>) -> Self {
         Self { runs: RefCell::default(), spawner }
     }
-    pub(crate) fn add(&self, run: BoxFuture<'static, ()>) {
-        self.runs.borrow_mut().push_back(run);
+    pub(crate) fn add(&self, name: &'static str, run: BoxFuture<'static, ()>) {
+        self.runs.borrow_mut().push_back((name, run));
     }
 }
 
@@ -55,7 +74,7 @@ impl Drop for RunGroup<'_> {
     fn drop(&mut self) {
         let runs = self.runs.take();
         if runs.len() < MIN_GROUP {
-            return runs.into_iter().for_each(|run| self.spawner.spawn("grain-run", run));
+            return runs.into_iter().for_each(|(name, run)| self.spawner.spawn(name, run));
         }
         let runs = Arc::new(Mutex::new(runs));
         // The order matters: other threads can steal only the first task.
@@ -74,12 +93,16 @@ async fn stand_by(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
 
 async fn work_off(runs: Arc<Runs>, spawner: Arc<dyn Spawner>) {
     loop {
+        if is_isolated() {
+            let runs = std::mem::take(&mut *runs.lock());
+            return runs.into_iter().for_each(|(name, run)| spawner.spawn(name, run));
+        }
         for _ in 0..limits::TURN_BUDGET {
-            let Some(mut run) = runs.lock().pop_front() else { return };
+            let Some((name, mut run)) = runs.lock().pop_front() else { return };
             // Tasks woken before this poll have run or been shared already.
             HAS_WOKEN.set(false);
             if run.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
-                spawner.spawn("grain-run", run);
+                spawner.spawn(name, run);
                 note_woken_task();
             }
             if HAS_WOKEN.take() && !runs.lock().is_empty() {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::AbortHandle;
-use millet_core::BootTime;
+use millet_core::{BootTime, Service as _};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -242,7 +242,7 @@ impl<G: Runnable> Timed for Activation<G> {
     fn due(self: Arc<Self>, what: What, others: &RunGroup<'_>) {
         let item = match what {
             What::Tick(id) => match self.take_for_timer(id) {
-                Some(grain) => return others.add(G::timer_run(self, grain, id)),
+                Some(grain) => return others.add(G::Service::NAME, G::timer_run(self, grain, id)),
                 None => System::Tick(id),
             },
             What::Flush => System::Flush,

@@ -14,7 +14,7 @@ use crate::{
         message::{Header, Message, take_out},
         rings::{self, WaitingCall, Waits},
     },
-    tasks::RunGroup,
+    tasks::{RunGroup, is_isolated},
     time::driver::What,
 };
 
@@ -55,15 +55,22 @@ impl<G: Runnable> Activation<G> {
             }
         }
         self.look_later();
-        let Some(blocker) = self.blocker().filter(|blocker| blocker.busy_for >= LONG_TURN) else { return };
-        others.add(Box::pin(async move {
-            let now = self.host.deps.clock.boottime();
-            for message in self.take_where(&|header| header.deadline <= now) {
-                self.host.meter.expired.add(1);
-                self.refuse(message, ErrorKind::DeadlineExceeded { blocker: Some(blocker.to_string()) });
-            }
-            self.break_ring(now).await;
-        }));
+        // While threads are blocked, a run may wait long before its turn.
+        let Some(blocker) = self.blocker().filter(|blocker| blocker.busy_for >= LONG_TURN || is_isolated())
+        else {
+            return;
+        };
+        others.add(
+            "waiting-messages",
+            Box::pin(async move {
+                let now = self.host.deps.clock.boottime();
+                for message in self.take_where(&|header| header.deadline <= now) {
+                    self.host.meter.expired.add(1);
+                    self.refuse(message, ErrorKind::DeadlineExceeded { blocker: Some(blocker.to_string()) });
+                }
+                self.break_ring(now).await;
+            }),
+        );
     }
 
     async fn break_ring(&self, now: BootTime) {

@@ -16,7 +16,7 @@ use std::{
 use futures::future::{AbortHandle, Abortable};
 use millet_core::{
     BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId, Sender,
-    SessionId,
+    Service as _, SessionId,
 };
 use millet_directory::NoId;
 
@@ -337,7 +337,7 @@ impl<G: Grain> Ctx<G> {
             }
         };
         note_woken_task();
-        self.act.host.deps.spawner.spawn("grain-work", Box::pin(task));
+        self.act.host.deps.spawner.spawn(G::Service::NAME, Box::pin(task));
         true
     }
 

@@ -10,7 +10,7 @@ use std::{
     task::{Context, Waker},
 };
 
-use millet_core::{BootTime, BoxFuture, RequestId, limits, world::Spawner};
+use millet_core::{BootTime, BoxFuture, RequestId, Service as _, limits, world::Spawner};
 
 use super::{
     readers::readers,
@@ -87,6 +87,7 @@ pub(crate) fn start_call<G: Grain>(
     if may_poll_here(spawner) && may_run(&act, &message, now) {
         poll_here(
             spawner,
+            G::Service::NAME,
             #[inline(always)]
             || first_turn(act, g, message, now),
         );
@@ -109,7 +110,7 @@ pub(crate) fn start_created<G: Grain>(
     created: Result<Created<G>, String>,
     message: Message<G::Service>,
 ) {
-    poll_here(spawner, || first_run(act, Some(message), Progress::Created(created)));
+    poll_here(spawner, G::Service::NAME, || first_run(act, Some(message), Progress::Created(created)));
 }
 
 /// Starts a run from a foreign thread. Enters the node's tokio runtime, so that the turn's timers do not end with the
@@ -142,17 +143,19 @@ fn start_here<G: Grain>(
         FirstPoll::Inline(now) if DEPTH.get() < limits::INLINE_DEPTH => now,
         FirstPoll::Inline(_) | FirstPoll::Spawned => {
             note_woken_task();
-            return spawner.spawn("grain-run", later(act, grain, first));
+            return spawner.spawn(G::Service::NAME, later(act, grain, first));
         }
         FirstPoll::Apart(_) => return start_apart(act, spawner, grain, first),
-        FirstPoll::With(others) => return others.add(later(act, grain, first)),
+        FirstPoll::With(others) => return others.add(G::Service::NAME, later(act, grain, first)),
     };
     match (grain, first) {
         (Some(g), Some(message)) if may_run(&act, &message, now) => {
-            poll_here(spawner, || first_turn(act, g, message, now));
+            poll_here(spawner, G::Service::NAME, || first_turn(act, g, message, now));
         }
-        (Some(g), first) => poll_here(spawner, || run(act, g, first)),
-        (None, first) => poll_here(spawner, || first_run(act, first, Progress::Unclaimed(Some(now)))),
+        (Some(g), first) => poll_here(spawner, G::Service::NAME, || run(act, g, first)),
+        (None, first) => {
+            poll_here(spawner, G::Service::NAME, || first_run(act, first, Progress::Unclaimed(Some(now))))
+        }
     }
 }
 
@@ -181,7 +184,7 @@ fn start_apart<G: Grain>(
         polled
     });
     note_woken_task();
-    spawner.spawn("grain-run", Box::pin(measured));
+    spawner.spawn(G::Service::NAME, Box::pin(measured));
     if may_be_long {
         // A second thread wakes up. If the turn blocks, that one looks after the timers and sockets.
         spawner.share_woken();
@@ -211,7 +214,11 @@ fn later<G: Grain>(
 
 /// Gives a run its first poll on this stack, and spawns it if it is pending.
 #[inline(always)]
-fn poll_here<F: Future<Output = ()> + Send + 'static>(spawner: &dyn Spawner, run: impl FnOnce() -> F) {
+fn poll_here<F: Future<Output = ()> + Send + 'static>(
+    spawner: &dyn Spawner,
+    name: &'static str,
+    run: impl FnOnce() -> F,
+) {
     // Allocated first, so that the future is built in its place and not copied there.
     let mut run = Box::into_pin(Box::write(Box::new_uninit(), run()));
     let depth = DEPTH.replace(DEPTH.get() + 1);
@@ -219,7 +226,7 @@ fn poll_here<F: Future<Output = ()> + Send + 'static>(spawner: &dyn Spawner, run
     DEPTH.set(depth);
     if polled.is_pending() {
         note_woken_task();
-        spawner.spawn("grain-run", run);
+        spawner.spawn(name, run);
     }
 }
 
