@@ -3,6 +3,7 @@
 mod abuse;
 mod admin;
 mod api;
+mod blocking;
 mod clients;
 mod cluster;
 mod conformance;

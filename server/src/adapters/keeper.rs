@@ -5,9 +5,10 @@
 use std::{
     io,
     sync::{Arc, Weak},
+    time::Duration,
 };
 
-use millet_core::{SessionLease, limits, model::NodeInfo};
+use millet_core::{SessionLease, model::NodeInfo};
 use millet_directory::{
     Directory, Keeper, KeeperEvent, KeeperIdentity, KeeperLink, KeeperSettings, keeper_loop,
 };
@@ -45,9 +46,9 @@ pub fn start(
     world.threads.run("millet-keeper", Box::pin(body), Box::new(|| ()))
 }
 
-/// Names the turns that may be blocking the node's threads, for the watchdog's last words.
-pub(crate) fn suspects(runtime: &Weak<Runtime>) -> String {
-    let rows = runtime.upgrade().map(|runtime| runtime.long_turns(limits::WATCHDOG / 2)).unwrap_or_default();
+/// Names the turns that may be blocking the node's threads: those that have run for `least`.
+pub(crate) fn suspects(runtime: &Weak<Runtime>, least: Duration) -> String {
+    let rows = runtime.upgrade().map(|runtime| runtime.long_turns(least)).unwrap_or_default();
     let turns = rows.iter().filter_map(|row| Some((&row.grain, row.running.as_ref()?))).take(16);
     turns.map(|(grain, turn)| format!("; {grain}.{} has run for {:?}", turn.what, turn.lasts)).collect()
 }

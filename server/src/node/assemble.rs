@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use millet_core::{BoxFuture, SessionLease, model::NodeInfo};
+use millet_core::{BoxFuture, SessionLease, limits, model::NodeInfo};
 use millet_directory::{Directory, KeeperSettings, Residents};
 use millet_raft_meta::AddressBook;
 use millet_runtime::Runtime;
@@ -185,7 +185,8 @@ impl Finish {
         self.directory.start();
         let settings = KeeperSettings { ttl: self.ttl };
         let (fatal, runtime) = (self.world.fatal.clone(), self.runtime);
-        let fatal = Arc::new(move |why: String| fatal(why + &keeper::suspects(&runtime)));
+        let fatal =
+            Arc::new(move |why: String| fatal(why + &keeper::suspects(&runtime, limits::WATCHDOG / 2)));
         keeper::start(&World { fatal, ..self.world }, &self.directory, self.info, settings, link, begins)
             .map_err(|source| StartError::System { what: "the keeper's thread", source })
     }

@@ -5,12 +5,12 @@ use std::{path::Path, sync::Arc};
 use millet_core::{Service, labels, store::StateStore};
 use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder};
 
-use super::{Departure, Node, StartError, assemble, plan::Plan, stores::Memory};
+use super::{Departure, Node, StartError, assemble, blocked, plan::Plan, stores::Memory};
 use crate::{
     adapters::launcher::Launcher,
     config::Config,
     world::{
-        Marked, RealDisk, Tasks, World, grain_pool, network_pool, os,
+        RealDisk, Spare, Tasks, World, network_pool, os,
         signals::{Ending, Endings},
     },
 };
@@ -207,18 +207,14 @@ impl NodeBuilder {
         if let Err(e) = os::raise_file_limit() {
             tracing::warn!(error = %e, "the limit of open files stays as it is; raise it with ulimit -n");
         }
-        let mut grains = grain_pool();
-        if let Ok(n @ 1..) = usize::try_from(described.config.node.worker_threads) {
-            grains.worker_threads(n);
-        }
-        let marked = Marked::mark(&mut grains);
-        let grains = grains.build().map_err(system("the grains' threads"))?;
+        let workers = usize::try_from(described.config.node.worker_threads).unwrap_or(0);
+        let (grains, spare) = Spare::with_pool(workers).map_err(system("the grains' threads"))?;
         let io = network_pool().map_err(system("the network's threads"))?;
         let handshakes = tls_thread("millet-tls").map_err(system("the thread for handshakes"))?;
         let caller_handshakes =
             tls_thread("millet-tls-api").map_err(system("the thread for callers' handshakes"))?;
         let mut world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
-        world.spawner = Arc::new(Tasks::on(grains.handle().clone(), marked));
+        world.spawner = Arc::new(spare.tasks());
         world.handshakes = Arc::new(Tasks::new(handshakes.handle().clone()));
         world.caller_handshakes = Arc::new(Tasks::new(caller_handshakes.handle().clone()));
         let Self { config, mut plan, .. } = described;
@@ -232,6 +228,7 @@ impl NodeBuilder {
         };
         match result {
             Ok(mut node) => {
+                blocked::start(&node.world, spare, &node.runtime);
                 node.threads = vec![grains, io, handshakes, caller_handshakes];
                 Ok(node)
             }

@@ -6,12 +6,13 @@
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
 //! - `stores`: where its metadata and state live. `trim`: gives freed memory back.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
-//! - `health`: when the node says that it is ready.
+//! - `health`: when the node says that it is ready. `blocked`: logs the turns that block its threads.
 //! - `leave`: the graceful way out.
 
 #[cfg(not(feature = "cluster"))]
 mod absent;
 mod assemble;
+mod blocked;
 mod builder;
 mod clients;
 mod error;

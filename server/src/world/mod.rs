@@ -11,6 +11,7 @@ mod fatal;
 mod heap;
 pub(crate) mod in_process;
 pub mod inherited;
+mod isolation;
 #[cfg(target_os = "linux")]
 pub mod launch;
 mod memory;
@@ -20,6 +21,8 @@ mod places;
 pub mod private;
 pub mod signals;
 mod sockets;
+mod spare;
+mod stall;
 mod tasks;
 mod writes;
 
@@ -38,6 +41,7 @@ pub use fatal::Fatal;
 pub use net::{Accepted, Incoming, OsNet};
 pub use places::{Placed, UnknownName};
 pub use sockets::{Listener, Net, Reading, Stream, Writing};
+pub(crate) use spare::Spare;
 pub use tasks::{Marked, OsThreads, Tasks, grain_pool, network_pool};
 pub(crate) use writes::writes_to_stream;
 

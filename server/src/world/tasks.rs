@@ -19,6 +19,8 @@ use millet_core::{
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
+use super::isolation::Isolation;
+
 /// Starts tasks on one tokio runtime.
 #[derive(Clone, Debug)]
 pub struct Tasks {
@@ -26,13 +28,19 @@ pub struct Tasks {
     /// Whose threads run them, where those are known.
     threads: Option<Marked>,
     tracker: TaskTracker,
-    panics: Arc<AtomicU64>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    panics: AtomicU64,
+    isolation: Isolation,
 }
 
 impl Tasks {
     /// Tasks of the runtime behind this handle.
     pub fn new(runtime: Handle) -> Self {
-        Self { runtime, threads: None, tracker: TaskTracker::new(), panics: Arc::default() }
+        Self { runtime, threads: None, tracker: TaskTracker::new(), shared: Arc::default() }
     }
 
     /// Of a runtime whose threads have all been marked: work that begins on others is seen to.
@@ -42,7 +50,7 @@ impl Tasks {
 
     /// How many tasks have panicked.
     pub fn panics(&self) -> u64 {
-        self.panics.load(Ordering::Relaxed)
+        self.shared.panics.load(Ordering::Relaxed)
     }
 
     /// How many tasks have not ended.
@@ -54,6 +62,10 @@ impl Tasks {
     pub async fn drained(&self, limit: Duration) -> bool {
         self.tracker.close();
         tokio::time::timeout(limit, self.tracker.wait()).await.is_ok()
+    }
+
+    pub(super) fn isolation(&self) -> &Isolation {
+        &self.shared.isolation
     }
 }
 
@@ -88,10 +100,10 @@ impl Spawner for Tasks {
     }
 
     fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) {
-        let panics = self.panics.clone();
+        let shared = self.shared.clone();
         let watched = async move {
-            if let Err(panic) = AssertUnwindSafe(task).catch_unwind().await {
-                panics.fetch_add(1, Ordering::Relaxed);
+            if let Err(panic) = AssertUnwindSafe(shared.isolation.run(name, task)).catch_unwind().await {
+                shared.panics.fetch_add(1, Ordering::Relaxed);
                 tracing::error!(task = name, panic = said(panic.as_ref()), "a task panicked");
             }
         };
@@ -99,11 +111,11 @@ impl Spawner for Tasks {
     }
 
     fn spawn_blocking(&self, name: &'static str, work: Box<dyn FnOnce() + Send>) {
-        let panics = self.panics.clone();
+        let shared = self.shared.clone();
         let token = self.tracker.token();
         drop(self.runtime.spawn_blocking(move || {
             if let Err(panic) = std::panic::catch_unwind(AssertUnwindSafe(work)) {
-                panics.fetch_add(1, Ordering::Relaxed);
+                shared.panics.fetch_add(1, Ordering::Relaxed);
                 tracing::error!(task = name, panic = said(panic.as_ref()), "blocking work panicked");
             }
             drop(token);
@@ -170,7 +182,7 @@ impl Threads for OsThreads {
 }
 
 /// The settings of the pool that runs turns and serves the lanes of calls: one thread a core. With only one, a turn that
-/// blocks would end the node, and then each node that its grain goes to.
+/// blocks would hold up all others.
 pub fn grain_pool() -> tokio::runtime::Builder {
     let mut pool = tokio::runtime::Builder::new_multi_thread();
     if OsThreads.cores() == 1 {

@@ -1,0 +1,103 @@
+//! Decides when the grains' pool needs its spare worker, and when it can do without again. Pure; `spare` acts on it.
+//!
+//! It counts looks, not time, so a paused process is not taken for a stalled pool.
+
+use std::time::Duration;
+
+/// Between two looks. A blocked worker can hold up the pool's sockets and timers for this long.
+pub(super) const LOOK: Duration = Duration::from_millis(250);
+/// A pool has stalled when no worker has moved for so many looks: far sooner than the watchdog ends the node (R26).
+const STALLED_LOOKS: u32 = 3;
+/// The spare goes back after so many looks at which nothing was blocked.
+const CALM_LOOKS: u32 = 20;
+/// Between two reports of a stall that lasts.
+const REPORT_LOOKS: u32 = 40;
+
+/// What a worker has done so far. A busy one reports after some sixty tasks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Worker {
+    /// How often it has fallen asleep or woken up: odd while it sleeps.
+    pub(super) transitions: u64,
+    pub(super) busy: Duration,
+}
+
+impl Worker {
+    fn is_asleep(self) -> bool {
+        self.transitions % 2 == 1
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Action {
+    /// A worker may have blocked while it alone watched the sockets and timers. One that wakes up takes them over.
+    WakeWorker,
+    ReleaseSpare,
+    Report,
+    ReserveSpare,
+}
+
+#[derive(Default)]
+pub(super) struct Stall {
+    before: Vec<Worker>,
+    stalled_looks: u32,
+    calm_looks: u32,
+    released_looks: u32,
+}
+
+impl Stall {
+    /// `workers` includes the spare, which looks blocked while it is reserved. `blocked` counts the isolated polls that
+    /// have lasted since before the last look.
+    pub(super) fn look(&mut self, workers: Vec<Worker>, is_released: bool, blocked: usize) -> Option<Action> {
+        let asleep = workers.iter().filter(|worker| worker.is_asleep()).count();
+        let stuck = workers.iter().zip(&self.before).filter(|(now, was)| now == was && !now.is_asleep());
+        let (free, awake) = (workers.len() - stuck.count(), workers.len() - asleep);
+        self.before = workers;
+
+        let count = |looks: u32, holds: bool| if holds { looks.wrapping_add(1) } else { 0 };
+        self.stalled_looks = count(self.stalled_looks, !is_released && free == 0);
+        self.calm_looks = count(self.calm_looks, is_released && free > 1 && blocked == 0);
+        self.released_looks = count(self.released_looks, is_released);
+        if self.stalled_looks == STALLED_LOOKS {
+            Some(Action::ReleaseSpare)
+        } else if self.calm_looks >= CALM_LOOKS {
+            Some(Action::ReserveSpare)
+        } else if is_released && self.released_looks.is_multiple_of(REPORT_LOOKS) {
+            Some(Action::Report)
+        } else {
+            (asleep > 0 && awake > usize::from(!is_released)).then_some(Action::WakeWorker)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Action::*, *};
+
+    /// The actions of fifty looks, without repeats. A worker is `a`sleep, `b`locked or `w`orking.
+    fn actions(workers: &str, is_released: bool, blocked: usize) -> Vec<Action> {
+        let mut stall = Stall::default();
+        let look = |n| {
+            let worker =
+                |is| Worker { transitions: u64::from(is == 'a'), busy: LOOK * n * u32::from(is == 'w') };
+            stall.look(workers.chars().map(worker).collect(), is_released, blocked)
+        };
+        let mut actions: Vec<_> = (0..50).filter_map(look).collect();
+        actions.dedup();
+        actions
+    }
+
+    #[test]
+    fn the_spare_is_released_only_when_no_worker_moves() {
+        assert_eq!(actions("baa", false, 0), []);
+        assert_eq!(actions("bbw", false, 0), []);
+        assert_eq!(actions("bba", false, 0), [WakeWorker]);
+        assert_eq!(actions("bbb", false, 0), [ReleaseSpare]);
+    }
+
+    #[test]
+    fn the_spare_goes_back_once_another_worker_is_free_and_no_isolated_poll_blocks() {
+        assert_eq!(actions("wbb", true, 0), [Report]);
+        assert_eq!(actions("www", true, 1), [Report]);
+        assert_eq!(actions("wwb", true, 0), [ReserveSpare]);
+    }
+}
