@@ -8,7 +8,7 @@ use std::{
     future::poll_fn,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicU8, Ordering},
     },
     task::{Context, Poll, ready},
 };
@@ -21,13 +21,17 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 /// are enough for some thirty names.
 pub(super) const THREADS_PER_NAME: usize = 16;
 
+/// Bits of `Isolation::modes`, which every poll reads with one load.
+const ISOLATES: u8 = 1;
+const SHARES_NEXT: u8 = 2;
+
 type Waiting = Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>;
 
-/// Aligned, so that `is_on` shares no cache line with a reference count.
+/// Aligned, so that `modes` shares no cache line with a reference count.
 #[derive(Debug, Default)]
 #[repr(align(64))]
 pub(super) struct Isolation {
-    is_on: AtomicBool,
+    modes: AtomicU8,
     /// Names are constants of the program, which bounds the map.
     threads: Mutex<BTreeMap<&'static str, Arc<Semaphore>>>,
     /// Each isolated poll holds a clone. [`Isolation::mark`] replaces it.
@@ -46,13 +50,25 @@ impl Polls {
 }
 
 impl Isolation {
-    #[inline]
     pub(super) fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Relaxed)
+        self.modes.load(Ordering::Relaxed) & ISOLATES != 0
     }
 
     pub(super) fn switch(&self, on: bool) {
-        self.is_on.store(on, Ordering::Relaxed);
+        self.set(ISOLATES, on);
+    }
+
+    /// Whether each poll first lets other workers steal the task that is next on its own. A worker may put a task from
+    /// outside the pool ahead of one that a socket has just woken, and after long polls it does so every second time.
+    pub(super) fn share_next(&self, on: bool) {
+        self.set(SHARES_NEXT, on);
+    }
+
+    fn set(&self, mode: u8, on: bool) {
+        match on {
+            true => self.modes.fetch_or(mode, Ordering::Relaxed),
+            false => self.modes.fetch_and(!mode, Ordering::Relaxed),
+        };
     }
 
     /// The polls that began since the last call.
@@ -73,20 +89,24 @@ impl Isolation {
         mut task: BoxFuture<'static, ()>,
     ) -> impl Future<Output = ()> {
         let mut waiting: Waiting = None;
-        poll_fn(move |cx| match self.is_on() || waiting.is_some() {
-            true => self.poll_isolated(name, &mut task, &mut waiting, cx),
+        poll_fn(move |cx| match self.modes.load(Ordering::Relaxed) != 0 || waiting.is_some() {
+            true => self.poll_guarded(name, &mut task, &mut waiting, cx),
             false => task.as_mut().poll(cx),
         })
     }
 
     #[cold]
-    fn poll_isolated(
+    fn poll_guarded(
         &self,
         name: &'static str,
         task: &mut BoxFuture<'static, ()>,
         waiting: &mut Waiting,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
+        if !self.is_on() && waiting.is_none() {
+            drop(tokio::spawn(std::future::ready(())));
+            return task.as_mut().poll(cx);
+        }
         let permit = waiting.get_or_insert_with(|| Box::pin(self.threads_of(name).acquire_owned()));
         let _permit = ready!(permit.as_mut().poll(cx)).expect("the semaphore is never closed");
         *waiting = None;

@@ -67,7 +67,9 @@ impl Spare {
             polls.retain(|polls| polls.running() > 0);
             let blocked = polls.iter().map(Polls::running).sum();
             polls.push(isolation.mark());
-            match stall.look(self.workers(), isolation.is_on(), blocked) {
+            let action = stall.look(self.workers(), isolation.is_on(), blocked);
+            isolation.share_next(stall.has_blocked_recently());
+            match action {
                 None => {}
                 Some(Action::WakeWorker) => drop(self.pool.spawn(ready(()))),
                 Some(Action::ReleaseSpare) => {
@@ -174,6 +176,22 @@ mod tests {
             drop(hangs);
             until("all have run", || tasks.running() == 0, LIMIT);
         }
+    }
+
+    #[test]
+    fn once_a_worker_has_blocked_no_task_stays_next_in_line_behind_a_poll() {
+        let ((tasks, [_io, pool]), (_hangs, driver)) = (watched(4), sync_channel::<()>(0));
+        tasks.spawn("blocks", Box::pin(async move { _ = driver.recv() }));
+        let runs_meanwhile = || {
+            let (tasks, (run, has_run), (say, said)) = (tasks.clone(), sync_channel(1), sync_channel(1));
+            pool.spawn(async move {
+                tokio::spawn(async move { run.send(()) });
+                let blocks = async move { say.send(has_run.recv_timeout(LOOK).is_ok()).unwrap() };
+                tasks.isolation().run("blocks", Box::pin(blocks)).await;
+            });
+            said.recv().unwrap()
+        };
+        until("the next task runs during the poll", runs_meanwhile, LIMIT);
     }
 
     /// The worker that a timer wakes runs its task itself, and the others sleep on.

@@ -10,6 +10,8 @@ pub(super) const LOOK: Duration = Duration::from_millis(250);
 const STALLED_LOOKS: u32 = 3;
 /// The spare goes back after so many looks at which nothing was blocked.
 const CALM_LOOKS: u32 = 20;
+/// For so many looks after a worker was blocked, more of the same is expected: a minute.
+const RECENT_LOOKS: u32 = 240;
 /// Between two reports of a stall that lasts.
 const REPORT_LOOKS: u32 = 40;
 
@@ -42,15 +44,23 @@ pub(super) struct Stall {
     stalled_looks: u32,
     calm_looks: u32,
     released_looks: u32,
+    recent_looks_left: u32,
 }
 
 impl Stall {
+    pub(super) fn has_blocked_recently(&self) -> bool {
+        self.recent_looks_left > 0
+    }
+
     /// `workers` includes the spare, which looks blocked while it is reserved. `blocked` counts the isolated polls that
     /// have lasted since before the last look.
     pub(super) fn look(&mut self, workers: Vec<Worker>, is_released: bool, blocked: usize) -> Option<Action> {
         let asleep = workers.iter().filter(|worker| worker.is_asleep()).count();
         let stuck = workers.iter().zip(&self.before).filter(|(now, was)| now == was && !now.is_asleep());
         let (free, awake) = (workers.len() - stuck.count(), workers.len() - asleep);
+        let is_one_blocked = workers.len() - free > usize::from(!is_released);
+        self.recent_looks_left =
+            if is_one_blocked { RECENT_LOOKS } else { self.recent_looks_left.saturating_sub(1) };
         self.before = workers;
 
         let count = |looks: u32, holds: bool| if holds { looks.wrapping_add(1) } else { 0 };
