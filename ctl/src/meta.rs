@@ -27,6 +27,8 @@ use crate::{
 const COMES: Duration = Duration::from_secs(60);
 /// Between two tries.
 const AGAIN: Duration = Duration::from_secs(2);
+const TWO_VOTERS: &str = "warning: this makes two voters, and the cluster stops while either is down; \
+    add a third next. With --standby, the second member gets its vote only together with the third";
 
 /// The members of the metadata store.
 #[derive(Subcommand)]
@@ -189,6 +191,8 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
         Command::Add { addr, standby, once, limit, since } => {
             if *standby {
                 knows_standby(session).await?;
+            } else if status(session).await.is_ok_and(|status| makes_two_voters(&status, addr)) {
+                tell(TWO_VOTERS);
             }
             let (limit_ms, operation_id) = (limit.ms(), once.id(session)?);
             let (subject, addr, standby, if_revision) = (addr, addr.clone(), *standby, since.if_revision);
@@ -217,6 +221,11 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             write(session, once, "the change under way", Asked::Cancel(ask)).await
         }
     }
+}
+
+/// Whether a vote for the member at `addr` is the second. A member that stands by would get the third with it.
+fn makes_two_voters(status: &wire::MembersStatus, addr: &str) -> bool {
+    nodes(status).iter().filter(|node| node.addr != addr).count() == 1
 }
 
 /// A member of an earlier build would pass over the flag, and give the vote. It is known by what its status lacks.

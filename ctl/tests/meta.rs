@@ -27,6 +27,11 @@ fn out(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).expect("text")
 }
 
+fn warns_of_two_voters(output: &Output) -> bool {
+    let text = String::from_utf8_lossy(&output.stderr);
+    text.contains("two voters") && text.contains("--standby")
+}
+
 /// A metadata-only node. Without `members` it makes its own cluster.
 async fn node(dir: &Path, members: &[String]) -> (Node, String, String) {
     let mut config = crate::steady::steady();
@@ -52,7 +57,9 @@ async fn members_come_and_go_and_are_backed_up_by_command() {
     let (third, third_peer, _) = node(dirs[2].path(), &members).await;
     first.ready().await;
 
-    assert_eq!(out(&ctl(&admin, &["add", &second_peer]).await), "member 2: every group has it\n");
+    let added = ctl(&admin, &["add", &second_peer]).await;
+    assert_eq!(out(&added), "member 2: every group has it\n");
+    assert!(warns_of_two_voters(&added), "{added:?}");
     assert_eq!(out(&ctl(&second_admin, &["add", &third_peer]).await), "member 3: every group has it\n");
     // Who has joined serves like any other.
     second.ready().await;
@@ -86,6 +93,28 @@ async fn members_come_and_go_and_are_backed_up_by_command() {
     let status = out(&ctl(&admin, &["status"]).await);
     assert_eq!(status.matches("voter").count(), 4, "{status}");
     drop((first, second, third));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_standby_a_cluster_grows_from_one_voter_to_three() {
+    let dirs: Vec<_> = (0..3).map(|_| tempfile::tempdir().expect("a folder")).collect();
+    let (first, peer, admin) = node(dirs[0].path(), &[]).await;
+    let members = [peer];
+    let (_second, second_peer, _) = node(dirs[1].path(), &members).await;
+    let (_third, third_peer, _) = node(dirs[2].path(), &members).await;
+    first.ready().await;
+    assert!(warns_of_two_voters(&ctl(&admin, &["add", &second_peer, "--dry-run"]).await));
+
+    // Roles are counted over both groups.
+    for (args, answer, roles) in [
+        (&["add", &second_peer, "--standby"][..], "member 2: it stands by", [2, 2]),
+        (&["add", &third_peer][..], "member 3: every group has it", [6, 0]),
+    ] {
+        let added = ctl(&admin, args).await;
+        assert!(out(&added).starts_with(answer) && !warns_of_two_voters(&added), "{added:?}");
+        let status = out(&ctl(&admin, &["status"]).await);
+        assert_eq!(["voter", "learner"].map(|role| status.matches(role).count()), roles, "{status}");
+    }
 }
 
 #[tokio::test]

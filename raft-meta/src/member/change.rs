@@ -33,7 +33,7 @@ const COMMIT: Duration = Duration::from_secs(5);
 /// How often a cancel is decided anew when the coordinator was faster.
 const CANCELS: u32 = 3;
 /// What is left to do where a change has taken the quorum away.
-const LAST_RESORT: &str = "if most voters are lost for good, see `millet meta force-new-cluster`";
+pub(crate) const LAST_RESORT: &str = "if most voters are down, start them again; if they are lost for good, see `millet meta force-new-cluster`";
 
 /// What is asked for.
 #[derive(Clone, Debug, Default)]
@@ -188,8 +188,7 @@ impl Running {
             let ended = format!("change {} of members is not under way any more", wish.change);
             return Err(refused(format!("{ended}; {change} is, and was not given up")));
         }
-        let looks =
-            self.looks().await.map_err(|why| MemberError::Unavailable(format!("{why}; {LAST_RESORT}")))?;
+        let looks = self.looks().await.map_err(MemberError::Unavailable)?;
         // Of a removal that every group has, `half_way` sees nothing.
         let gone = change.remove.filter(|id| is_late && looks.iter().any(|(_, l)| l.node(*id).is_none()));
         let gone = gone.map(|id| format!("member {id} has left a group already"));

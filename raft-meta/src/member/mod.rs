@@ -33,7 +33,7 @@ use millet_core::{
     world::{Disk, Entropy, Threads},
 };
 
-pub(crate) use change::Wish;
+pub(crate) use change::{LAST_RESORT, Wish};
 pub(crate) use drive::{KeepaliveIn, NotSteered, Steer};
 pub(crate) use groups::{GROUPS, META, STATE, group_name};
 pub use look::{Holders, LeaseCount, LeaseCounts, PinnedShards};

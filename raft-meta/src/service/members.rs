@@ -8,7 +8,7 @@ use millet_proto::wire::{
     self, member_steps_client::MemberStepsClient, member_steps_server::MemberSteps,
     members_server::Members as MembersService,
 };
-use tonic::{Request, Response, Status, transport::Channel};
+use tonic::{Code, Request, Response, Status, transport::Channel};
 
 use super::{
     leaders::{any, ask_leader, failed, other_leader, place},
@@ -16,7 +16,7 @@ use super::{
     running,
     transfer::{Move, transfer},
 };
-use crate::member::{GROUPS, META, Running, Shared, Step, Wish, look_to_wire};
+use crate::member::{GROUPS, LAST_RESORT, META, Running, Shared, Step, Wish, look_to_wire};
 
 /// How long a request waits for the end of a change unless it says otherwise: a large state takes minutes
 /// to copy.
@@ -51,7 +51,10 @@ async fn change(shared: &Shared, request: impl Wished) -> Result<Response<wire::
     let limit = if limit_ms == 0 { LIMIT } else { Duration::from_millis(limit_ms) };
     let running = any(shared, &cluster)?;
     let (cancel, is_own) = (wish.cancel, wish.remove == Some(running.member));
-    let begun = begin(shared, &running, wish).await?;
+    let begun = begin(shared, &running, wish).await.map_err(|status| match status.code() {
+        Code::Unavailable if cancel => Status::unavailable(format!("{}; {LAST_RESORT}", status.message())),
+        _ => status,
+    })?;
     let answer = |done, text: String| {
         let member = begun.member;
         Ok(Response::new(wire::MemberChanged { member, done, text, ..Default::default() }))

@@ -93,3 +93,35 @@ async fn r34_a_cluster_of_one_outlives_a_member_that_stands_by() {
     assert_eq!(cluster.voters(0).await, [[1, 4, 5], [1, 4, 5]]);
     cluster.end().await;
 }
+
+/// Without `standby` the cluster needs the newcomer from its first vote on.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r34_a_second_voter_that_dies_while_it_joins_stops_the_cluster_only_until_it_returns() {
+    let mut cluster = Cluster::of(1, Settings::default()).await;
+    let session = lasting(cluster.keeper(), 1).await;
+    let writer = Writer::start(cluster.state(), session, 20, 100);
+    let second = cluster.fresh().await;
+    let asked = adding(&cluster, second);
+    let votes = async || {
+        let meta = &cluster.groups(0).await.groups[0];
+        !meta.joint && meta.nodes.iter().any(|n| n.id == 2 && n.voter)
+    };
+    until_async("it votes in the first group", votes, LIMIT).await;
+    cluster.kill(second).await;
+    asked.abort();
+    // After a restart the first member leads no more, however far the change has come.
+    cluster.kill(0).await;
+    cluster.start(0).await;
+    let cancel = CancelChangeRequest { cluster: cluster.id.clone(), ..Default::default() };
+    let names_the_ways_out = async || {
+        let refusal = cluster.admin(0).cancel(cancel.clone()).await.unwrap_err();
+        ["start them again", "force-new-cluster"].iter().all(|way| refusal.message().contains(way))
+    };
+    until_async("the refusal says what to do", names_the_ways_out, LIMIT).await;
+
+    cluster.start(second).await;
+    until_async("the change ends", async || cluster.groups(0).await.change.is_none(), LIMIT).await;
+    assert_eq!(cluster.voters(0).await, [[1, 2], [1, 2]]);
+    assert!(writer.check(&cluster.state(), session).await > 0);
+    cluster.end().await;
+}
