@@ -38,7 +38,7 @@ use row::{Figures, Size};
 use rows::ROWS;
 use sweeps::SWEEPS;
 
-/// Measured better than the system's (docs/dependencies.md says why our binaries do not ship with it).
+/// For a comparison. Millet's programs ship with the system's allocator (docs/dependencies.md).
 #[cfg(feature = "mimalloc")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

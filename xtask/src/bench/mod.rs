@@ -44,7 +44,7 @@ pub const USAGE: &str =
              --save lands them, --smoke counts fewer, in the profile that tests share
   --runs     passes over the chosen rows, sides alternating (5); over the points of the sweeps (3)
   --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
-  --system-allocator measures with the system's allocator in place of mimalloc
+  --mimalloc measures with mimalloc in place of the system's allocator; build the peers with it too
   --no-peers leaves out the peers' programs, also where they are found
   --save     keeps figures, table and plots under benches/results, by date
   --smoke    every row and the two smallest points of every sweep once in small form: shows that they run,
@@ -59,7 +59,7 @@ struct Options {
     runs: Option<usize>,
     /// The cargo profile, if the command line gives one.
     profile: Option<String>,
-    system_allocator: bool,
+    mimalloc: bool,
     no_peers: bool,
     json: bool,
     save: bool,
@@ -218,7 +218,7 @@ impl Options {
     }
 
     fn allocator(&self) -> &'static str {
-        if self.system_allocator { "the system's" } else { "mimalloc" }
+        if self.mimalloc { "mimalloc" } else { "the system's" }
     }
 
     fn wants(&self, row: &str) -> bool {
@@ -238,7 +238,8 @@ fn parse(words: &[&str]) -> Result<Options> {
             }
             "--profile" => options.profile = Some(value()?.into()),
             "--sweeps" => options.sweeps = true,
-            "--system-allocator" => options.system_allocator = true,
+            "--mimalloc" => options.mimalloc = true,
+            "--system-allocator" => options.mimalloc = false,
             "--no-peers" => options.no_peers = true,
             "--json" => options.json = true,
             "--save" => options.save = true,
@@ -273,7 +274,7 @@ fn build(root: &Path, options: &Options) -> Result<PathBuf> {
     let profile = if options.list { "dev" } else { options.profile() };
     // Alone: no feature of a test tool may get into what is measured.
     let mut alone = vec!["-p", "millet-benches", "--profile", profile];
-    alone.extend(options.system_allocator.then_some("--no-default-features"));
+    alone.extend(options.mimalloc.then_some("--features=mimalloc"));
     // Whatever the shell says: split for incremental builds, code is inlined less.
     cargo::executable(cargo.env("CARGO_INCREMENTAL", "0"), "millet-benches", &alone)
 }
