@@ -21,6 +21,8 @@ pub mod fuzzing;
 mod headers;
 #[cfg(feature = "member")]
 mod member;
+#[doc(hidden)]
+pub mod opaque;
 #[cfg(feature = "member")]
 mod raft;
 #[cfg(feature = "member")]

@@ -26,7 +26,6 @@ use super::{
     log::Log,
     machine::{Machine, Place, settle},
     network::{Factory, Left, Origin},
-    opaque::Opaque,
     port::{GroupPort, Port},
     shortening::Shortening,
     speakers::Speakers,
@@ -37,6 +36,7 @@ use crate::{
     group::GroupMachine,
     identity::LogEnd,
     log::{GroupId, LogStore},
+    opaque::Opaque,
 };
 
 /// The thread on which every group's Raft core runs, apart from the one that runs grains.

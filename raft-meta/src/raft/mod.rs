@@ -13,7 +13,6 @@ mod members;
 mod network;
 mod notices;
 mod offline;
-mod opaque;
 mod port;
 mod shortening;
 mod speakers;

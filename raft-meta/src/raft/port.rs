@@ -20,9 +20,9 @@ use super::{
     files::{SnapshotFile, SnapshotFiles},
     machine::Machine,
     network::checksum,
-    opaque::Opaque,
     types::{Cfg, LogId, SnapshotMeta, Vote},
 };
+use crate::opaque::Opaque;
 
 /// Pieces of an incoming snapshot that wait for the disk.
 const PIECES: usize = 4;

@@ -39,7 +39,7 @@ struct Told {
 
 /// The events that were asked for.
 pub(super) fn watch(admin: &Admin, request: &WatchEventsRequest) -> Result<BoxStream<'static, Item>, Status> {
-    let member = admin.member.clone().ok_or_else(|| {
+    let member = (*admin.member).clone().ok_or_else(|| {
         Status::failed_precondition(
             "this node has no metadata member: ask one that has (milletctl meta status)",
         )

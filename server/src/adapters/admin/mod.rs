@@ -47,7 +47,7 @@ use millet_proto::{
     },
     wire::{inspect_server::InspectServer, members_server::MembersServer},
 };
-use millet_raft_meta::{Dial, Member};
+use millet_raft_meta::{Dial, Member, opaque::Opaque};
 use millet_runtime::Runtime;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -66,9 +66,9 @@ pub struct Admin {
     dial: Dial,
     node: NodeId,
     /// Never kept alive by a request that is under way: dropping a node is a crash.
-    directory: Weak<Directory>,
-    runtime: Weak<Runtime>,
-    member: Option<Arc<Member>>,
+    directory: Opaque<Weak<Directory>>,
+    runtime: Opaque<Weak<Runtime>>,
+    member: Opaque<Option<Arc<Member>>>,
     /// The metadata members' addresses, as the settings name them.
     members: Vec<String>,
     cluster: OnceLock<String>,
@@ -97,9 +97,9 @@ impl Admin {
         Arc::new(Self {
             dial: crate::world::Dial::new(world.net.clone()).or_failing(),
             node,
-            directory: Arc::downgrade(directory),
-            runtime: Arc::downgrade(runtime),
-            member,
+            directory: Opaque::new(Arc::downgrade(directory)),
+            runtime: Opaque::new(Arc::downgrade(runtime)),
+            member: Opaque::new(member),
             members,
             cluster: OnceLock::new(),
             started: world.clock.boottime(),
@@ -136,7 +136,7 @@ impl Admin {
     /// # Errors
     /// Our own descriptors cannot be read.
     pub fn routes(self: &Arc<Self>, routes: Routes) -> Result<Routes, tonic_reflection::server::Error> {
-        let routes = match &self.member {
+        let routes = match &*self.member {
             None => routes,
             Some(member) => {
                 let own = member.services().administration();

@@ -63,7 +63,7 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
 /// Hashes the state of this node's member on a thread of its own, one at a time: a million leases take a tenth of a
 /// second, and those who serve the network have votes and keepalives to answer.
 async fn summary(admin: &Admin) -> Option<MemberSummary> {
-    let member = admin.member.clone()?;
+    let member = (*admin.member).clone()?;
     let turn = admin.hashes.clone().acquire_owned().await.ok()?;
     let (tell, told) = tokio::sync::oneshot::channel();
     let hash = move || {

@@ -1,14 +1,15 @@
-//! Keeps openraft's types out of the compiler's checks for `Send` and `Sync`.
+//! Keeps large types out of the compiler's checks for `Send` and `Sync`.
 
 use std::{borrow::Borrow, ops::Deref, sync::Arc};
 
 /// A value whose fields those checks do not visit. They start anew for every method of a tonic service that can reach the
-/// value, and openraft's handle leads to hundreds of types.
+/// value, and a Raft handle or a directory leads to hundreds of types.
 #[derive(Clone)]
-pub(super) struct Opaque<T>(Arc<dyn Borrow<T> + Send + Sync>);
+pub struct Opaque<T>(Arc<dyn Borrow<T> + Send + Sync>);
 
 impl<T: Send + Sync + 'static> Opaque<T> {
-    pub(super) fn new(value: T) -> Self {
+    /// Wraps the value.
+    pub fn new(value: T) -> Self {
         Self(Arc::new(value))
     }
 }
