@@ -177,8 +177,14 @@ impl Directory {
 
     /// Starts the watch, the release queue, the census and the probe of the async runtime. Once.
     pub fn start(&self) {
+        self.start_with_watch_on(&*self.deps.spawner);
+    }
+
+    /// As [`Directory::start`], with the watch on threads that no turn and no client holds up. A watch that falls behind
+    /// ends the session (R17).
+    pub fn start_with_watch_on(&self, spawner: &dyn Spawner) {
         let Some(me) = self.me.upgrade() else { return };
-        self.spawn("directory-watch", me.clone().watch_loop());
+        spawner.spawn("directory-watch", Box::pin(me.clone().watch_loop()));
         self.spawn("directory-releases", me.clone().release_loop());
         self.spawn("directory-census", me.clone().census_loop());
         self.spawn("directory-probe", me.probe_loop());

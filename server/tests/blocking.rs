@@ -114,13 +114,21 @@ async fn a_driver_that_hangs_in_many_grains_ends_no_node_and_stops_no_other_type
 }
 
 #[tokio::test]
-async fn r26_a_node_whose_spare_hangs_too_aborts() {
+async fn r26_a_node_whose_spare_hangs_too_follows_the_watch_until_it_aborts() {
     const DIR: &str = "HANGING_NODE_DIR";
     const SIGABRT: i32 = 6;
     if let Some(dir) = std::env::var_os(DIR) {
         tracing_subscriber::fmt().init();
         let node = with_one_thread(settings(dir.as_ref(), "127.0.0.1:0", &[])).start().await.expect("starts");
-        let _ = node.get::<LedgerService>(0).book_in_own_tasks().await;
+        let ledger = node.get::<LedgerService>(0);
+        until_ok("it is active", async || ledger.open().await, LIMIT).await;
+        ledger.tell::<ledger::BookInOwnTasks>(ledger::BookInOwnTasksArgs {}).expect("sent");
+        until_async("the spare hangs", async || QUERIES.load(Ordering::Relaxed) == 2, LIMIT).await;
+        // Otherwise a flood of the grains' threads would end the session (R17).
+        let revision = || node.directory().view().revision();
+        let before = revision();
+        until_async("the watch goes on", async || revision() > before, LIMIT).await;
+        tracing::info!("the watch goes on");
         return std::future::pending().await;
     }
     let dir = tempfile::tempdir().expect("a folder");
@@ -129,5 +137,7 @@ async fn r26_a_node_whose_spare_hangs_too_aborts() {
     let ended = node.wait(2 * LIMIT).expect("it ends");
     let log = node.output().concat();
     assert_eq!(ended.signal(), Some(SIGABRT), "{log}");
-    assert!(log.contains("runs on its spare") && log.contains("has not run its probe task"), "{log}");
+    for line in ["runs on its spare", "the watch goes on", "has not run its probe task"] {
+        assert!(log.contains(line), "{line}: {log}");
+    }
 }

@@ -182,7 +182,7 @@ impl Finish {
         self.outside.joined(cluster.clone());
         let identity = Arc::new(DirectoryIdentity(Arc::downgrade(&self.directory)));
         self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));
-        self.directory.start();
+        self.directory.start_with_watch_on(&*self.world.io);
         let settings = KeeperSettings { ttl: self.ttl };
         let (fatal, runtime) = (self.world.fatal.clone(), self.runtime);
         let fatal =
