@@ -56,7 +56,8 @@ pub(super) fn read(json: &[u8]) -> Result<Vec<Entry>, String> {
         Some(Entry { kid: Some(kid.clone()), kind: Kind::certified(&certificate), is_private: false })
     };
     let all: Option<Vec<_>> = set.iter().map(certified).collect();
-    all.ok_or_else(|| match set.contains_key("jwks_uri") {
+    // An issuer that fails may answer `{}`, which must not withdraw its keys.
+    all.filter(|all| !all.is_empty()).ok_or_else(|| match set.contains_key("jwks_uri") {
         true => "is an issuer's configuration and no JSON web key set; take what its jwks_uri names".into(),
         false => r#"begins like a JSON web key set and is none; one is {"keys": [...]}"#.into(),
     })

@@ -104,6 +104,8 @@ impl Published {
         if let Err(why) = self.check(&keys) {
             keys.keep_those_of(&self.keys.get());
             self.keys.set(keys);
+            // A key that was dropped here may come back with the next set.
+            self.fetches.state.lock().unknown.clear();
             return Err(why);
         }
         if keys.unused != self.keys.get().unused {

@@ -196,6 +196,7 @@ async fn a_key_that_the_issuer_has_withdrawn_stops_counting_also_if_the_new_set_
     let mut answers = Vec::new();
     for (published, why) in [
         ("<html>back soon</html>".to_owned(), "keys=2"),
+        ("{}".to_owned(), "and is none"),
         (set(&[&b.0, &new.0, &secret]), "has a secret"),
         (set(&[&json!({ "kty": "EC", "crv": "P-384" })]), "of another kind"),
     ] {
@@ -204,7 +205,7 @@ async fn a_key_that_the_issuer_has_withdrawn_stops_counting_also_if_the_new_set_
         until_async(why, async || log.text().contains(why), LIMIT).await;
         answers.push([login(&node, &a.1).await, login(&node, &b.1).await]);
     }
-    assert_eq!(answers, [["ann", "ann"], ["busy", "ann"], ["busy", "busy"]]);
+    assert_eq!(answers, [["ann", "ann"], ["ann", "ann"], ["busy", "ann"], ["busy", "busy"]]);
     *page.lock() = set(&[&new.0]);
     until_async("the new key", async || login(&node, &new.1).await == "ann", LIMIT).await;
 }
