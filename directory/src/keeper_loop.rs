@@ -69,6 +69,11 @@ impl Vitals {
         self.probe.fetch_add(1, Ordering::AcqRel);
     }
 
+    /// How often the probe task has run.
+    pub fn beats(&self) -> u64 {
+        self.probe.load(Ordering::Acquire)
+    }
+
     /// Ends the keeper: it renews nothing and opens nothing any more. Returns at once.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
@@ -170,7 +175,7 @@ pub async fn keeper_loop(
     let mut watchdog = Watchdog::new(driver.clock.boottime());
     while !vitals.is_stopped() {
         let now = driver.clock.boottime();
-        if watchdog.look(now, vitals.probe.load(Ordering::Acquire)) {
+        if watchdog.look(now, vitals.beats()) {
             driver.keeper.stop();
             let limit = limits::WATCHDOG;
             return fatal(format!(

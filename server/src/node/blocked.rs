@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use millet_directory::Directory;
 use millet_runtime::Runtime;
 
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
 const SUSPECT_AFTER: Duration = Duration::from_millis(500);
 
 /// Starts the task. It ends with the network's threads, so it also covers a graceful leave.
-pub(super) fn start(world: &World, spare: Spare, runtime: &Arc<Runtime>) {
+pub(super) fn start(world: &World, spare: Spare, runtime: &Arc<Runtime>, directory: &Directory) {
     let (io, runtime) = (world.io.clone(), Arc::downgrade(runtime));
     let report = move |waiting: Vec<&'static str>| {
         let runtime = runtime.clone();
@@ -27,5 +28,6 @@ pub(super) fn start(world: &World, spare: Spare, runtime: &Arc<Runtime>) {
         // It reads the whole catalog.
         io.spawn_blocking("name-blocking-turns", Box::new(log));
     };
-    world.io.spawn("watch-grain-threads", Box::pin(spare.watch(report)));
+    let vitals = directory.vitals();
+    world.io.spawn("watch-grain-threads", Box::pin(spare.watch(move || vitals.beats(), report)));
 }

@@ -228,7 +228,7 @@ impl NodeBuilder {
         };
         match result {
             Ok(mut node) => {
-                blocked::start(&node.world, spare, &node.runtime);
+                blocked::start(&node.world, spare, &node.runtime, &node.directory);
                 node.threads = vec![grains, io, handshakes, caller_handshakes];
                 Ok(node)
             }

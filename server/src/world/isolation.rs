@@ -8,7 +8,7 @@ use std::{
     future::poll_fn,
     sync::{
         Arc,
-        atomic::{AtomicU8, Ordering},
+        atomic::{AtomicU8, AtomicU64, Ordering},
     },
     task::{Context, Poll, ready},
 };
@@ -32,6 +32,7 @@ type Waiting = Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireErr
 #[repr(align(64))]
 pub(super) struct Isolation {
     modes: AtomicU8,
+    guarded: AtomicU64,
     /// Names are constants of the program, which bounds the map.
     threads: Mutex<BTreeMap<&'static str, Arc<Semaphore>>>,
     /// Each isolated poll holds a clone. [`Isolation::mark`] replaces it.
@@ -76,6 +77,11 @@ impl Isolation {
         std::mem::take(&mut self.polls.lock())
     }
 
+    /// How many polls have begun while one of the modes was on.
+    pub(super) fn guarded_polls(&self) -> u64 {
+        self.guarded.load(Ordering::Relaxed)
+    }
+
     /// The names that have no thread left.
     pub(super) fn exhausted(&self) -> Vec<&'static str> {
         let threads = self.threads.lock();
@@ -103,6 +109,7 @@ impl Isolation {
         waiting: &mut Waiting,
         cx: &mut Context<'_>,
     ) -> Poll<()> {
+        self.guarded.fetch_add(1, Ordering::Relaxed);
         if !self.is_on() && waiting.is_none() {
             drop(tokio::spawn(std::future::ready(())));
             return task.as_mut().poll(cx);

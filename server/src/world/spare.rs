@@ -17,11 +17,14 @@ use std::{
 };
 
 use millet_core::world::Threads as _;
-use tokio::runtime::{Handle, Runtime};
+use tokio::{
+    runtime::{Handle, Runtime},
+    task::JoinHandle,
+};
 
 use super::{
     isolation::Polls,
-    stall::{Action, LOOK, Stall, Worker},
+    stall::{Action, LOOK, Progress, Stall, Worker},
     tasks::{Marked, OsThreads, Tasks, grain_pool},
 };
 
@@ -58,16 +61,18 @@ impl Spare {
     }
 
     /// Watches the pool until it is dropped; run it on another one. While the spare works, `report` is called now and then
-    /// with the names of the tasks that have no thread left.
-    pub(crate) async fn watch(mut self, report: impl Fn(Vec<&'static str>)) {
+    /// with the names of the tasks that have no thread left. `beats` counts the runs of the probe.
+    pub(crate) async fn watch(mut self, beats: impl Fn() -> u64, report: impl Fn(Vec<&'static str>)) {
         let (tasks, mut stall, mut polls) = (self.tasks(), Stall::default(), Vec::<Polls>::new());
         let isolation = tasks.isolation();
+        let mut reserving: Option<JoinHandle<()>> = None;
         loop {
             tokio::time::sleep(LOOK).await;
             polls.retain(|polls| polls.running() > 0);
             let blocked = polls.iter().map(Polls::running).sum();
             polls.push(isolation.mark());
-            let action = stall.look(self.workers(), isolation.is_on(), blocked);
+            let progress = Progress { polls: isolation.guarded_polls(), beats: beats() };
+            let action = stall.look(self.workers(), progress, isolation.is_on(), blocked);
             isolation.share_next(stall.has_blocked_recently());
             match action {
                 None => {}
@@ -77,10 +82,12 @@ impl Spare {
                     report(isolation.exhausted());
                 }
                 Some(Action::Report) => report(isolation.exhausted()),
+                // Behind a backlog, the last try may still wait for its turn.
+                Some(Action::ReserveSpare) if reserving.as_ref().is_some_and(|task| !task.is_finished()) => {}
                 Some(Action::ReserveSpare) => {
                     let (reserved, released) = sync_channel(0);
                     self.reserved = Some(reserved);
-                    drop(self.pool.spawn(reserve(self.tasks(), released)));
+                    reserving = Some(self.pool.spawn(reserve(self.tasks(), released)));
                 }
             }
         }
@@ -150,7 +157,7 @@ mod tests {
     fn watched(workers: usize) -> (Tasks, [Runtime; 2]) {
         let ((pool, spare), io) = (Spare::with_pool(workers).unwrap(), network_pool().unwrap());
         let tasks = spare.tasks();
-        io.spawn(spare.watch(drop));
+        io.spawn(spare.watch(|| 0, drop));
         (tasks, [io, pool])
     }
 

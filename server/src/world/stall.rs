@@ -8,6 +8,8 @@ use std::time::Duration;
 pub(super) const LOOK: Duration = Duration::from_millis(250);
 /// A pool has stalled when no worker has moved for so many looks: far sooner than the watchdog ends the node (R26).
 const STALLED_LOOKS: u32 = 3;
+/// A busy worker steals nothing, so the probe can be stranded behind a blocked one. After so many looks the spare takes it.
+const STRANDED_LOOKS: u32 = 12;
 /// The spare goes back after so many looks at which nothing was blocked.
 const CALM_LOOKS: u32 = 20;
 /// For so many looks after a worker was blocked, more of the same is expected: a minute.
@@ -29,6 +31,15 @@ impl Worker {
     }
 }
 
+/// What the pool as a whole has done so far.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress {
+    /// Polls, counted once a worker has looked blocked. They tell a worker with long polls from one that is.
+    pub(super) polls: u64,
+    /// Runs of the probe (R26). It begins when the node has joined.
+    pub(super) beats: u64,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Action {
     /// A worker may have blocked while it alone watched the sockets and timers. One that wakes up takes them over.
@@ -41,7 +52,9 @@ pub(super) enum Action {
 #[derive(Default)]
 pub(super) struct Stall {
     before: Vec<Worker>,
+    progress: Progress,
     stalled_looks: u32,
+    stranded_looks: u32,
     calm_looks: u32,
     released_looks: u32,
     recent_looks_left: u32,
@@ -54,7 +67,13 @@ impl Stall {
 
     /// `workers` includes the spare, which looks blocked while it is reserved. `blocked` counts the isolated polls that
     /// have lasted since before the last look.
-    pub(super) fn look(&mut self, workers: Vec<Worker>, is_released: bool, blocked: usize) -> Option<Action> {
+    pub(super) fn look(
+        &mut self,
+        workers: Vec<Worker>,
+        progress: Progress,
+        is_released: bool,
+        blocked: usize,
+    ) -> Option<Action> {
         let asleep = workers.iter().filter(|worker| worker.is_asleep()).count();
         let stuck = workers.iter().zip(&self.before).filter(|(now, was)| now == was && !now.is_asleep());
         let (free, awake) = (workers.len() - stuck.count(), workers.len() - asleep);
@@ -62,12 +81,16 @@ impl Stall {
         self.recent_looks_left =
             if is_one_blocked { RECENT_LOOKS } else { self.recent_looks_left.saturating_sub(1) };
         self.before = workers;
+        let was = std::mem::replace(&mut self.progress, progress);
+        let is_stranded = is_one_blocked && progress.beats > 0 && progress.beats == was.beats;
 
         let count = |looks: u32, holds: bool| if holds { looks.wrapping_add(1) } else { 0 };
-        self.stalled_looks = count(self.stalled_looks, !is_released && free == 0);
+        self.stalled_looks =
+            count(self.stalled_looks, !is_released && free == 0 && progress.polls == was.polls);
+        self.stranded_looks = count(self.stranded_looks, !is_released && is_stranded);
         self.calm_looks = count(self.calm_looks, is_released && free > 1 && blocked == 0);
         self.released_looks = count(self.released_looks, is_released);
-        if self.stalled_looks == STALLED_LOOKS {
+        if self.stalled_looks == STALLED_LOOKS || self.stranded_looks == STRANDED_LOOKS {
             Some(Action::ReleaseSpare)
         } else if self.calm_looks >= CALM_LOOKS {
             Some(Action::ReserveSpare)
@@ -85,11 +108,20 @@ mod tests {
 
     /// The actions of fifty looks, without repeats. A worker is `a`sleep, `b`locked or `w`orking.
     fn actions(workers: &str, is_released: bool, blocked: usize) -> Vec<Action> {
+        actions_with(workers, is_released, blocked, |n| Progress { polls: 0, beats: n })
+    }
+
+    fn actions_with(
+        workers: &str,
+        is_released: bool,
+        blocked: usize,
+        progress: fn(u64) -> Progress,
+    ) -> Vec<Action> {
         let mut stall = Stall::default();
-        let look = |n| {
+        let look = |n: u32| {
             let worker =
                 |is| Worker { transitions: u64::from(is == 'a'), busy: LOOK * n * u32::from(is == 'w') };
-            stall.look(workers.chars().map(worker).collect(), is_released, blocked)
+            stall.look(workers.chars().map(worker).collect(), progress(n.into()), is_released, blocked)
         };
         let mut actions: Vec<_> = (0..50).filter_map(look).collect();
         actions.dedup();
@@ -97,11 +129,21 @@ mod tests {
     }
 
     #[test]
-    fn the_spare_is_released_only_when_no_worker_moves() {
+    fn the_spare_is_released_when_no_worker_moves() {
         assert_eq!(actions("baa", false, 0), []);
         assert_eq!(actions("bbw", false, 0), []);
         assert_eq!(actions("bba", false, 0), [WakeWorker]);
         assert_eq!(actions("bbb", false, 0), [ReleaseSpare]);
+    }
+
+    #[test]
+    fn workers_that_report_late_but_poll_have_not_stalled() {
+        assert_eq!(actions_with("bbb", false, 0, |n| Progress { polls: n, beats: n }), []);
+    }
+
+    #[test]
+    fn r26_the_spare_takes_a_probe_that_is_stranded_beside_a_busy_worker() {
+        assert_eq!(actions_with("bbw", false, 0, |n| Progress { polls: n, beats: 1 }), [ReleaseSpare]);
     }
 
     #[test]
