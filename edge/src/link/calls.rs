@@ -174,8 +174,11 @@ impl Link {
 
     pub(super) fn request(&mut self, id: Option<Id>, route: &str, body: &str, now: Now) {
         let user = self.session.and(self.user.clone());
-        let allowed =
-            if user.is_some() { Ok(()) } else { self.policy.anonymous_call(self.address, now.boot) };
+        let allowed = if user.is_some() {
+            Ok(())
+        } else {
+            self.policy.anonymous_call(self.address, &mut self.rate, now.boot)
+        };
         let (route, key) = match allowed.and_then(|()| self.policy.routes.find(route, user.as_deref())) {
             Ok(found) => found,
             Err(reason) => return self.refuse(id, reason),

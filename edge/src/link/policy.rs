@@ -186,11 +186,18 @@ impl Policy {
         self.strangers(address).connections -= 1;
     }
 
-    /// Counts a call before a login.
-    pub(super) fn anonymous_call(&self, address: IpAddr, now: BootTime) -> Result<(), Reason> {
-        let requests = &mut self.strangers(address).requests;
-        requests.allows(now)?;
-        requests.take(SECOND / self.settings.pending_per_address.max(1), now);
+    /// Counts a call before a login. Refusals cost time too, so one pauses its connection's `rate`: for so long that all
+    /// connections of the address together get no more refusals than calls.
+    pub(super) fn anonymous_call(
+        &self,
+        address: IpAddr,
+        rate: &mut Rate,
+        now: BootTime,
+    ) -> Result<(), Reason> {
+        let Strangers { requests, connections, .. } = &mut *self.strangers(address);
+        let cost = SECOND / self.settings.pending_per_address.max(1);
+        requests.allows(now).inspect_err(|_| rate.take(cost * *connections, now.after(limits::BURST)))?;
+        requests.take(cost, now);
         Ok(())
     }
 

@@ -144,6 +144,20 @@ async fn e32_resumes_that_are_abandoned_and_calls_with_invented_keys_are_limited
 }
 
 #[tokio::test]
+async fn e32_a_connection_whose_address_is_over_its_rate_is_read_more_slowly() {
+    let alone = Alone::start(|config| {
+        (config.node.client_pending_per_address, config.node.client_packets_per_second) = (2, 100_000);
+    })
+    .await;
+    let mut raw = Raw::ours(&alone.node).await;
+    for _ in 0..100 {
+        raw.send("test.Player.echo", json!({ "text": "hi" })).await;
+    }
+    assert_eq!(raw.until("millet.limit").await["error"], "flood");
+    assert!(alone.refusals("address_limit").await > 0);
+}
+
+#[tokio::test]
 async fn e7_too_many_calls_and_a_flood_stop_the_reading_and_lose_nothing() {
     let alone = Alone::start(|config| config.node.client_packets_per_second = 100).await;
     let (mut raw, mut neighbour) =
