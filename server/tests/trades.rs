@@ -253,8 +253,8 @@ async fn a_turn_knows_its_key_the_tests_date_and_new_ids() {
 
 #[tokio::test(start_paused = true)]
 async fn a_method_sets_a_timer_for_itself() {
-    let node = traders(Node::builder().in_memory()).start().await.expect("starts");
-    let trader = node.get::<TraderService>(1);
+    let cluster = Cluster::start(1, traders).await.expect("starts");
+    let trader = cluster.get::<TraderService>(1);
     trader.count_down(3).await.expect("answers");
     pass(SECOND * 5).await;
     assert_eq!(trader.facts().await.expect("answers").3, 3);

@@ -5,7 +5,7 @@
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{ToTokens as _, format_ident, quote};
-use syn::{FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Visibility, parse_quote};
+use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Visibility, parse_quote};
 
 /// The methods of `Ctx` whose closure gets the grain and returns a future.
 const TAKE_TURNS: [&str; 2] = ["timer", "spawn_async"];
@@ -15,6 +15,7 @@ pub(crate) fn allow(block: &mut ItemImpl) {
     let mut fronts = Vec::new();
     for item in &mut block.items {
         if let ImplItem::Fn(method) = item
+            && method.attrs.iter().all(is_inert)
             && is_named(&method.sig.ident, method.block.to_token_stream(), false)
         {
             fronts.push(ImplItem::Fn(hide(method)));
@@ -23,15 +24,24 @@ pub(crate) fn allow(block: &mut ItemImpl) {
     block.items.extend(fronts);
 }
 
-/// Whether `name` stands among the arguments of one of [`TAKE_TURNS`].
+/// Another macro, such as `instrument`, must see the method's own name.
+fn is_inert(attribute: &Attribute) -> bool {
+    ["doc", "allow", "expect"].iter().any(|known| attribute.path().is_ident(known))
+}
+
+/// Whether `name` stands in the closure of one of [`TAKE_TURNS`], which begins at the first `|` among its arguments.
 fn is_named(name: &Ident, tokens: TokenStream, is_inside: bool) -> bool {
+    let is_bar = |token: &TokenTree| matches!(token, TokenTree::Punct(sign) if sign.as_char() == '|');
     let mut takes_turn = false;
     tokens.into_iter().any(|token| match token {
         TokenTree::Ident(word) => {
             takes_turn = TAKE_TURNS.iter().any(|known| word == known);
             is_inside && word == *name
         }
-        TokenTree::Group(group) => is_named(name, group.stream(), is_inside || takes_turn),
+        TokenTree::Group(group) if takes_turn && !is_inside => {
+            is_named(name, group.stream().into_iter().skip_while(|token| !is_bar(token)).collect(), true)
+        }
+        TokenTree::Group(group) => is_named(name, group.stream(), is_inside),
         TokenTree::Punct(_) | TokenTree::Literal(_) => false,
     })
 }
