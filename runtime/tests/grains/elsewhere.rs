@@ -10,9 +10,7 @@ use millet_directory::Residents;
 use millet_testkit::until_async;
 use tokio::sync::Notify;
 
-use crate::common::{
-    A, Bench, Kind, LONG, begin_blocking, envelope, grain, hold, kind, until_it_ends, waiting,
-};
+use crate::common::{A, Bench, LONG, begin_blocking, envelope, grain, hold, kind, until_it_ends, waiting};
 
 /// A long turn under a dead session keeps nobody from the grain, which is active elsewhere by now.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,7 @@ use millet_testkit::until_async;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::common::{A, B, Bench, Kind, LONG, envelope, grain, hold};
+use crate::common::{A, B, Bench, LONG, envelope, grain, hold};
 
 /// A lane: its task waits on the grains' threads for what there is to write.
 struct Lane {

@@ -9,9 +9,9 @@ use millet_core::{
     ErrorKind, GrainId, Ran,
     store::{StateStore, StoreError, Token, Version, Write},
 };
-use millet_runtime::{Create, GrainOptions, NotWritten, StateWrite, StateWritten};
+use millet_runtime::{NotWritten, StateWrite, StateWritten};
 
-use crate::common::{Bench, Kept, Kind, LONG, Probe, States, Stub, grain, hold};
+use crate::common::{Bench, Kept, Kind, LONG, Stub, grain, hold};
 
 fn write(value: Option<&'static str>, if_version: Option<u64>) -> StateWrite {
     let value = value.map(|v| Bytes::from_static(v.as_bytes()));

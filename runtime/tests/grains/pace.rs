@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use millet_core::ErrorKind;
 use millet_testkit::until_async;
 
-use crate::common::{A, Bench, Kind, LONG, Probe, SHORT_TURNS, boxed, hold};
+use crate::common::{A, Bench, LONG, Probe, SHORT_TURNS, boxed, hold};
 
 /// Whether a turn that takes so long, and then ends or waits, has begun on the caller's stack.
 async fn is_inline(bench: &Bench, takes: Duration, waits: bool) -> bool {

@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use millet_core::{CallError, ErrorKind};
 use tokio::sync::Notify;
 
-use crate::common::{A, Bench, Kind, ProbeRef, Service, boxed, kind};
+use crate::common::{A, Bench, ProbeRef, Service, boxed, kind};
 
 /// Readers that come faster than they run do not keep those from going on that came first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

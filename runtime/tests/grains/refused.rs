@@ -9,7 +9,7 @@ use millet_directory::Residents;
 use millet_runtime::{GrainFilter, GrainPhase};
 use millet_testkit::until_async;
 
-use crate::common::{A, Bench, Do, Kind, LONG, boxed, hold, waiting};
+use crate::common::{A, Bench, Do, LONG, boxed, hold, waiting};
 
 /// A message's argument whose `Drop` panics.
 struct Bomb;

@@ -10,7 +10,7 @@ use millet_core::{
     store::{StateStore, StoreError},
 };
 use millet_directory::Residents;
-use millet_runtime::{Create, EndReason, GrainOptions};
+use millet_runtime::{Create, EndReason};
 use millet_testkit::until_async;
 use tokio::sync::Semaphore;
 

@@ -10,11 +10,11 @@ use std::{
 
 use millet_core::{SessionId, ShardId};
 use millet_directory::{HandedTo, Residents};
-use millet_runtime::{Create, Deactivated, EndReason, GrainOptions, Migrated};
+use millet_runtime::{Deactivated, EndReason, GrainOptions, Migrated};
 use millet_testkit::until_async;
 use tokio::{sync::Notify, task::JoinHandle};
 
-use crate::common::{Bench, Heard, Kept, Kind, LONG, Probe, States, boxed, grain};
+use crate::common::{Bench, Heard, Kept, Kind, LONG, Probe, boxed, grain};
 
 struct Stub;
 impl Kind for Stub {

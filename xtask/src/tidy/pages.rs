@@ -19,7 +19,7 @@ const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
     ("docs/grains.md", "samples/guide/src"),
-    ("docs/calling.md", "samples/guide/src"),
+    ("docs/calling.md", "samples/guide/"),
     ("docs/testing.md", "samples/"),
     ("docs/reminders.md", "samples/guide/src"),
     ("docs/placement.md", "samples/guide/src"),
