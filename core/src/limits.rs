@@ -23,11 +23,25 @@ pub const MESSAGE_BYTES: usize = 4 * 1024 * 1024;
 pub const API_MESSAGE_BYTES: usize = 1024 * 1024;
 /// One value in a state store: `TooLarge`. It travels through the Raft log as one entry.
 pub const STATE_BYTES: usize = 4 * 1024 * 1024;
-/// The values of one commit together: `TooLarge`. With the rest of its batch it must fit into a log entry of 8 MiB.
+/// The values, rows and messages of one commit together: `TooLarge`. With the rest of its batch it must fit into a log entry of 8 MiB.
 pub const COMMIT_BYTES: usize = 6 * 1024 * 1024;
 /// The states in one commit: `Invalid`. Bounds what their names and keys add to a log entry.
-/// Replicas check both limits when they read their log, so a change of either needs a feature level.
+/// Replicas check the limits of a commit when they read their log, so a change of one needs a feature level.
 pub const COMMIT_PARTS: usize = 256;
+/// The changed rows of one commit: `Invalid`. Bounds how long other commits wait for it.
+pub const COMMIT_ROWS: usize = 10_000;
+/// The messages that one commit sends and takes: `Invalid`. As [`COMMIT_ROWS`].
+pub const COMMIT_MESSAGES: usize = 4096;
+/// A row's encoded key: `TooLarge`. With a grain's key it fits into an index entry of PostgreSQL, which has 2,704 bytes.
+pub const ROW_KEY_BYTES: usize = 1024;
+/// The name of a state: `TooLarge`. It is part of every stored key.
+pub const SLOT_BYTES: usize = 128;
+/// An inbox with so many messages takes no further commit's: `Full`. A dead receiver must not fill the disk.
+pub const INBOX_MESSAGES: usize = 10_000;
+/// The rows, states or messages that one read of a store returns.
+pub const PAGE_ITEMS: usize = 1024;
+/// A read of a store takes no further item after so many bytes.
+pub const PAGE_BYTES: usize = 1024 * 1024;
 /// Messages waiting for one activation, unless its type says otherwise: `Overloaded`.
 pub const MAILBOX_MESSAGES: usize = 1024;
 /// Bytes of the messages that wait on one node, in mailboxes or on their way out: `Overloaded`. A node with little memory

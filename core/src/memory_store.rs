@@ -1,6 +1,8 @@
 //! A state store in memory: for tests, and for nodes that keep nothing. The reference for the rules
 //! of `StateStore`, in the smallest form they can be written.
 
+mod reads;
+
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -8,7 +10,10 @@ use std::{
 
 use crate::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId, limits, sabotage,
-    store::{Commit, StateStore, StoreError, Stored, Token, Version, Write},
+    store::{
+        Commit, Floors, Incoming, MessageId, MoveSource, Page, Part, RowPage, RowRange, Scan, Scanned,
+        StateStore, StoreError, Stored, Token, Version, Write,
+    },
 };
 use bytes::Bytes;
 
@@ -24,6 +29,11 @@ pub struct Tables {
     /// The highest generation seen of a type: lower ones are over (R11).
     generations: BTreeMap<GrainType, u32>,
     oldest: SessionId,
+    table_rows: BTreeMap<(GrainId, String), BTreeMap<Bytes, Bytes>>,
+    inboxes: BTreeMap<GrainId, BTreeMap<MessageId, Bytes>>,
+    last_message: u64,
+    /// The database that the store is sealed for.
+    moved_to: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -50,6 +60,9 @@ impl MemoryStore {
     /// before it: every token of a living session is above them. Never goes back.
     pub fn oldest_living(&self, oldest: SessionId) {
         let t = &mut *self.tables();
+        if t.moved_to.is_some() {
+            return;
+        }
         t.oldest = t.oldest.max(oldest);
         let oldest = t.oldest;
         t.rows.retain(|_, row| row.value.is_some() || row.floor.grant.index >= oldest.0);
@@ -64,6 +77,9 @@ impl MemoryStore {
 impl Tables {
     /// The checks every operation starts with: session, generation, shard floor.
     fn admit(&self, ty: &GrainType, shard: Option<ShardId>, token: Token) -> Result<(), StoreError> {
+        if let Some(target) = self.moved_to.as_ref().filter(|_| token != Token::ABOVE_ALL) {
+            return Err(StoreError::Moved(target.clone()));
+        }
         if token.session < self.oldest {
             return Err(StoreError::SessionEnded(token.session));
         }
@@ -159,12 +175,56 @@ impl Tables {
             fence(w.token.epoch, row.floor)?;
             stored.push((row.version, row.writer));
         }
-        if commit.is_new(&stored)? {
-            for part in commit.changes() {
-                self.write(part.write(), part.value().cloned()).expect("every part was checked");
+        if !commit.is_new(&stored)? {
+            return Ok(());
+        }
+        let is_full =
+            |to: &&GrainId| self.inboxes.get(*to).is_some_and(|inbox| inbox.len() >= limits::INBOX_MESSAGES);
+        if let Some(to) = commit.growing_inboxes().into_iter().find(is_full) {
+            return Err(StoreError::full_inbox(to));
+        }
+        commit.changes().for_each(|part| self.take_messages(part));
+        for part in commit.changes() {
+            self.write(part.write(), part.value().cloned()).expect("every part was checked");
+            self.change_rows(part);
+            for sent in part.sent() {
+                self.last_message += 1;
+                let id = MessageId { due_ms: sent.due_ms, number: self.last_message };
+                self.inboxes.entry(sent.to.clone()).or_default().insert(id, sent.body.clone());
             }
         }
         Ok(())
+    }
+
+    fn change_rows(&mut self, part: &Part) {
+        let name = (part.write().grain.clone(), part.write().slot.to_owned());
+        let mut rows = self.table_rows.remove(&name).unwrap_or_default();
+        for (key, value) in part.rows() {
+            match value {
+                Some(value) => rows.insert(key.clone(), value.clone()),
+                None => rows.remove(key),
+            };
+        }
+        if !rows.is_empty() {
+            self.table_rows.insert(name, rows);
+        }
+    }
+
+    fn take_messages(&mut self, part: &Part) {
+        let Some(inbox) = self.inboxes.get_mut(part.write().grain) else { return };
+        for id in part.taken() {
+            inbox.remove(id);
+        }
+        if inbox.is_empty() {
+            self.inboxes.remove(part.write().grain);
+        }
+    }
+
+    fn seal(&mut self, target: &str, only_if_empty: bool) -> Option<String> {
+        if !only_if_empty || (self.type_ids().is_empty() && self.inboxes.is_empty()) {
+            self.moved_to.get_or_insert_with(|| target.to_owned());
+        }
+        self.moved_to.clone()
     }
 }
 
@@ -214,5 +274,57 @@ impl StateStore for MemoryStore {
 
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move { self.tables().commit(&commit) })
+    }
+
+    fn has_tables(&self) -> bool {
+        true
+    }
+
+    fn rows(&self, range: RowRange) -> BoxFuture<'_, Result<RowPage, StoreError>> {
+        Box::pin(async move { Ok(self.tables().range(range)) })
+    }
+
+    fn inbox<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        from: MessageId,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<Incoming>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().inbox(grain, from, limit)) })
+    }
+
+    fn due<'a>(
+        &'a self,
+        now_ms: u64,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().due(now_ms, after, limit)) })
+    }
+
+    fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().slots(ty)) })
+    }
+
+    fn scan(&self, scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().scan(&scan)) })
+    }
+}
+
+impl MoveSource for MemoryStore {
+    fn seal<'a>(
+        &'a self,
+        target: &'a str,
+        only_if_empty: bool,
+    ) -> BoxFuture<'a, Result<Option<String>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().seal(target, only_if_empty)) })
+    }
+
+    fn type_ids(&self) -> BoxFuture<'_, Result<Vec<u64>, StoreError>> {
+        Box::pin(async move { Ok(self.tables().type_ids()) })
+    }
+
+    fn floors<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Floors, StoreError>> {
+        Box::pin(async move { Ok(self.tables().floors(ty)) })
     }
 }

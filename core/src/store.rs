@@ -2,10 +2,24 @@
 //! accepted any more (G1a, R2, R3).
 
 mod commit;
+mod database;
+mod erase;
+mod inbox;
+mod row_key;
+mod rows;
+mod scan;
 
 use bytes::Bytes;
 
-pub use self::commit::{Change, Commit, Part};
+pub use self::{
+    commit::{Change, Commit, Part},
+    database::{Database, DatabaseStatus, Finding, Floors, MovePhase, MoveProgress, MoveSource, Severity},
+    erase::{Erased, erase, remove_rows},
+    inbox::{Incoming, MessageId, Outgoing},
+    row_key::KeyPart,
+    rows::{Page, RowChange, RowPage, RowRange, TableHeader},
+    scan::{Scan, Scanned},
+};
 use crate::{BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId};
 
 /// Counts the accepted writes of one grain; `clear` does not restart it. A store may forget a cleared row once every
@@ -13,6 +27,14 @@ use crate::{BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Version(pub u64);
+
+impl Version {
+    /// The version that a write on top of this one makes.
+    #[must_use]
+    pub fn next(self) -> Self {
+        Self(self.0.saturating_add(1))
+    }
+}
 
 /// Who writes: the token and the session it was made under.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,7 +47,7 @@ pub struct Token {
 
 impl Token {
     /// Above every floor. Only for [`StateStore::load`], which raises none.
-    const ABOVE_ALL: Self = Self {
+    pub const ABOVE_ALL: Self = Self {
         epoch: Epoch { grant: Grant { generation: u32::MAX, index: u64::MAX }, activation: u32::MAX },
         session: SessionId(u64::MAX),
     };
@@ -99,12 +121,28 @@ pub enum StoreError {
     /// The request contradicts itself; nothing was written.
     #[error("invalid commit: {0}")]
     Invalid(String),
-    /// The store cannot [commit](StateStore::commit), or not yet. The same parts may be saved one by one.
-    #[error("no atomic commit: {0}")]
+    /// The store lacks this operation, or does not have it yet; nothing was done.
+    #[error("not supported: {0}")]
     Unsupported(String),
+    /// The store or an inbox has no room; nothing was written.
+    #[error("no room: {0}")]
+    Full(String),
+    /// The store is [sealed](MoveSource::seal); nothing was done.
+    #[error("the cluster's state has moved to {0}; set `node.state_store` to that database")]
+    Moved(String),
 }
 
-/// A state store. Dyn-compatible; every method is one transaction.
+impl StoreError {
+    /// The refusal of a commit that sends to a full inbox.
+    pub fn full_inbox(receiver: &GrainId) -> Self {
+        let limit = crate::limits::INBOX_MESSAGES;
+        Self::Full(format!("the inbox of {receiver} has {limit} messages; send again when it has taken some"))
+    }
+}
+
+/// A state store. Dyn-compatible; every method is one transaction, and sees every write that was answered before.
+///
+/// A store needs only the methods without a default. Tables, inboxes and the tools for data need the others.
 ///
 /// Cancel safety: dropping a future leaves the outcome of a write unknown.
 pub trait StateStore: Send + Sync + 'static {
@@ -152,10 +190,55 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// Checks every part as `save` does, and stores all changes or none (G8). The version of each changed state rises by
     /// one. A repeat of the stored commit succeeds. If only some of its changes are stored already, it is refused with
-    /// `Version`.
+    /// `Version`. One that sends to an inbox with [`INBOX_MESSAGES`](crate::limits::INBOX_MESSAGES) or more is `Full`,
+    /// unless it also takes from that inbox.
     fn commit(&self, _commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
-        Box::pin(async { Err(StoreError::Unsupported("the store does not implement `commit`".into())) })
+        unsupported("commit")
     }
+
+    /// Whether it implements `commit`, with rows and messages, and the methods below.
+    fn has_tables(&self) -> bool {
+        false
+    }
+
+    /// Reads rows of a table, whoever holds the grain.
+    fn rows(&self, _range: RowRange) -> BoxFuture<'_, Result<RowPage, StoreError>> {
+        unsupported("rows")
+    }
+
+    /// Reads a grain's messages in the order of their ids, from `from` on.
+    fn inbox<'a>(
+        &'a self,
+        _grain: &'a GrainId,
+        _from: MessageId,
+        _limit: usize,
+    ) -> BoxFuture<'a, Result<Page<Incoming>, StoreError>> {
+        unsupported("inbox")
+    }
+
+    /// The grains that have a message due at `now_ms`, each once, in a fixed order of the store's choice.
+    fn due<'a>(
+        &'a self,
+        _now_ms: u64,
+        _after: Option<&'a GrainId>,
+        _limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        unsupported("due")
+    }
+
+    /// The names of a type's states, sorted. It may include names whose states are all gone.
+    fn slots<'a>(&'a self, _ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
+        unsupported("slots")
+    }
+
+    /// Reads the states of one name, whoever holds the grains. Each state is of one instant; a page need not be.
+    fn scan(&self, _scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
+        unsupported("scan")
+    }
+}
+
+fn unsupported<T>(method: &'static str) -> BoxFuture<'static, Result<T, StoreError>> {
+    Box::pin(async move { Err(StoreError::Unsupported(format!("the store does not implement `{method}`"))) })
 }
 
 /// What a write names.

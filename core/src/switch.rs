@@ -96,11 +96,19 @@ pub enum Rule {
     Remind,
     /// The states of a turn go to the store in one commit.
     G8,
+    /// A commit in PostgreSQL holds the floors that it has checked.
+    P1,
+    /// A database serves one cluster.
+    P5,
+    /// A change of the database's timeline ends what was opened before it.
+    P6,
+    /// A commit whose wait for a replica was cancelled has an unknown outcome.
+    P10,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 46] = [
+    pub const ALL: [Rule; 50] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -147,6 +155,10 @@ impl Rule {
         Rule::E22,
         Rule::Remind,
         Rule::G8,
+        Rule::P1,
+        Rule::P5,
+        Rule::P6,
+        Rule::P10,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -4,6 +4,9 @@
 //! Each case states the rule it checks (R2, R3, R11) and the schedule that breaks a store without it.
 
 mod commits;
+mod inboxes;
+mod scans;
+mod tables;
 
 use bytes::Bytes;
 use millet_core::{
@@ -11,9 +14,24 @@ use millet_core::{
     store::{StateStore, StoreError, Stored, Token, Version, Write},
 };
 
-pub use commits::run_commits;
+pub use self::{commits::run_commits, scans::run_move_source};
 
-/// Runs every case but those of [`run_commits`], each on a fresh store.
+/// Runs the cases of rows, inboxes, scans and erasing, each on a fresh store.
+///
+/// # Panics
+/// At the first thing the store does wrong.
+pub async fn run_tables<S: StateStore>(make: impl AsyncFn() -> S) {
+    tables::rows_are_read_in_order_in_both_directions(&make().await).await;
+    tables::g8_rows_are_stored_with_their_commit_or_not_at_all(&make().await).await;
+    tables::the_longest_keys_and_values_fit_and_pages_are_bounded(&make().await).await;
+    tables::erasing_leaves_nothing_of_one_grain_and_all_of_others(&make().await).await;
+    inboxes::g8_messages_are_added_once_in_order_and_taken_by_their_receiver(&make().await).await;
+    inboxes::receivers_are_due_from_the_time_of_their_first_message(&make().await).await;
+    inboxes::a_full_inbox_refuses_the_whole_commit(&make().await).await;
+    scans::states_are_scanned_in_the_order_of_their_keys(&make().await).await;
+}
+
+/// Runs every case that needs only the required methods, each on a fresh store.
 ///
 /// # Panics
 /// At the first thing the store does wrong.
@@ -320,6 +338,8 @@ mod tests {
     async fn the_memory_store_conforms() {
         run(async || MemoryStore::new()).await;
         run_commits(async || MemoryStore::new()).await;
+        run_tables(async || MemoryStore::new()).await;
+        run_move_source(async || MemoryStore::new()).await;
     }
 
     /// The suite can fail: a store that forgets to raise the floor at open does not pass.

@@ -1,9 +1,11 @@
 //! A commit: changes of several states, of one grain or of several, that a store applies together or not at all (G8).
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
-use super::{StoreError, Token, Version, Write};
-use crate::{Epoch, GrainId, ShardId, limits};
+use super::{MessageId, Outgoing, RowChange, StoreError, Token, Version, Write};
+use crate::{Epoch, GrainId, Key, ShardId, limits};
 
 /// Parts within the limits, each for another state.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,6 +22,9 @@ pub struct Part {
     token: Token,
     version: Version,
     change: Change,
+    rows: Vec<RowChange>,
+    sent: Vec<Outgoing>,
+    taken: Vec<MessageId>,
 }
 
 /// What a commit does with a state.
@@ -29,7 +34,7 @@ pub enum Change {
     Check,
     /// Stores this value.
     Save(Bytes),
-    /// Removes the value. Floor and version stay.
+    /// Removes the value. Floor and version stay, and so do rows that the part does not remove.
     Clear,
 }
 
@@ -37,22 +42,28 @@ impl Commit {
     /// A commit of these parts.
     ///
     /// # Errors
-    /// `TooLarge` for too many bytes. `Invalid` for too many parts, for a state that is named twice, and for two
-    /// generations of one type, of which one would fence the other.
+    /// `TooLarge` for too many bytes. `Invalid` for too many parts, rows or messages, for a state or row that is named
+    /// twice, and for two generations of one type, of which one would fence the other.
     pub fn new(parts: Vec<Part>) -> Result<Self, StoreError> {
-        if parts.len() > limits::COMMIT_PARTS {
-            let why = format!("it has {} states, and may have {}", parts.len(), limits::COMMIT_PARTS);
-            return Err(StoreError::Invalid(why));
+        let sum = |count: fn(&Part) -> usize| parts.iter().map(count).sum::<usize>();
+        for (what, count, limit) in [
+            ("states", parts.len(), limits::COMMIT_PARTS),
+            ("changed rows", sum(|part| part.rows.len()), limits::COMMIT_ROWS),
+            ("messages", sum(|part| part.sent.len() + part.taken.len()), limits::COMMIT_MESSAGES),
+        ] {
+            if count > limit {
+                let why =
+                    format!("it has {count} {what}, and may have {limit}; spread them over several turns");
+                return Err(StoreError::Invalid(why));
+            }
         }
-        let within =
-            |bytes, limit| if bytes > limit { Err(StoreError::TooLarge { bytes, limit }) } else { Ok(()) };
         for (at, part) in parts.iter().enumerate() {
-            within(part.value_bytes(), limits::STATE_BYTES)?;
+            part.check()?;
             if let Some(why) = parts[..at].iter().find_map(|earlier| part.conflict_with(earlier)) {
                 return Err(StoreError::Invalid(why));
             }
         }
-        within(parts.iter().map(Part::value_bytes).sum(), limits::COMMIT_BYTES)?;
+        within(sum(Part::bytes), limits::COMMIT_BYTES)?;
         Ok(Self { parts })
     }
 
@@ -64,6 +75,13 @@ impl Commit {
     /// The parts that change their state.
     pub fn changes(&self) -> impl Iterator<Item = &Part> {
         self.parts.iter().filter(|part| part.change != Change::Check)
+    }
+
+    /// The receivers whose inboxes must have room: all but those that it also takes messages from.
+    pub fn growing_inboxes(&self) -> BTreeSet<&GrainId> {
+        let takes =
+            |grain: &GrainId| self.parts.iter().any(|part| !part.taken.is_empty() && part.grain == *grain);
+        self.parts.iter().flat_map(|part| &part.sent).map(|sent| &sent.to).filter(|to| !takes(to)).collect()
     }
 
     /// The rule for versions, for a store that has checked all floors. `stored` has, for each part, the state's version
@@ -78,8 +96,7 @@ impl Commit {
             return Ok(true);
         };
         let is_done = |(part, stored): (&Part, &(Version, Epoch))| {
-            part.change == Change::Check
-                || *stored == (Version(part.version.0.saturating_add(1)), part.token.epoch)
+            part.change == Change::Check || *stored == (part.version.next(), part.token.epoch)
         };
         match self.changes().next().is_some() && parts().all(is_done) {
             true => Ok(false),
@@ -92,7 +109,41 @@ impl Part {
     /// A change of the state that `write` names.
     pub fn new(write: Write<'_>, change: Change) -> Self {
         let Write { grain, slot, shard, token, version } = write;
-        Self { grain: grain.clone(), slot: slot.to_owned(), shard, token, version, change }
+        let (rows, sent, taken) = Default::default();
+        Self { grain: grain.clone(), slot: slot.to_owned(), shard, token, version, change, rows, sent, taken }
+    }
+
+    /// Also changes these rows of the state, given in the order of their keys.
+    #[must_use]
+    pub fn with_rows(self, rows: Vec<RowChange>) -> Self {
+        Self { rows, ..self }
+    }
+
+    /// Also adds these messages to their receivers' inboxes.
+    #[must_use]
+    pub fn with_sent(self, sent: Vec<Outgoing>) -> Self {
+        Self { sent, ..self }
+    }
+
+    /// Also removes these messages from the inbox of its own grain, as far as they are there.
+    #[must_use]
+    pub fn with_taken(self, taken: Vec<MessageId>) -> Self {
+        Self { taken, ..self }
+    }
+
+    /// The rows that it changes.
+    pub fn rows(&self) -> &[RowChange] {
+        &self.rows
+    }
+
+    /// The messages that it adds.
+    pub fn sent(&self) -> &[Outgoing] {
+        &self.sent
+    }
+
+    /// The messages that it removes.
+    pub fn taken(&self) -> &[MessageId] {
+        &self.taken
     }
 
     /// The state, with the token and version to check.
@@ -124,6 +175,39 @@ impl Part {
         self.value().map_or(0, Bytes::len)
     }
 
+    /// What it counts toward [`limits::COMMIT_BYTES`]: its value, its rows with their keys, its messages with their
+    /// addresses.
+    pub fn bytes(&self) -> usize {
+        let rows = self.rows.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        let sent = self.sent.iter().map(|Outgoing { to, body, .. }| {
+            let key_bytes = if let Key::Text(text) = &to.key { text.len() } else { size_of::<u64>() };
+            to.ty.as_str().len() + key_bytes + body.len()
+        });
+        self.value_bytes() + rows.chain(sent).sum::<usize>()
+    }
+
+    fn check(&self) -> Result<(), StoreError> {
+        let row_values = || self.rows.iter().filter_map(|(_, value)| value.as_ref());
+        for value in row_values().chain(self.value()).chain(self.sent.iter().map(|sent| &sent.body)) {
+            within(value.len(), limits::STATE_BYTES)?;
+        }
+        self.rows.iter().try_for_each(|(key, _)| within(key.len(), limits::ROW_KEY_BYTES))?;
+        // Only a version that rises tells a repeat from a new commit.
+        let why = if self.change == Change::Check && self.rows.len() + self.sent.len() + self.taken.len() > 0
+        {
+            "has rows or messages, but is only checked"
+        } else if self.change == Change::Clear && row_values().next().is_some() {
+            "gets rows, but no value"
+        } else if !self.rows.is_sorted_by(|a, b| a.0 < b.0) {
+            "has rows whose keys do not rise"
+        } else if self.sent.iter().any(|sent| sent.due_ms > MessageId::NEVER_MS) {
+            "sends a message whose time is out of range"
+        } else {
+            return Ok(());
+        };
+        Err(StoreError::Invalid(format!("the state {:?} of {} {why}", self.slot, self.grain)))
+    }
+
     fn conflict_with(&self, other: &Self) -> Option<String> {
         if self.grain == other.grain && self.slot == other.slot {
             return Some(format!("it names the state {:?} of {} twice", self.slot, self.grain));
@@ -132,6 +216,10 @@ impl Part {
         (is_mixed && self.grain.ty == other.grain.ty)
             .then(|| format!("it has two generations of {}", self.grain.ty))
     }
+}
+
+fn within(bytes: usize, limit: usize) -> Result<(), StoreError> {
+    if bytes > limit { Err(StoreError::TooLarge { bytes, limit }) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -151,7 +239,16 @@ mod tests {
     fn a_commit_that_no_store_could_apply_is_refused_with_its_reason() {
         let (full, rest) = (limits::STATE_BYTES, limits::COMMIT_BYTES - limits::STATE_BYTES);
         assert!(Commit::new(vec![part(1, 1, full), part(2, 1, rest)]).is_ok());
+        let row = |key: usize, bytes| (key.to_be_bytes().to_vec().into(), Some(vec![0; bytes].into()));
+        let table = |change, rows| vec![Part { change, ..part(1, 1, 0) }.with_rows(rows)];
+        let saved = |rows| table(Change::Save(Bytes::new()), rows);
         for (parts, reason) in [
+            (saved((0..10_001).map(|key| row(key, 0)).collect()), "10001 changed rows"),
+            (saved(vec![row(1, full), row(2, rest)]), "limit of 6291456"),
+            (saved(vec![(vec![0; 1025].into(), None)]), "limit of 1024"),
+            (saved(vec![row(1, 0), row(1, 0)]), "do not rise"),
+            (table(Change::Check, vec![row(1, 0)]), "only checked"),
+            (table(Change::Clear, vec![row(1, 0)]), "no value"),
             (vec![part(1, 1, full), part(2, 1, rest + 1)], "limit of 6291456"),
             (vec![part(1, 1, full + 1)], "limit of 4194304"),
             (vec![part(1, 1, 0), part(2, 1, 0), part(1, 1, 0)], "twice"),

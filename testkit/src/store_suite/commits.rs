@@ -21,19 +21,19 @@ pub async fn run_commits<S: StateStore>(make: impl AsyncFn() -> S) {
     g8_no_commit_lands_behind_the_load_of_a_shards_new_owner(&make().await).await;
 }
 
-fn part(key: u64, version: u64, change: Change) -> Part {
+pub(super) fn part(key: u64, version: u64, change: Change) -> Part {
     Part::new(write(&grain(key), token(3 + 2 * key, 1), version), change)
 }
 
-fn save(key: u64, version: u64, value: &'static str) -> Part {
+pub(super) fn save(key: u64, version: u64, value: &'static str) -> Part {
     part(key, version, Change::Save(bytes(value)))
 }
 
-async fn commit(s: &impl StateStore, parts: impl Into<Vec<Part>>) -> Result<(), StoreError> {
+pub(super) async fn commit(s: &impl StateStore, parts: impl Into<Vec<Part>>) -> Result<(), StoreError> {
     s.commit(Commit::new(parts.into()).expect("a valid commit")).await
 }
 
-async fn look(s: &impl StateStore, key: u64) -> Stored {
+pub(super) async fn look(s: &impl StateStore, key: u64) -> Stored {
     s.look(&grain(key), "profile").await.expect("readable")
 }
 
