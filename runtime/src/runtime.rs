@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::join};
 use millet_core::{
     BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
-    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits,
+    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits, store::StateStore,
 };
 use millet_directory::{Answers, Residents};
 use parking_lot::Mutex;
@@ -119,6 +119,12 @@ impl Runtime {
     /// Whether grains of this service are hosted here.
     pub fn hosts<S: Hosted>(&self) -> bool {
         self.bindings[0].hosts::<Binding<S>>()
+    }
+
+    /// Drops the activations of every type that has a state in `store`, because the store may have lost what they have
+    /// read (P6). None of them saves or answers any more. Returns their number.
+    pub fn drop_activations_in(&self, store: &Arc<dyn StateStore>) -> u64 {
+        self.hosts.all().map(|host| host.drop_all_in(store)).sum()
     }
 
     /// Waits until no tell is in flight to another node. A node calls this before it leaves.

@@ -19,6 +19,7 @@ use millet_core::{
     BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Key, Outcome, SessionId, ShardId,
     hash::{key_hash, shard_of},
     model::Ownership,
+    store::StateStore,
 };
 use millet_directory::Answers;
 
@@ -58,6 +59,8 @@ pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     fn start(&self);
     /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
     fn session_ended(&self, session: SessionId) -> (u64, u64);
+    /// Drops all activations if the type has a state in this store. Returns their number.
+    fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64;
     fn session_frozen(&self, session: SessionId);
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
     fn drain(&self, guard: &EndGuard);
@@ -92,14 +95,15 @@ impl<G: Grain> AnyHost for Host<G> {
     }
 
     fn session_ended(&self, session: SessionId) -> (u64, u64) {
-        let (mut ended, mut dirty) = (0, 0);
-        for part in 0..PARTS {
-            for act in self.catalog.pick(part, usize::MAX, &|a| a.session() == Some(session)) {
-                ended += 1;
-                dirty += self.drop_revoked(&act, EndReason::SessionEnded);
-            }
+        self.drop_where(&|a| a.session() == Some(session), EndReason::SessionEnded)
+    }
+
+    fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64 {
+        if !self.slots.lock().iter().any(|(_, slot)| Arc::ptr_eq(&slot.store, store)) {
+            return 0;
         }
-        (ended, dirty)
+        // An activation without a lease has loaded nothing yet.
+        self.drop_where(&|a| a.session().is_some(), EndReason::Outranked).0
     }
 
     fn session_frozen(&self, session: SessionId) {
@@ -171,6 +175,18 @@ impl<G: Grain> Host<G> {
         drop_caught(act, g);
         end::unregister(act, reason);
         dirty
+    }
+
+    /// Returns how many activations it drops, and how many unsaved states.
+    fn drop_where(&self, wanted: &dyn Fn(&Activation<G>) -> bool, reason: EndReason) -> (u64, u64) {
+        let (mut ended, mut dirty) = (0, 0);
+        for part in 0..PARTS {
+            for act in self.catalog.pick(part, usize::MAX, wanted) {
+                ended += 1;
+                dirty += self.drop_revoked(&act, reason);
+            }
+        }
+        (ended, dirty)
     }
 
     fn end_where(&self, wanted: &dyn Fn(&Activation<G>) -> bool, reason: EndReason, guard: &EndGuard) {
