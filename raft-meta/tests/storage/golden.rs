@@ -71,7 +71,7 @@ fn read_member(dir: &Path, engine: EngineKind, told: &str) {
     });
 }
 
-/// Whether the engine is used as it was left: those of the first format have no seal and are rebuilt.
+/// Whether the engine is used as it was left: one of an older format is rebuilt.
 fn holds_something(dir: &Path, engine: EngineKind) -> bool {
     let engine = engine::open(engine, Arc::new(RealDisk), &dir.join("state"), 1 << 20).unwrap();
     engine.mark().unwrap().is_some()
@@ -144,7 +144,8 @@ fn data_directories_of_every_version_open_with_exactly_what_was_written() {
             Some((_, engine)) => {
                 let state = temp.path().join("copy");
                 copy(name, &state);
-                assert_eq!(holds_something(&state, *engine), !name.starts_with("v1-"), "{name}");
+                let is_rebuilt = name.starts_with("v1-") || name == "v2-sled";
+                assert_eq!(holds_something(&state, *engine), !is_rebuilt, "{name}");
                 read_member(&dir, *engine, &told);
             }
             None => assert_eq!(format!("{:#?}\n", found(&open_log(&dir)).unwrap()), told, "{name}"),

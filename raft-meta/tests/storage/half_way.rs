@@ -33,13 +33,13 @@ fn open(dir: &Path) -> SledEngine {
     SledEngine::open(Arc::new(RealDisk), dir, CACHE).unwrap()
 }
 
-/// All rows, and one that goes to a file of its own. No two batches have any value in common: sled would skip it.
+/// All rows, and one whose key sled keeps in a file of its own. No two batches share a value: sled would skip it.
 fn batch(value: &'static str) -> Vec<Put> {
     let rows = (0..ROWS).map(|n| (format!("row {n:04}").into(), Some(value.into())));
-    rows.chain([("large".into(), Some(value.repeat(300 << 8).into()))]).collect()
+    rows.chain([("large".repeat(300 << 8).into(), Some(value.into()))]).collect()
 }
 
-/// sled finds no room for files of their own any more: in the middle of a batch, since it sorts none.
+/// sled finds no room for files of their own any more, after it has taken the small rows of a batch.
 fn break_blobs(state: &Path) {
     std::fs::remove_dir_all(state.join("db/blobs")).unwrap();
 }
@@ -85,7 +85,8 @@ fn g2_a_member_that_stops_while_its_state_group_fails_says_so_and_is_rebuilt() {
     on_runtime(async {
         let one = One::start(&setup, &Started::default()).await.unwrap();
         one.work(1, &Book::default(), &[100; 12], &mut |_| {}).await;
-        break_blobs(&dir.join("state"));
+        // The file of large values cannot be created.
+        std::fs::create_dir(dir.join("state/db/values")).unwrap();
         one.save_until_unanswered().await;
         let stopped = tokio::time::timeout(LIMIT, one.stop()).await.expect("it does not wait for sled");
         assert!(stopped.is_err(), "the group has failed");

@@ -23,6 +23,8 @@ const STEP_BYTES: usize = 256 << 10;
 const LARGE: usize = 1 << 20;
 /// The approximate memory overhead of a row.
 const ROW_BYTES: usize = 192;
+/// A scan that passes this many removed keys writes them out. A queue leaves such keys before its first row.
+const PASSED_ROWS: usize = 32;
 
 /// An engine that keeps the newest changes in memory and writes them to the engine below in batches.
 pub struct Memtable {
@@ -41,6 +43,12 @@ struct Rows {
     mark: Option<Bytes>,
     /// The last key that was written out; the next ones follow it.
     written: Bytes,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Direction {
+    Up,
+    Down,
 }
 
 fn size(key: &Bytes, value: Option<&Bytes>) -> usize {
@@ -77,7 +85,6 @@ impl Rows {
                 self.bytes -= size(key, value.as_ref());
             }
         }
-        self.written = written.last().map(|(key, _)| key.clone()).unwrap_or_default();
     }
 }
 
@@ -93,9 +100,55 @@ impl Memtable {
             let next = self.rows.read().next();
             self.below.apply(&next, None)?;
             // Only after the write: a reader that misses a row here looks in the engine below.
-            self.rows.write().forget(&next);
+            let mut rows = self.rows.write();
+            rows.forget(&next);
+            rows.written = next.last().map(|(key, _)| key.clone()).unwrap_or_default();
         }
         Ok(())
+    }
+
+    /// Scans both layers. Many removed keys on the way are written out, so that the next scan need not pass them.
+    fn scan_in(
+        &self,
+        direction: Direction,
+        start: &[u8],
+        items: usize,
+        bytes: usize,
+    ) -> io::Result<Vec<(Bytes, Bytes)>> {
+        let _order = self.order.lock();
+        let (mut found, mut removed, mut size) = (Vec::new(), Vec::new(), 0);
+        let mut next = Some(Bytes::copy_from_slice(start));
+        'pages: while let Some(start) = next {
+            let wanted = (items - found.len()).saturating_add(removed.len());
+            let below = match direction {
+                Direction::Up => self.below.scan(&start, wanted, bytes - size)?,
+                Direction::Down => self.below.scan_back(&start, wanted, bytes - size)?,
+            };
+            // The engine may have more rows beyond this key, so the merge stops there.
+            let last = below.last().map(|(key, _)| key.clone());
+            let (rows, end) = (self.rows.read(), last.clone().map_or(Unbounded, Included));
+            let changed: &mut dyn Iterator<Item = _> = match direction {
+                Direction::Up => &mut rows.changed.range((Included(start), end)),
+                Direction::Down => &mut rows.changed.range((end, Excluded(start))).rev(),
+            };
+            for (key, value) in merged(direction, below, changed) {
+                let Some(value) = value else {
+                    removed.push((key, None));
+                    continue;
+                };
+                size += key.len() + value.len();
+                found.push((key, value));
+                if found.len() >= items || size >= bytes {
+                    break 'pages;
+                }
+            }
+            next = last.map(|last| if direction == Direction::Up { successor(&last) } else { last });
+        }
+        if removed.len() >= PASSED_ROWS {
+            self.below.apply(&removed, None)?;
+            self.rows.write().forget(&removed);
+        }
+        Ok(found)
     }
 
     /// Writes all rows out, then the mark.
@@ -140,25 +193,11 @@ impl Engine for Memtable {
     }
 
     fn scan(&self, from: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
-        let _order = self.order.lock();
-        let (mut found, mut size, mut from) = (Vec::new(), 0, Bytes::copy_from_slice(from));
-        loop {
-            let below = self.below.scan(&from, items, bytes)?;
-            // The engine may have more rows after this key, so the merge stops there.
-            let last = below.last().map(|(key, _)| key.clone());
-            let rows = self.rows.read();
-            let changed = rows.changed.range((Included(from), last.clone().map_or(Unbounded, Included)));
-            for (key, value) in merged(below, changed) {
-                let Some(value) = value else { continue };
-                size += key.len() + value.len();
-                found.push((key, value));
-                if found.len() >= items || size >= bytes {
-                    return Ok(found);
-                }
-            }
-            let Some(last) = last else { return Ok(found) };
-            from = successor(&last);
-        }
+        self.scan_in(Direction::Up, from, items, bytes)
+    }
+
+    fn scan_back(&self, below: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
+        self.scan_in(Direction::Down, below, items, bytes)
     }
 
     fn mark(&self) -> io::Result<Option<Bytes>> {
@@ -185,8 +224,9 @@ impl Engine for Memtable {
     }
 }
 
-/// Merges both in key order. For a key in both, the changed row wins.
+/// Merges both in the scan's order. For a key in both, the changed row wins.
 fn merged<'a>(
+    direction: Direction,
     below: Vec<(Bytes, Bytes)>,
     changed: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
 ) -> impl Iterator<Item = Put> {
@@ -195,7 +235,8 @@ fn merged<'a>(
         let Some((key, _)) = changed.peek() else {
             return below.next().map(|(key, value)| (key, Some(value)));
         };
-        if let Some((key, value)) = below.next_if(|(below, _)| below < *key) {
+        let is_first = |below: &Bytes| if direction == Direction::Up { below < *key } else { below > *key };
+        if let Some((key, value)) = below.next_if(|(below, _)| is_first(below)) {
             return Some((key, Some(value)));
         }
         below.next_if(|(below, _)| below == *key);

@@ -9,12 +9,16 @@
 #[cfg(feature = "engines")]
 mod blocks;
 mod copy;
+#[cfg(feature = "engines")]
+mod extents;
 mod memtable;
 #[cfg(feature = "engines")]
 mod redb;
 mod seal;
 #[cfg(feature = "engines")]
 mod sled;
+#[cfg(feature = "engines")]
+mod values;
 
 use std::{io, path::Path, str::FromStr, sync::Arc};
 
@@ -44,6 +48,18 @@ pub trait Engine: Send + Sync + 'static {
     /// Keys from `from` on, in order, with their values: at least one if there is one, at most `items`,
     /// and no further one after `bytes` bytes.
     fn scan(&self, from: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>>;
+    /// Keys strictly below `below`, in descending order, with their values and the limits of [`Engine::scan`].
+    /// The default reads every key below, so an engine that holds tables should replace it.
+    fn scan_back(&self, below: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
+        let (mut found, mut from) = (Vec::new(), Bytes::new());
+        loop {
+            let mut rows = self.scan(&from, 512, 1 << 20)?;
+            rows.retain(|(key, _)| key[..] < *below);
+            let Some((last, _)) = rows.last() else { return Ok(found) };
+            from = successor(last);
+            found = page(rows.into_iter().rev().chain(found).map(io::Result::Ok), items, bytes)?;
+        }
+    }
     /// The mark of the last `apply` that had one.
     fn mark(&self) -> io::Result<Option<Bytes>>;
     /// Makes everything so far durable. That alone does not make a later process use it: see [`Engine::close`].
@@ -102,6 +118,24 @@ pub(crate) fn successor(key: &[u8]) -> Bytes {
     next.extend_from_slice(key);
     next.push(0);
     next.into()
+}
+
+/// The first rows, within the limits of [`Engine::scan`].
+fn page<E>(
+    rows: impl Iterator<Item = Result<(Bytes, Bytes), E>>,
+    items: usize,
+    bytes: usize,
+) -> Result<Vec<(Bytes, Bytes)>, E> {
+    let (mut found, mut size) = (Vec::new(), 0);
+    for row in rows {
+        let (key, value) = row?;
+        size += key.len() + value.len();
+        found.push((key, value));
+        if found.len() >= items || size >= bytes {
+            break;
+        }
+    }
+    Ok(found)
 }
 
 /// Names engine and folder in an error.

@@ -19,7 +19,7 @@ use millet_core::world::Disk;
 use parking_lot::{Mutex, RwLock};
 use redb::{Database, Durability, ReadableDatabase, StorageBackend, TableDefinition};
 
-use super::{Engine, Put, blocks::Blocks, failed, seal};
+use super::{Engine, Put, blocks::Blocks, failed, page, seal};
 
 const FILE: &str = "state.redb";
 const DATA: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
@@ -222,20 +222,11 @@ impl Engine for RedbEngine {
     }
 
     fn scan(&self, from: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
-        self.with(|db| {
-            let (mut found, mut size) = (Vec::new(), 0);
-            let data = db.begin_read()?.open_table(DATA)?;
-            for pair in data.range(from..)? {
-                let (key, value) = pair?;
-                let (key, value) = (key.value(), value.value());
-                size += key.len() + value.len();
-                found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-                if found.len() >= items || size >= bytes {
-                    break;
-                }
-            }
-            Ok(found)
-        })
+        self.with(|db| page(db.begin_read()?.open_table(DATA)?.range(from..)?.map(row), items, bytes))
+    }
+
+    fn scan_back(&self, below: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
+        self.with(|db| page(db.begin_read()?.open_table(DATA)?.range(..below)?.rev().map(row), items, bytes))
     }
 
     fn mark(&self) -> io::Result<Option<Bytes>> {
@@ -274,6 +265,13 @@ impl Engine for RedbEngine {
         let noted = blocks.sync().and_then(|()| seal::write(&*self.disk, &self.dir, &seal_of(&blocks)));
         noted.map_err(|e| self.failed(&e))
     }
+}
+
+type Guard<'a> = redb::AccessGuard<'a, &'static [u8]>;
+
+fn row(found: redb::Result<(Guard<'_>, Guard<'_>)>) -> Result<(Bytes, Bytes), redb::Error> {
+    let (key, value) = found?;
+    Ok((Bytes::copy_from_slice(key.value()), Bytes::copy_from_slice(value.value())))
 }
 
 fn seal_of(blocks: &Blocks) -> String {

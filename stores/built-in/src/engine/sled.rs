@@ -5,7 +5,7 @@
 //! So sled is reused only after a clean close (`seal`), whose seal holds two digests. The digest of the files is
 //! checked before sled opens them, because sled trusts the lengths that it reads and panics. The digest of the rows is
 //! checked after the open, and detects damage that the files already had when they were closed. A running sled checks
-//! the CRC of everything that it reads.
+//! the CRC of everything that it reads. Large values lie in a file of their own (`values`), and are checked when read.
 //!
 //! A failed batch stays partly applied, and a failed write makes flush and drop hang. So after the first failed change
 //! the engine serves nothing more, and is not closed.
@@ -28,11 +28,16 @@ use millet_core::world::Disk;
 use parking_lot::RwLock;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{Engine, Put, failed, seal};
+use super::{
+    Engine, Put, failed, page, seal,
+    values::{self, Values},
+};
 
 /// The mark lies beside the data, which all begins with `d`.
 const MARK: &[u8] = b"m";
 const DATA: u8 = b'd';
+/// Begins the digest of the files. A build with another form of keys or cells finds no match, and rebuilds.
+const FORMAT: &[u8] = b"cells/1";
 /// Bytes of a file read at once.
 const CHUNK: usize = 1 << 20;
 /// A forked child holds sled's lock until its exec, for some milliseconds after the files were closed. The member has
@@ -55,8 +60,32 @@ pub struct SledEngine {
     db: RwLock<Held>,
 }
 
+/// The database and its large values.
+struct Open {
+    tree: sled::Db,
+    values: Values,
+}
+
+impl Open {
+    fn row(&self, found: sled::Result<(sled::IVec, sled::IVec)>) -> sled::Result<(Bytes, Bytes)> {
+        let (key, cell) = found?;
+        Ok((plain_key(&key), self.values.read(&cell)?))
+    }
+
+    fn put(&mut self, (key, value): &Put) -> sled::Result<()> {
+        let old = match value {
+            Some(value) => self.tree.insert(data_key(key), self.values.write(value)?)?,
+            None => self.tree.remove(data_key(key))?,
+        };
+        if let Some(cell) = old {
+            self.values.free(&cell);
+        }
+        Ok(())
+    }
+}
+
 enum Held {
-    Open(sled::Db),
+    Open(Box<Open>),
     Closed,
     /// A change failed for this reason, and may be partly applied.
     Broken(String),
@@ -82,7 +111,7 @@ impl SledEngine {
             Ok((files, rows)) => engine.open_closed(&files, &rows)?,
             Err(why) => engine.begin_empty(&why)?,
         };
-        *engine.db.write() = Held::Open(opened);
+        *engine.db.write() = Held::Open(Box::new(opened));
         Ok(engine)
     }
 
@@ -96,15 +125,17 @@ impl SledEngine {
         Ok(if same {
             Ok((files.to_owned(), rows.to_owned()))
         } else {
-            Err("its files are not those that were closed")
+            Err("its files are not those that were closed, or are of another version")
         })
     }
 
     /// Opens a sealed database. An I/O failure is no proof of damage, so it is returned and the files stay.
-    fn open_closed(&self, files: &str, rows: &str) -> io::Result<sled::Db> {
-        let opened = self.open_database().and_then(|db| Ok((self.digest_of_rows(&db)?, db)));
+    fn open_closed(&self, files: &str, rows: &str) -> io::Result<Open> {
+        let mut used = Vec::new();
+        let note = |cell: &[u8]| used.extend(values::extent(cell));
+        let opened = self.open_database().and_then(|db| Ok((self.digest_of_rows(&db, note)?, db)));
         match opened {
-            Ok((found, db)) if hex(found) == rows => Ok(db),
+            Ok((found, db)) if hex(found) == rows => self.with_values(db, used),
             Ok((_, db)) => {
                 drop(db);
                 self.begin_empty(&"its rows are not those that were closed")
@@ -119,7 +150,7 @@ impl SledEngine {
         }
     }
 
-    fn begin_empty(&self, why: &dyn std::fmt::Display) -> io::Result<sled::Db> {
+    fn begin_empty(&self, why: &dyn std::fmt::Display) -> io::Result<Open> {
         if self.remove_files().map_err(|e| self.failed(&e))? {
             tracing::warn!(dir = %self.dir.display(), %why, "the state engine's files are removed: they are rebuilt from snapshot and log");
         }
@@ -127,17 +158,23 @@ impl SledEngine {
     }
 
     /// Opens the database after its files were removed. Refuses leftover rows, which would pass for current ones.
-    fn open_empty(&self) -> io::Result<sled::Db> {
+    fn open_empty(&self) -> io::Result<Open> {
         let db = self.open_database()?;
         if db.was_recovered() || db.iter().next().is_some() {
             return Err(self.failed(&"it is not empty after its files were removed; remove the folder"));
         }
-        Ok(db)
+        self.with_values(db, Vec::new())
+    }
+
+    fn with_values(&self, tree: sled::Db, used: Vec<(u64, u64)>) -> io::Result<Open> {
+        let values = Values::open(Arc::clone(&self.disk), &self.database_dir(), used);
+        Ok(Open { tree, values: values.map_err(|e| self.failed(&e))? })
     }
 
     /// Names, lengths and bytes of all files.
     fn digest_of_files(&self) -> io::Result<u128> {
         let (mut hash, mut chunk) = (Xxh3::new(), vec![0; CHUNK]);
+        hash.update(FORMAT);
         for (name, path) in self.files()? {
             let file = self.disk.open(&path)?;
             let len = file.len()?;
@@ -153,8 +190,8 @@ impl SledEngine {
         Ok(hash.digest128())
     }
 
-    /// Hashes all rows as sled serves them, including the mark. An unreadable row is an error.
-    fn digest_of_rows(&self, db: &sled::Db) -> io::Result<u128> {
+    /// Hashes all rows as sled serves them, including the mark, and shows each cell. An unreadable row is an error.
+    fn digest_of_rows(&self, db: &sled::Db, mut show: impl FnMut(&[u8])) -> io::Result<u128> {
         let read = || -> Result<u128, sled::Error> {
             let mut hash = Xxh3::new();
             for row in db.iter() {
@@ -163,6 +200,9 @@ impl SledEngine {
                 hash.update(&key);
                 hash.update(&(value.len() as u64).to_le_bytes());
                 hash.update(&value);
+                if key != MARK {
+                    show(&value);
+                }
             }
             Ok(hash.digest128())
         };
@@ -231,7 +271,7 @@ impl SledEngine {
         }
     }
 
-    fn db<'a>(&self, held: &'a Held) -> io::Result<&'a sled::Db> {
+    fn db<'a>(&self, held: &'a Held) -> io::Result<&'a Open> {
         match held {
             Held::Open(db) => Ok(db),
             Held::Closed => Err(self.failed(&"it is closed")),
@@ -239,14 +279,14 @@ impl SledEngine {
         }
     }
 
-    fn with<T>(&self, f: impl FnOnce(&sled::Db) -> Result<T, sled::Error>) -> io::Result<T> {
+    fn with<T>(&self, f: impl FnOnce(&Open) -> Result<T, sled::Error>) -> io::Result<T> {
         f(self.db(&self.db.read())?).map_err(|e| self.failed(&e))
     }
 
     /// Runs a change. A failure marks the engine as broken before the next read.
-    fn change(&self, f: impl FnOnce(&sled::Db) -> Result<(), sled::Error>) -> io::Result<()> {
+    fn change(&self, f: impl FnOnce(&mut Open) -> Result<(), sled::Error>) -> io::Result<()> {
         let mut held = self.db.write();
-        let db = self.db(&held)?;
+        let Held::Open(db) = &mut *held else { return self.db(&held).map(drop) };
         let done = catch_unwind(AssertUnwindSafe(|| f(db)));
         self.or_mark_broken(&mut held, done)
     }
@@ -256,7 +296,7 @@ impl SledEngine {
         let done = {
             let held = self.db.read();
             let db = self.db(&held)?;
-            catch_unwind(AssertUnwindSafe(|| db.flush().map(drop)))
+            catch_unwind(AssertUnwindSafe(|| db.tree.flush().and_then(|_| Ok(db.values.flush()?))))
         };
         if matches!(done, Ok(Ok(()))) { Ok(()) } else { self.or_mark_broken(&mut self.db.write(), done) }
     }
@@ -284,11 +324,25 @@ fn hex(digest: u128) -> String {
     format!("{digest:032x}")
 }
 
+/// A key as sled has it, with a zero after every 0xFF, which keeps the order. sled's reverse iterator guesses the leaf
+/// before another by appending four 0xFF to a key. It loops and panics if keys lie above its guess.
 fn data_key(key: &[u8]) -> Vec<u8> {
-    let mut k = Vec::with_capacity(1 + key.len());
+    let mut k = Vec::with_capacity(4 + key.len());
     k.push(DATA);
-    k.extend_from_slice(key);
+    for &byte in key {
+        k.push(byte);
+        if byte == 0xFF {
+            k.push(0);
+        }
+    }
     k
+}
+
+/// The inverse of [`data_key`].
+fn plain_key(stored: &[u8]) -> Bytes {
+    let mut key = Vec::with_capacity(stored.len());
+    key.extend(stored.windows(2).filter(|pair| pair[0] != 0xFF).map(|pair| pair[1]));
+    key.into()
 }
 
 impl Engine for SledEngine {
@@ -297,40 +351,31 @@ impl Engine for SledEngine {
     }
 
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.with(|db| Ok(db.get(data_key(key))?.map(|v| Bytes::copy_from_slice(&v))))
+        self.with(|db| Ok(db.tree.get(data_key(key))?.map(|cell| db.values.read(&cell)).transpose()?))
     }
 
     fn apply(&self, puts: &[Put], mark: Option<&[u8]>) -> io::Result<()> {
-        let mut batch = sled::Batch::default();
-        for (key, value) in puts {
-            match value {
-                Some(value) => batch.insert(data_key(key), &value[..]),
-                None => batch.remove(data_key(key)),
-            }
-        }
-        if let Some(mark) = mark {
-            batch.insert(MARK, mark);
-        }
-        self.change(|db| db.apply_batch(batch))
+        // The lock hides a part of the changes from readers, and the missing seal from the next process.
+        self.change(|db| {
+            puts.iter().try_for_each(|put| db.put(put))?;
+            mark.map_or(Ok(()), |mark| db.tree.insert(MARK, mark).map(drop))
+        })
     }
 
     fn scan(&self, from: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
         self.with(|db| {
-            let (mut found, mut size) = (Vec::new(), 0);
-            for pair in db.range(data_key(from)..vec![DATA + 1]) {
-                let (key, value) = pair?;
-                size += key.len() + value.len();
-                found.push((Bytes::copy_from_slice(&key[1..]), Bytes::copy_from_slice(&value)));
-                if found.len() >= items || size >= bytes {
-                    break;
-                }
-            }
-            Ok(found)
+            page(db.tree.range(data_key(from)..vec![DATA + 1]).map(|row| db.row(row)), items, bytes)
+        })
+    }
+
+    fn scan_back(&self, below: &[u8], items: usize, bytes: usize) -> io::Result<Vec<(Bytes, Bytes)>> {
+        self.with(|db| {
+            page(db.tree.range(vec![DATA]..data_key(below)).rev().map(|row| db.row(row)), items, bytes)
         })
     }
 
     fn mark(&self) -> io::Result<Option<Bytes>> {
-        self.with(|db| Ok(db.get(MARK)?.map(|v| Bytes::copy_from_slice(&v))))
+        self.with(|db| Ok(db.tree.get(MARK)?.map(|v| Bytes::copy_from_slice(&v))))
     }
 
     fn guard(&self) -> io::Result<()> {
@@ -344,12 +389,12 @@ impl Engine for SledEngine {
         // The engine stays broken if a step below fails. Dropping the database stops its writing threads.
         drop(std::mem::replace(&mut *held, Held::Broken("it was not emptied to the end".into())));
         self.remove_files().map_err(|e| self.failed(&e))?;
-        *held = Held::Open(self.open_empty()?);
+        *held = Held::Open(Box::new(self.open_empty()?));
         Ok(())
     }
 
     fn close(&self) -> io::Result<()> {
-        let rows = self.digest_of_rows(self.db(&self.db.read())?)?;
+        let rows = self.digest_of_rows(&self.db(&self.db.read())?.tree, |_| ())?;
         self.flush()?;
         // Dropping stops its threads, which write.
         drop(std::mem::replace(&mut *self.db.write(), Held::Closed));

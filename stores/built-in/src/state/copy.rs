@@ -233,9 +233,9 @@ pub(super) fn read_row(from: &mut dyn Read) -> io::Result<Option<(Bytes, Bytes)>
     Ok(Some((read_bytes(from, key)?, read_bytes(from, value)?)))
 }
 
-/// Reads `len` bytes. The length is not trusted, so memory grows only with the bytes actually read.
+/// Reads `len` bytes. The length is not trusted, so beyond one page memory grows only with the bytes read.
 fn read_bytes(from: &mut dyn Read, len: u32) -> io::Result<Bytes> {
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(PAGE_BYTES.min(len as usize));
     from.take(u64::from(len)).read_to_end(&mut bytes)?;
     if bytes.len() != len as usize {
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the snapshot ends in the middle of a row"));

@@ -41,13 +41,21 @@ pub fn scanned(
     items: usize,
     bytes: usize,
 ) -> Vec<(Bytes, Bytes)> {
+    first(rows.range(Bytes::copy_from_slice(from)..), items, bytes)
+}
+
+fn first<'a>(
+    rows: impl Iterator<Item = (&'a Bytes, &'a Bytes)>,
+    items: usize,
+    bytes: usize,
+) -> Vec<(Bytes, Bytes)> {
     let mut size = 0;
     let mut go_on = |(key, value): &(&Bytes, &Bytes)| {
         let more = size < bytes;
         size += key.len() + value.len();
         more
     };
-    let rows = rows.iter().filter(|(key, _)| key[..] >= *from).take(items).take_while(&mut go_on);
+    let rows = rows.take(items).take_while(&mut go_on);
     rows.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
@@ -78,6 +86,8 @@ proptest! {
                 Step::Scan { from, items, bytes } => {
                     let found = engine.scan(&[from], items, bytes).unwrap();
                     prop_assert_eq!(found, scanned(&rows, &[from], items, bytes));
+                    let below = rows.range(..Bytes::from(vec![from])).rev();
+                    prop_assert_eq!(engine.scan_back(&[from], items, bytes).unwrap(), first(below, items, bytes));
                 }
                 Step::Guard => engine.guard().unwrap(),
                 Step::Wipe => {
@@ -129,4 +139,35 @@ fn a_change_that_finds_no_room_on_a_disk_that_failed_is_refused_and_so_is_the_cl
     assert!(engine.apply(&put(3), None).is_err());
     assert_eq!((engine.get(&key(2)).unwrap().is_some(), engine.get(&key(3)).unwrap()), (true, None));
     assert!(engine.close().is_err(), "it is not noted as clean");
+}
+
+/// Small negative numbers have such keys. The map has the trait's default.
+#[test]
+fn every_engine_scans_back_over_keys_with_runs_of_0xff() {
+    let temp = tempfile::tempdir().unwrap();
+    let sled = engine::open(EngineKind::Sled, real(), temp.path(), CACHE).unwrap();
+    let keys = (0..20).flat_map(|group| (0..41).map(move |n| vec![group, 255, 255, 255, 255, 255, n]));
+    let rows: BTreeMap<Bytes, Bytes> = keys.map(|key| (key.clone().into(), key.into())).collect();
+    let puts: Vec<Put> = rows.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+    for engine in [sled, redb_engine(&SimDisk::new()), Arc::new(map::Map::default())] {
+        engine.apply(&puts, Some(b"mark")).unwrap();
+        for below in rows.keys().step_by(41).cloned().chain(["".into(), "z".into()]) {
+            for (items, bytes) in [(1, 100), (1000, 100), (1000, usize::MAX)] {
+                let expected = first(rows.range(..below.clone()).rev(), items, bytes);
+                assert!(engine.scan_back(&below, items, bytes).unwrap() == expected, "{}", engine.name());
+            }
+        }
+    }
+}
+
+#[test]
+fn the_removed_rows_of_a_queue_are_passed_once() {
+    let map = Arc::new(map::Map::default());
+    let engine = Memtable::over(map.clone(), usize::MAX);
+    map.apply(&Vec::from_iter((0..=200).map(|n| (key(n), Some(key(n))))), None).unwrap();
+    engine.apply(&Vec::from_iter((0..200).map(|n| (key(n), None))), None).unwrap();
+    for scans in [8, 1] {
+        assert_eq!(engine.scan(b"", 1, usize::MAX).unwrap(), [(key(200), key(200))]);
+        assert_eq!(map.scans.swap(0, std::sync::atomic::Ordering::Relaxed), scans);
+    }
 }

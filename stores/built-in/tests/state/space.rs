@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::world::Disk;
-use millet_state::engine::{Engine, RedbEngine};
+use millet_state::engine::{Engine, RedbEngine, SledEngine};
 use millet_testkit::SimDisk;
 
 /// Its file would stay as long as it has ever been.
@@ -32,4 +32,30 @@ fn redb_gives_space_back_at_a_start_when_most_of_its_file_is_free() {
     assert!(bytes() < full / 4, "{} of {full} bytes", bytes());
     assert_eq!(engine.get(&key(0)).unwrap(), Some(vec![7; 1 << 20].into()));
     assert_eq!(engine.mark().unwrap().as_deref(), Some(&b"later"[..]));
+}
+
+#[test]
+fn sled_reuses_the_space_of_large_values_across_starts_and_serves_no_damaged_one() {
+    let temp = tempfile::tempdir().unwrap();
+    let open = || SledEngine::open(super::real(), temp.path(), 1 << 20).unwrap();
+    let file = || super::real().open(&temp.path().join("db/values")).unwrap();
+    let mut rows = std::collections::BTreeMap::new();
+    for round in 0..4_u8 {
+        let engine = open();
+        for n in (0..=255_u8).filter(|n| n % 4 != round) {
+            let (key, len) = (Bytes::from(vec![n % 16]), usize::from(n) * 977 % 5000);
+            rows.insert(key.clone(), Bytes::from(vec![n ^ round; len]));
+            engine.apply(&[(key.clone(), rows.get(&key).cloned())], None).unwrap();
+        }
+        assert!(engine.scan(b"", 99, usize::MAX).unwrap() == Vec::from_iter(rows.clone()));
+        engine.close().unwrap();
+        assert!(file().len().unwrap() < 20 * 5000);
+    }
+    let engine = open();
+    engine.apply(&Vec::from_iter(rows.into_keys().map(|key| (key, None))), None).unwrap();
+    engine.apply(&[("last".into(), Some(vec![1; 2048].into()))], None).unwrap();
+    engine.guard().unwrap();
+    assert_eq!(file().len().unwrap(), 2048);
+    file().write_at(2000, &[0]).unwrap();
+    assert!(engine.get(b"last").unwrap_err().to_string().contains("not what was written"));
 }
