@@ -207,6 +207,13 @@ impl RuntimeBuilder {
     /// to every crate of the build, so this library sees the setting of the binary it ends up in.
     pub fn build(self, owners: Arc<dyn Owners>) -> Result<Arc<Runtime>, BuildError> {
         refuse_abort(cfg!(panic = "abort"))?;
+        // Only `create` knows a type's tables, and it needs a key.
+        for (store, _) in self.stores.iter().filter(|(_, store)| !store.has_tables()) {
+            tracing::info!(
+                store,
+                "this store keeps only plain states; a grain with a table in it cannot be activated"
+            );
+        }
         let RuntimeDeps { clock, spawner, entropy } = self.deps;
         let timers = Timers::new(clock.clone(), spawner.clone());
         let site = self.site;

@@ -11,6 +11,7 @@ use std::{
 };
 
 use millet_core::PlatformError;
+pub(crate) use millet_table::stored::panic_message;
 
 /// Answers a caller whose turn panicked.
 pub(crate) type Orphan = Box<dyn FnOnce(PlatformError) + Send>;
@@ -68,13 +69,4 @@ pub(crate) fn caught_now<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     let done = std::panic::catch_unwind(AssertUnwindSafe(work));
     TURNS.set(TURNS.get() - 1);
     done.map_err(Panic::with_orphans)
-}
-
-/// The message of a panic.
-pub(crate) fn panic_message(payload: &(dyn Any + Send)) -> &str {
-    payload
-        .downcast_ref::<&'static str>()
-        .copied()
-        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("(a panic without a message)")
 }

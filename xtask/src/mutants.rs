@@ -30,7 +30,7 @@ pub const USAGE: &str =
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
-const FILES: [(&str, &str); 16] = [
+const FILES: [(&str, &str); 19] = [
     ("millet-core", "core/src/epoch.rs"),
     ("millet-core", "core/src/session.rs"),
     ("millet-directory", "directory/src/claims.rs"),
@@ -46,7 +46,10 @@ const FILES: [(&str, &str); 16] = [
     ("millet-runtime", "runtime/src/checks.rs"),
     ("millet-runtime", "runtime/src/state/loading.rs"),
     ("millet-runtime", "runtime/src/state/saving.rs"),
-    ("millet-runtime", "runtime/src/state/writing.rs"),
+    ("millet-runtime", "runtime/src/state/owner.rs"),
+    ("millet-table", "runtime/table/src/loading.rs"),
+    ("millet-table", "runtime/table/src/saving.rs"),
+    ("millet-table", "runtime/table/src/writing.rs"),
 ];
 
 /// What is asked for.

@@ -28,7 +28,6 @@ pub mod phase;
 pub(crate) mod queues;
 pub(crate) mod refuse;
 pub(crate) mod report;
-pub(crate) mod slots;
 pub(crate) mod trouble;
 mod waiting;
 
@@ -49,6 +48,7 @@ use millet_core::{
     BoxFuture, Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner,
 };
 use millet_directory::Claim;
+pub(crate) use millet_table::slots;
 use parking_lot::Mutex;
 use phase::{Event, Illegal, Phase};
 

@@ -9,9 +9,8 @@ use std::{
 use millet_core::Key;
 
 use crate::{
-    Grain, Persistent, Placement,
+    Grain, PagedTable, Persistent, Placement, RowKey, RowValue, Storable, Table,
     activation::{host::Host, slots::Slot},
-    state::stored::Storable,
 };
 
 /// What [`Grain::create`] works with.
@@ -51,18 +50,60 @@ impl<'a, G: Grain> Create<'a, G> {
 
     /// Declares a state in the store of this name.
     pub fn state_in<T: Storable>(&mut self, store: &str, name: &'static str) -> Persistent<T> {
-        let slot = self.source.slot(store, name).unwrap_or_else(|why| refuse(why));
-        if self.declared.iter().any(|s| Arc::ptr_eq(s, &slot)) {
-            refuse(format!("state {name:?} is declared twice; give each state a name of its own"));
-        }
-        self.declared.push(slot.clone());
-        Persistent::new(slot)
+        Persistent::new(self.declare(store, name))
+    }
+
+    /// Declares a table in the store called `default`. All its rows are loaded before `activate` runs. Name it in
+    /// `millet::states!`, or activation fails.
+    pub fn table<K: RowKey, V: RowValue>(&mut self, name: &'static str) -> Table<K, V> {
+        self.table_in("default", name)
+    }
+
+    /// Declares a table in the store of this name. All that a turn changes beside it must be in that store, too.
+    pub fn table_in<K: RowKey, V: RowValue>(&mut self, store: &str, name: &'static str) -> Table<K, V> {
+        Table::in_slot(with_tables(store, self.declare(store, name)))
+    }
+
+    /// As [`table`](Self::table), for a table of any size that is read row by row.
+    pub fn paged_table<K: RowKey + Clone, V: RowValue + Clone>(
+        &mut self,
+        name: &'static str,
+    ) -> PagedTable<K, V> {
+        self.paged_table_in("default", name)
+    }
+
+    /// As [`table_in`](Self::table_in), for a table that is read row by row.
+    pub fn paged_table_in<K: RowKey + Clone, V: RowValue + Clone>(
+        &mut self,
+        store: &str,
+        name: &'static str,
+    ) -> PagedTable<K, V> {
+        PagedTable::in_slot(with_tables(store, self.declare(store, name)))
     }
 
     /// A resource given to the builder with `.resource(…)`. Without one of this type the activation fails.
     pub fn resource<T: Send + Sync + 'static>(&mut self) -> Arc<T> {
         find_resource(self.source).unwrap_or_else(|why| refuse(why))
     }
+
+    fn declare(&mut self, store: &str, name: &'static str) -> Arc<Slot> {
+        let slot = self.source.slot(store, name).unwrap_or_else(|why| refuse(why));
+        if self.declared.iter().any(|s| Arc::ptr_eq(s, &slot)) {
+            refuse(format!("state {name:?} is declared twice; give each state a name of its own"));
+        }
+        self.declared.push(slot.clone());
+        slot
+    }
+}
+
+fn with_tables(store: &str, slot: Arc<Slot>) -> Arc<Slot> {
+    if !slot.store.has_tables() {
+        refuse(format!(
+            "the store {store:?} cannot keep table {:?}; use another, or implement `commit`, `rows` and `has_tables`",
+            slot.name
+        ));
+    }
+    slot
 }
 
 fn refuse(why: String) -> ! {

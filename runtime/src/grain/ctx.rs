@@ -19,6 +19,11 @@ use millet_core::{
     Service as _, SessionId,
 };
 use millet_directory::NoId;
+use millet_table::{
+    field::Field as _,
+    saving::{failed, save_now},
+    writing::write,
+};
 
 use super::{create::find_resource, timer::TimerHandle};
 use crate::{
@@ -28,10 +33,6 @@ use crate::{
         message::{Header, Trail},
         origin::{Fence, Origin},
         routed,
-    },
-    state::{
-        persistent::Field as _,
-        writing::{Changed, save, write},
     },
     tasks::note_woken_task,
     unwind::{caught, caught_now},
@@ -418,23 +419,17 @@ impl<T: Storable> Persistent<T> {
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
         ctx.note_act();
-        let changed = Changed::of(self);
-        let version = save(ctx.activation(), &changed, ctx.deadline()).await;
-        self.saved(version.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))?, changed.digest);
-        Ok(())
+        save_now(&*ctx.act, self, ctx.deadline())
+            .await
+            .map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
     }
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
         ctx.note_act();
-        let act = ctx.activation();
-        let version =
-            write(act, self.slot(), self.version(), None, ctx.deadline()).await.map_err(|kind| {
-                act.flags.set(Flag::SaveFailed);
-                act.host.deps.counters.saves_failed.add(1);
-                act.host.failed(&act.key, act.does(), &kind.to_string());
-                PlatformError::new(kind).at(&ctx.grain())
-            })?;
+        let cleared = write(&*ctx.act, self.slot(), self.version(), None, ctx.deadline()).await;
+        let version = cleared
+            .map_err(|kind| PlatformError::new(failed(&*ctx.act, self.slot(), kind)).at(&ctx.grain()))?;
         self.reset();
         self.saved(version, None);
         Ok(())

@@ -88,7 +88,7 @@ async fn prepare<G: Grain>(
 /// Gives the grain the image that waits for it, if there is one, and returns the image's timers. If that fails, `g` is
 /// replaced with a fresh grain.
 async fn arrive<G: Grain>(
-    act: &Activation<G>,
+    act: &Arc<Activation<G>>,
     g: &mut Box<G>,
     previous: Option<Grant>,
 ) -> Result<Option<Vec<PackedTimer>>, ErrorKind> {

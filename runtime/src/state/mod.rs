@@ -1,13 +1,15 @@
-//! Persistent state: the field that a grain declares (`persistent`), its `stored` form, `loading`, `saving` and `writing`.
+//! Persistent state: the field that a grain declares (`persistent`), `loading` and `saving`. `millet_table` talks to
+//! the stores, and sees the activation as their `owner`.
 //! `show` and `edit` let operators read and replace it.
 
 pub(crate) mod edit;
 pub(crate) mod loading;
+mod owner;
 pub(crate) mod persistent;
 pub(crate) mod saving;
 pub(crate) mod show;
-pub(crate) mod stored;
-pub(crate) mod writing;
+
+pub(crate) use millet_table::writing;
 
 use crate::activation::Runnable;
 use persistent::Persist;

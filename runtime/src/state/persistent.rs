@@ -4,8 +4,6 @@
 
 use std::{
     fmt,
-    hash::{DefaultHasher, Hasher as _},
-    num::NonZeroU16,
     ops::{Deref, DerefMut},
     sync::Arc,
     time::Duration,
@@ -14,20 +12,12 @@ use std::{
 use bytes::Bytes;
 use millet_core::store::Version;
 use millet_json::Kept;
-
-use super::stored::Storable;
-use crate::activation::slots::Slot;
-
-/// When a changed state is saved.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mode {
-    /// At the end of the turn, before its reply leaves.
-    Through,
-    /// This many milliseconds after the change, and when the activation ends in good order.
-    Behind(u32),
-    /// When the grain says so.
-    Manual,
-}
+use millet_table::{
+    Rows,
+    field::{Digest, Field, Mode, StateOrTable},
+    slots::Slot,
+    stored::Storable,
+};
 
 /// A named state of a grain. Dereferences to `T`; a mutable dereference marks it as changed. It is not written if its JSON
 /// is what the store has. The states that a turn saves are stored together or not at all (G8).
@@ -54,18 +44,6 @@ pub struct Persistent<T> {
     kept: Option<Box<Kept>>,
     mode: Packed,
     dirty: bool,
-}
-
-/// A short hash of a state's JSON. Equal digests only say that it is worth comparing with the store.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Digest(NonZeroU16);
-
-impl Digest {
-    pub(crate) fn of(json: &[u8]) -> Self {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(json);
-        Self(NonZeroU16::MIN.saturating_add(hasher.finish() as u16))
-    }
 }
 
 /// A [`Mode`] in four bytes: there are millions of idle states.
@@ -157,25 +135,13 @@ impl<T: fmt::Debug> fmt::Debug for Persistent<T> {
     }
 }
 
-/// A `Persistent` without its type.
-pub(crate) trait Field {
-    fn slot(&self) -> &Arc<Slot>;
-    fn mode(&self) -> Mode;
-    fn dirty(&self) -> bool;
-    fn version(&self) -> Version;
-    fn digest(&self) -> Option<Digest>;
-    /// The JSON to store. Unknown fields that have no place in it are forgotten.
-    fn encode(&mut self) -> Result<Bytes, String>;
-    /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.
-    fn show(&self, limit: usize) -> Result<String, String>;
-    /// Takes over what the store has.
-    fn load(&mut self, version: Version, value: Option<&[u8]>) -> Result<(), String>;
-    /// Takes over a value that the store does not have.
-    fn load_unsaved(&mut self, json: &[u8]) -> Result<(), String>;
-    /// Records that the store has accepted the value.
-    fn saved(&mut self, version: Version, digest: Option<Digest>);
+impl<T: Storable> StateOrTable for Persistent<T> {
+    fn as_state_or_table(&mut self) -> &mut dyn Field {
+        self
+    }
 }
 
+#[doc(hidden)]
 impl<T: Storable> Field for Persistent<T> {
     fn slot(&self) -> &Arc<Slot> {
         &self.slot
@@ -194,6 +160,7 @@ impl<T: Storable> Field for Persistent<T> {
     }
     fn encode(&mut self) -> Result<Bytes, String> {
         let (json, kept) = self.slot.encode(&self.value, self.kept.as_deref())?;
+        self.slot.check_plain(&json)?;
         self.kept = kept.map(Box::new);
         Ok(json)
     }
@@ -205,6 +172,7 @@ impl<T: Storable> Field for Persistent<T> {
         match value {
             None => self.reset(),
             Some(json) => {
+                self.slot.check_plain(json)?;
                 let loaded = self.slot.decode(json)?;
                 (self.value, self.kept) = (loaded.value, loaded.kept.map(Box::new));
             }
@@ -220,6 +188,9 @@ impl<T: Storable> Field for Persistent<T> {
     fn saved(&mut self, version: Version, digest: Option<Digest>) {
         (self.version, self.digest, self.dirty) = (version, digest, false);
     }
+    fn table(&mut self) -> Option<&mut Rows> {
+        None
+    }
 }
 
 /// Passed to [`crate::Grain::persist`]; visits every state of a grain.
@@ -230,9 +201,20 @@ impl Persist<'_> {
     pub fn visit<T: Storable>(&mut self, state: &mut Persistent<T>) {
         (self.0)(state);
     }
+
+    /// Visits one [`Table`](crate::Table) or [`PagedTable`](crate::PagedTable).
+    pub fn visit_table(&mut self, table: &mut impl StateOrTable) {
+        (self.0)(table.as_state_or_table());
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn visit_field(&mut self, field: &mut dyn Field) {
+        (self.0)(field);
+    }
 }
 
-/// Writes [`Grain::persist`](crate::Grain::persist): name every [`Persistent`] field of the grain, inside
+/// Writes [`Grain::persist`](crate::Grain::persist): name every [`Persistent`] and every table of the grain, inside
 /// its `impl Grain`.
 ///
 /// ```ignore
@@ -246,14 +228,70 @@ impl Persist<'_> {
 macro_rules! states {
     ($($field:ident),+ $(,)?) => {
         fn persist(&mut self, p: &mut $crate::Persist<'_>) {
-            $( p.visit(&mut self.$field); )+
+            // A method call also finds a state in a `Box`.
+            use $crate::StateOrTable as _;
+            $( p.visit_field(self.$field.as_state_or_table()); )+
         }
     };
 }
 
 #[cfg(test)]
 mod tests {
+    use millet_table::stored::panic_as_error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
     use super::*;
+
+    fn slot() -> Arc<Slot> {
+        Slot::new("bag", Arc::new(millet_testkit::MemoryStore::default()))
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Purse {
+        gold: u64,
+    }
+
+    /// What a turn has deleted does not come back with something alike.
+    #[test]
+    fn a_state_keeps_only_what_its_last_save_has() {
+        let mut state = Persistent::<Vec<Purse>>::new(slot());
+        state.load(Version(1), Some(br#"[{"gold":1,"gem":"ruby"}]"#)).expect("readable");
+        assert_eq!(state.encode().expect("saved"), r#"[{"gold":1,"gem":"ruby"}]"#);
+        let sold = state.pop();
+        assert_eq!(state.encode().expect("saved"), "[]");
+        state.extend(sold);
+        assert_eq!(state.encode().expect("saved"), r#"[{"gold":1}]"#);
+    }
+
+    #[derive(Default, Debug)]
+    struct Touchy;
+    impl Serialize for Touchy {
+        fn serialize<S: Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
+            panic!("not today (this test panics on purpose)")
+        }
+    }
+    impl<'de> Deserialize<'de> for Touchy {
+        fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+            panic!("not today (this test panics on purpose)")
+        }
+    }
+
+    /// Saving and loading run outside of turns as well, where a panic would leave a grain that never ends.
+    #[test]
+    fn a_state_that_panics_is_one_that_cannot_be_saved_or_loaded() {
+        let mut state = Persistent::<Touchy>::new(slot());
+        let said = panic_as_error(|| state.encode()).expect_err("it panics");
+        assert!(said.contains("not today"), "{said}");
+        assert!(panic_as_error(|| state.load(Version(1), Some(b"1"))).is_err());
+    }
+
+    #[test]
+    fn a_state_neither_loads_nor_saves_the_header_of_a_table() {
+        let mut state = Persistent::<std::collections::BTreeMap<String, u64>>::new(slot());
+        assert!(state.load(Version(1), Some(br#"{"millet.rows":3}"#)).unwrap_err().contains("`c.table`"));
+        state.insert("millet.rows".into(), 3);
+        assert!(state.encode().unwrap_err().contains("marks a table"));
+    }
 
     /// Millions of idle grains have one.
     #[test]
@@ -263,8 +301,7 @@ mod tests {
 
     #[test]
     fn a_mode_is_packed_and_unpacked() {
-        let new =
-            || Persistent::<u8>::new(Slot::new("bag", Arc::new(millet_testkit::MemoryStore::default())));
+        let new = || Persistent::<u8>::new(slot());
         for (state, mode) in [
             (new(), Mode::Through),
             (new().manual(), Mode::Manual),

@@ -9,15 +9,18 @@ use parking_lot::Mutex;
 const TOLD: usize = 64;
 
 /// A named state of a grain type: which store it lives in. One per type and name, shared by all grains.
-pub(crate) struct Slot {
-    pub(crate) name: &'static str,
-    pub(crate) store: Arc<dyn StateStore>,
+pub struct Slot {
+    /// The name within its grain.
+    pub name: &'static str,
+    /// The store that keeps it.
+    pub store: Arc<dyn StateStore>,
     /// Unknown stored fields that were logged already: millions of grains have the same ones.
     told: Mutex<BTreeSet<String>>,
 }
 
 impl Slot {
-    pub(crate) fn new(name: &'static str, store: Arc<dyn StateStore>) -> Arc<Self> {
+    /// A slot of this name.
+    pub fn new(name: &'static str, store: Arc<dyn StateStore>) -> Arc<Self> {
         Arc::new(Self { name, store, told: Mutex::default() })
     }
 

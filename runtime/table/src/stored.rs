@@ -3,13 +3,16 @@
 //! The form is `millet_json`'s: a state is saved only if it can be loaded again and is the same, and fields that
 //! only another build knows stay in it.
 
+use std::{any::Any, panic::AssertUnwindSafe};
+
 use bytes::Bytes;
+use millet_core::store::TableHeader;
 use millet_json::{Error, Kept, Loaded};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::activation::slots::Slot;
+use crate::slots::Slot;
 
-/// What can be kept in a [`Persistent`](crate::Persistent): stored as JSON, so fields may be added and removed over time
+/// What can be kept in a `Persistent`: stored as JSON, so fields may be added and removed over time
 /// (`#[serde(default)]`). What a build does not know of a stored value stays in it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be kept as a state",
@@ -21,9 +24,30 @@ pub trait Storable: Serialize + DeserializeOwned + Default + Send + Sync + 'stat
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Storable for T {}
 
+/// What can be the value of a table's row: as [`Storable`], but it needs no default.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be kept in a table",
+    note = "add #[derive(serde::Serialize, serde::Deserialize)] to it; it must be `Send + Sync`, too"
+)]
+pub trait RowValue: Serialize + DeserializeOwned + Send + Sync + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> RowValue for T {}
+
 impl Slot {
+    /// Refuses a table's header as the value of a plain state, whose next save would cut the rows off.
+    pub fn check_plain(&self, json: &[u8]) -> Result<(), String> {
+        match TableHeader::decode(json) {
+            None => Ok(()),
+            Some(_) => Err(format!(
+                "state {:?} has the value that marks a table; declare it with `c.table`, or give the state another name",
+                self.name
+            )),
+        }
+    }
+
     /// The JSON to store, and the unknown fields that remain in it.
-    pub(crate) fn encode<T: Storable>(
+    pub fn encode<T: RowValue>(
         &self,
         value: &T,
         kept: Option<&Kept>,
@@ -46,7 +70,7 @@ impl Slot {
     }
 
     /// Parses a stored value.
-    pub(crate) fn decode<T: Storable>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
+    pub fn decode<T: RowValue>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
         let loaded: Loaded<T> = millet_json::load(json)
             .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, advice(&e)))?;
         if let Some(kept) = &loaded.kept
@@ -62,14 +86,24 @@ impl Slot {
     }
 
     /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.
-    pub(crate) fn show<T: Storable>(
-        &self,
-        value: &T,
-        kept: Option<&Kept>,
-        limit: usize,
-    ) -> Result<String, String> {
+    pub fn show<T: RowValue>(&self, value: &T, kept: Option<&Kept>, limit: usize) -> Result<String, String> {
         millet_json::show(value, kept, limit).map_err(|e| format!("state {:?} is not shown: {e}", self.name))
     }
+}
+
+/// Runs a user's `Serialize` or `Deserialize`: a panic is an error like others.
+pub fn panic_as_error<T>(convert: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+    std::panic::catch_unwind(AssertUnwindSafe(convert))
+        .unwrap_or_else(|panic| Err(format!("a state panicked: {}", panic_message(&*panic))))
+}
+
+/// The message of a panic.
+pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    payload
+        .downcast_ref::<&'static str>()
+        .copied()
+        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("(a panic without a message)")
 }
 
 /// Says how to fix the error. A renamed field needs other advice than a new one.
@@ -92,7 +126,6 @@ fn advice(error: &Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use millet_core::store::Version;
     use serde::{Deserialize, Serialize};
     use std::collections::BTreeSet;
     use std::sync::Arc;
@@ -105,7 +138,7 @@ mod tests {
     }
 
     fn slot() -> Arc<Slot> {
-        Slot::new("purse", Arc::new(millet_testkit::MemoryStore::default()))
+        Slot::new("purse", Arc::new(millet_core::memory_store::MemoryStore::default()))
     }
     fn refused(json: &str) -> String {
         slot().decode::<Purse>(json.as_bytes()).map(|l| l.value).expect_err("unreadable")
@@ -134,19 +167,6 @@ mod tests {
         let odd = std::collections::BTreeMap::from([((1, 2), 3)]);
         let why = slot().encode(&odd, None).map(|_| ()).expect_err("no keys for JSON");
         assert!(why.starts_with("state \"purse\" is not saved") && why.contains("a list of pairs"), "{why}");
-    }
-
-    /// What a turn has deleted does not come back with something alike.
-    #[test]
-    fn a_state_keeps_only_what_its_last_save_has() {
-        use crate::state::persistent::{Field as _, Persistent};
-        let mut state = Persistent::<Vec<Purse>>::new(slot());
-        state.load(Version(1), Some(br#"[{"gold":1,"gem":"ruby"}]"#)).expect("readable");
-        assert_eq!(state.encode().expect("saved"), r#"[{"gold":1,"gem":"ruby"}]"#);
-        let sold = state.pop();
-        assert_eq!(state.encode().expect("saved"), "[]");
-        state.extend(sold);
-        assert_eq!(state.encode().expect("saved"), r#"[{"gold":1}]"#);
     }
 
     /// Once for all grains of a type.

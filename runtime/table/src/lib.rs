@@ -1,0 +1,29 @@
+//! A grain's tables, and how its tables and states are loaded and saved. It knows an activation only as an [`Owner`].
+//!
+//! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s. A paged one has a `cache`.
+//! - `loading`, `saving`: all of a grain's stored fields, at its activation and at the end of a turn.
+//! - `reading`, `writing`: requests to a store, their retries, and what a failure means.
+//! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
+
+mod cache;
+pub mod field;
+mod key;
+pub mod loading;
+mod owner;
+mod paged;
+mod reading;
+mod rows;
+pub mod saving;
+pub mod slots;
+pub mod stored;
+#[cfg(test)]
+mod tests;
+mod whole;
+pub mod writing;
+
+pub use key::RowKey;
+pub use millet_core::store::KeyPart;
+pub use owner::Owner;
+pub use paged::PagedTable;
+pub use rows::Rows;
+pub use whole::Table;

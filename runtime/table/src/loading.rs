@@ -1,0 +1,143 @@
+//! Loads the states and tables of an activation. Opening a store raises its floor, which fences earlier activations (R2).
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use millet_core::{
+    BootTime, BoxFuture, ErrorKind, GrainId,
+    control::{Point, reached},
+    limits,
+    store::{StoreError, Stored, Version},
+};
+
+use crate::{
+    field::{Field, Fields},
+    key::Span,
+    owner::{Owner, STORE_BACKOFF},
+    reading::Cursor,
+    slots::Slot,
+    stored::panic_as_error,
+    writing::answered,
+};
+
+/// Loads every field, given in the order of `slots`. Unless `reopen` is set, a shard's floor guards them, and they are
+/// not opened. Returns whether there are tables, which then need [`load_tables`].
+///
+/// # Errors
+/// `Fenced` if the lease has ended, `Unavailable` if the store does not answer in time, `ActivateFailed` if a value is
+/// unusable.
+pub async fn load(
+    owner: &dyn Owner,
+    fields: Fields<'_>,
+    slots: &[Arc<Slot>],
+    reopen: bool,
+    until: BootTime,
+) -> Result<bool, ErrorKind> {
+    let grain = owner.grain();
+    let stored = match slots {
+        [slot] => vec![load_one(owner, &grain, slot, reopen, until).await?],
+        _ => load_all(owner, &grain, slots, reopen, until).await?,
+    };
+    let (mut stored, mut error, mut has_tables) = (stored.into_iter(), None, false);
+    fields(&mut |field| {
+        has_tables |= field.table().is_some();
+        if let Some(stored) = stored.next()
+            && let Err(why) = load_into(field, stored.version, stored.value.as_deref())
+        {
+            error.get_or_insert(why);
+        }
+    });
+    error.map_or(Ok(has_tables), |why| Err(ErrorKind::ActivateFailed { why }))
+}
+
+/// Reads the rows of whole tables, and lets paged ones read theirs later. Errors as [`load`].
+pub fn load_tables(owner: Arc<dyn Owner>, fields: Fields<'_>) -> BoxFuture<'_, Result<(), ErrorKind>> {
+    let mut cursors = Vec::new();
+    fields(&mut |field| {
+        let Some(table) = field.table() else { return };
+        match &mut table.paging {
+            Some(paging) => paging.owner = Some(Arc::downgrade(&owner)),
+            None => cursors.push(Cursor::new(owner.clone(), table, &Span::default(), false)),
+        }
+    });
+    Box::pin(async move {
+        for mut cursor in cursors {
+            while cursor.has_more {
+                let mut page =
+                    cursor.next(limits::PAGE_ITEMS).await.map_err(|what| match owner.has_ended() {
+                        true => ErrorKind::Fenced,
+                        false => ErrorKind::Unavailable { what },
+                    })?;
+                let mut held = Ok(());
+                fields(&mut |field| {
+                    let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, &cursor.slot))
+                    else {
+                        return;
+                    };
+                    if held.is_ok() {
+                        held = page.drain(..).try_for_each(|(key, json)| table.hold(key, json));
+                    }
+                    table.len = table.held.len();
+                });
+                held.map_err(|why| ErrorKind::ActivateFailed { why })?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// Opens one state even if a shard's floor guards it. For a write that no load precedes. Errors as [`load`].
+pub async fn open(owner: &dyn Owner, slot: &Slot, until: BootTime) -> Result<Stored, ErrorKind> {
+    load_one(owner, &owner.grain(), slot, true, until).await
+}
+
+/// Gives a field what its store has. The error says why it does not fit.
+pub fn load_into(field: &mut dyn Field, version: Version, value: Option<&[u8]>) -> Result<(), String> {
+    panic_as_error(|| field.load(version, value))
+}
+
+/// Loads concurrently, so that the store can batch. Boxed, to keep the future of a single load small.
+fn load_all<'a>(
+    owner: &'a dyn Owner,
+    grain: &'a GrainId,
+    slots: &'a [Arc<Slot>],
+    reopen: bool,
+    until: BootTime,
+) -> BoxFuture<'a, Result<Vec<Stored>, ErrorKind>> {
+    let all = join_all(slots.iter().map(|slot| load_one(owner, grain, slot, reopen, until)));
+    Box::pin(async { all.await.into_iter().collect() })
+}
+
+async fn load_one(
+    owner: &dyn Owner,
+    grain: &GrainId,
+    slot: &Slot,
+    reopen: bool,
+    until: BootTime,
+) -> Result<Stored, ErrorKind> {
+    let mut backoff = STORE_BACKOFF;
+    loop {
+        reached(Point::BeforeOpen);
+        let answer = answered(async {
+            match owner.shard() {
+                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, owner.token()).await,
+                _ => slot.store.open(grain, slot.name, owner.token()).await,
+            }
+        });
+        let error = match answer.await {
+            Ok(stored) => return Ok(stored),
+            // Opening again is safe whatever became of this try: the token is the same.
+            Err(error @ (StoreError::Unavailable(_) | StoreError::Unknown(_))) => error,
+            Err(StoreError::Fenced { .. } | StoreError::SessionEnded(_)) => return Err(ErrorKind::Fenced),
+            Err(error) => {
+                return Err(ErrorKind::ActivateFailed { why: format!("state {:?}: {error}", slot.name) });
+            }
+        };
+        if owner.has_ended() {
+            return Err(ErrorKind::Fenced);
+        }
+        if !owner.pause(backoff.pause(), until).await {
+            return Err(ErrorKind::Unavailable { what: format!("state {:?}: {error}", slot.name) });
+        }
+    }
+}

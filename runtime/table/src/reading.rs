@@ -1,0 +1,228 @@
+//! Reads a table's rows from its store, and lays the turn's changes over them.
+//!
+//! Such reads carry no token. A page counts only if it has the version that the activation last loaded or saved.
+//! The futures are boxed, so that they are compiled once and keep the futures of turns small.
+
+use std::{
+    collections::BTreeMap,
+    ops::Bound,
+    sync::{Arc, Weak},
+};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use millet_core::{
+    BoxFuture, ErrorKind, PlatformError, limits,
+    store::{Page, RowRange, StoreError, Version},
+};
+
+use crate::{
+    key::Span,
+    owner::{Owner, STORE_BACKOFF},
+    rows::{CLEARED_ROWS, HELD_BYTES, Paging, Pair, Rows},
+    slots::Slot,
+    writing::answered,
+};
+
+/// Reads of single rows that one call has under way.
+const READS_AT_ONCE: usize = 64;
+
+type Reading<'a, T> = BoxFuture<'a, Result<T, PlatformError>>;
+
+/// A row of a paged table.
+pub(crate) enum Found<'a> {
+    Touched(&'a dyn Pair),
+    Stored(Box<dyn Pair>),
+}
+
+/// Reads a range page by page.
+pub(crate) struct Cursor {
+    owner: Arc<dyn Owner>,
+    pub(crate) slot: Arc<Slot>,
+    version: Version,
+    range: RowRange,
+    pub(crate) has_more: bool,
+}
+
+impl Cursor {
+    pub(crate) fn new(owner: Arc<dyn Owner>, table: &Rows, span: &Span, is_reverse: bool) -> Self {
+        let (start, end) = span.for_store();
+        let has_more = table.stored_len() > 0 && end.as_ref() != Some(&start);
+        let range = RowRange { start, end, is_reverse, ..RowRange::all(&owner.grain(), table.slot.name) };
+        Self { owner, slot: table.slot.clone(), version: table.version, range, has_more }
+    }
+
+    /// Up to `limit` further rows.
+    pub(crate) async fn next(&mut self, limit: usize) -> Result<Vec<(Bytes, Bytes)>, String> {
+        if !self.has_more {
+            return Ok(Vec::new());
+        }
+        self.range.limit = limit.min(limits::PAGE_ITEMS);
+        let Page { items, has_more } = self.page().await?;
+        self.has_more = has_more && !items.is_empty();
+        if let Some((last, _)) = items.last() {
+            self.range.skip_past(last);
+        }
+        Ok(items)
+    }
+
+    async fn page(&self) -> Result<Page<(Bytes, Bytes)>, String> {
+        let (owner, name) = (&self.owner, self.slot.name);
+        let (until, mut backoff) = (owner.now().after(limits::DEFAULT_DEADLINE), STORE_BACKOFF);
+        loop {
+            let error = match answered(async { self.slot.store.rows(self.range.clone()).await }).await {
+                Ok(page) if page.version == self.version => return Ok(page.rows),
+                Ok(page) => {
+                    let (stored, own) = (page.version.0, self.version.0);
+                    let why = format!(
+                        "table {name:?} has version {stored} in its store, and {own} in this activation"
+                    );
+                    tracing::warn!(grain = %self.range.grain, why, "the activation ends");
+                    owner.clone().end_stale(&why);
+                    return Err(why);
+                }
+                Err(error) => error,
+            };
+            let may_pass = matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_));
+            if !may_pass || owner.has_ended() || !owner.pause(backoff.pause(), until).await {
+                return Err(format!("table {name:?} cannot be read: {error}"));
+            }
+        }
+    }
+}
+
+impl Rows {
+    pub(crate) fn find(&self, key: Bytes) -> Reading<'_, Option<Found<'_>>> {
+        Box::pin(async move {
+            if self.before.contains_key(&key) {
+                return Ok(self.get(&key).map(Found::Touched));
+            }
+            let Some(json) = self.stored(&key).await.map_err(unavailable)? else { return Ok(None) };
+            Ok(Some(Found::Stored(self.parse(&key, &json).map_err(unavailable)?)))
+        })
+    }
+
+    /// The first `limit` rows of a span.
+    pub(crate) fn list(&self, span: Span, is_reverse: bool, limit: usize) -> Reading<'_, Vec<Found<'_>>> {
+        Box::pin(async move {
+            let mut cursor = self.cursor(&span, is_reverse).map_err(unavailable)?;
+            let touched_count = self.before.range(span.bounds()).count();
+            let (mut found, mut bytes) = (BTreeMap::new(), 0);
+            while cursor.has_more && found.len() < limit {
+                let missing = limit - found.len();
+                let page = cursor.next(missing.saturating_add(touched_count)).await.map_err(unavailable)?;
+                for (key, json) in
+                    page.into_iter().filter(|(key, _)| !self.before.contains_key(key)).take(missing)
+                {
+                    bytes += key.len() + json.len();
+                    found.insert(key.clone(), Found::Stored(self.parse(&key, &json).map_err(unavailable)?));
+                }
+                if bytes > HELD_BYTES {
+                    let what = format!("a range of {} rows of table {:?}", found.len(), self.slot.name);
+                    return Err(ErrorKind::TooLarge { what, limit: HELD_BYTES }.into());
+                }
+            }
+            found.extend(
+                self.held.range(span.bounds()).map(|(key, row)| (key.clone(), Found::Touched(&*row.pair))),
+            );
+            let found = found.into_values();
+            Ok(if is_reverse { found.rev().take(limit).collect() } else { found.take(limit).collect() })
+        })
+    }
+
+    /// Takes the stored rows with these keys into memory, for a change.
+    pub(crate) fn touch(&mut self, mut keys: Vec<Bytes>) -> Reading<'_, ()> {
+        Box::pin(async move {
+            keys.retain(|key| !self.before.contains_key(key));
+            keys.sort_unstable();
+            keys.dedup();
+            self.touch_sorted(&keys).await.map_err(|why| self.spoil(why))
+        })
+    }
+
+    pub(crate) fn clear_paged(&mut self) -> Reading<'_, ()> {
+        Box::pin(async move {
+            if self.stored_len() > CLEARED_ROWS {
+                self.clear_unread();
+                return Ok(());
+            }
+            let mut cursor = self.cursor(&Span::default(), false).map_err(|why| self.spoil(why))?;
+            let mut keys = Vec::new();
+            while cursor.has_more {
+                let page = cursor.next(CLEARED_ROWS).await.map_err(|why| self.spoil(why))?;
+                keys.extend(page.iter().map(|(key, _)| Bytes::copy_from_slice(key)));
+            }
+            self.clear(keys);
+            Ok(())
+        })
+    }
+
+    async fn touch_sorted(&mut self, mut keys: &[Bytes]) -> Result<(), String> {
+        // Reads ranges while one answers for more keys than a round of single reads would.
+        while let [first, .., last] = keys {
+            let mut cursor = self.cursor(&between(first, last), false)?;
+            let page = cursor.next(keys.len()).await?;
+            let reached = page.last().filter(|_| cursor.has_more).map_or(last, |(key, _)| key);
+            let (answered, rest) = keys.split_at(keys.partition_point(|key| key <= reached));
+            for (key, json) in page {
+                if let Ok(at) = answered.binary_search(&key) {
+                    self.touch_stored(&answered[at], json)?;
+                }
+            }
+            keys = rest;
+            if answered.len() < READS_AT_ONCE {
+                break;
+            }
+        }
+        for keys in keys.chunks(READS_AT_ONCE) {
+            let reads: Vec<_> = keys.iter().map(|key| self.stored(key)).collect();
+            for (json, key) in join_all(reads).await.into_iter().zip(keys) {
+                json?.map_or(Ok(()), |json| self.touch_stored(key, json))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn touch_stored(&mut self, key: &Bytes, json: Bytes) -> Result<(), String> {
+        self.hold(key.clone(), json.clone())?;
+        self.before.insert(key.clone(), Some(json));
+        Ok(())
+    }
+
+    /// What the store has under a key.
+    async fn stored(&self, key: &Bytes) -> Result<Option<Bytes>, String> {
+        if self.stored_len() == 0 {
+            return Ok(None);
+        }
+        if let Some(json) = self.paged().cache.lock().get(key) {
+            return Ok(json);
+        }
+        let json = self.cursor(&between(key, key), false)?.next(1).await?.pop().map(|(_, json)| json);
+        self.paged().cache.lock().put(key, json.as_deref());
+        Ok(json)
+    }
+
+    fn cursor(&self, span: &Span, is_reverse: bool) -> Result<Cursor, String> {
+        let owner = self.paged().owner.as_ref().and_then(Weak::upgrade);
+        let owner = owner.ok_or_else(|| format!("table {:?} belongs to no active grain", self.slot.name))?;
+        Ok(Cursor::new(owner, self, span, is_reverse))
+    }
+
+    fn paged(&self) -> &Paging {
+        self.paging.as_ref().expect("only a paged table reads in a turn")
+    }
+
+    /// A change has failed. The turn's other changes must not be stored without it (G8).
+    fn spoil(&mut self, why: String) -> PlatformError {
+        self.failure.get_or_insert_with(|| why.clone());
+        unavailable(why)
+    }
+}
+
+fn between(first: &Bytes, last: &Bytes) -> Span {
+    Span::new(Bound::Included(first.clone()), Bound::Included(last.clone()))
+}
+
+fn unavailable(what: String) -> PlatformError {
+    ErrorKind::Unavailable { what }.into()
+}

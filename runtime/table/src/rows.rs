@@ -1,0 +1,328 @@
+//! A table without its types: the rows in memory, what the turn has changed, and what its commit must hold. Pure.
+//!
+//! `before` has the stored JSON of every row that the turn has touched. So a commit costs what was touched, leaves out
+//! what is the same, and keeps the fields that this build does not know.
+
+use std::{
+    any::Any,
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
+use bytes::Bytes;
+use millet_core::{
+    error::beginning,
+    limits,
+    store::{RowChange, TableHeader, Version},
+};
+use parking_lot::Mutex;
+
+use crate::{
+    cache::Cache,
+    key::{self, RowKey},
+    owner::Owner,
+    slots::Slot,
+    stored::{RowValue, panic_as_error},
+};
+
+/// The rows of a table that is loaded whole. Its activation must end within a caller's deadline.
+pub(crate) const WHOLE_ROWS: u64 = 100_000;
+/// The stored keys and JSON of such a table. Also what one turn may touch, or one range return, of a paged table.
+pub(crate) const HELD_BYTES: usize = 64 * 1024 * 1024;
+/// A table with more rows is emptied by making it void, and not by naming each row in the turn's commit.
+pub(crate) const CLEARED_ROWS: usize = 1000;
+/// The rows that an operator is shown of an active table.
+const SHOWN_ROWS: usize = 20;
+
+/// The rows of a [`Table`](crate::Table) or [`PagedTable`](crate::PagedTable).
+pub struct Rows {
+    pub(crate) slot: Arc<Slot>,
+    decode: Decode,
+    pub(crate) version: Version,
+    /// What the store has at `version`.
+    header: Option<TableHeader>,
+    /// The number of rows, with the turn's changes.
+    pub(crate) len: usize,
+    /// All rows; of a paged table only those that the turn has touched.
+    pub(crate) held: BTreeMap<Bytes, Row>,
+    /// The stored size of the rows that were put into `held`.
+    held_bytes: usize,
+    /// The touched keys. The JSON is empty for a row that a paged table's `clear` has removed.
+    pub(crate) before: BTreeMap<Bytes, Option<Bytes>>,
+    /// The turn has removed all stored rows without touching each.
+    is_cleared: bool,
+    /// A change has failed, so the turn must not be stored.
+    pub(crate) failure: Option<String>,
+    pub(crate) paging: Option<Box<Paging>>,
+}
+
+/// What only a paged table has.
+pub(crate) struct Paging {
+    /// `None` until the table is loaded.
+    pub(crate) owner: Option<Weak<dyn Owner>>,
+    pub(crate) cache: Mutex<Cache>,
+}
+
+pub(crate) struct Row {
+    pub(crate) pair: Box<dyn Pair>,
+    /// As it was last loaded or encoded.
+    json: Bytes,
+}
+
+/// A table's part of a commit.
+pub(crate) struct RowChanges {
+    pub(crate) rows: Vec<RowChange>,
+    pub(crate) was: Option<TableHeader>,
+    pub(crate) header: TableHeader,
+}
+
+/// A key with its value.
+pub(crate) trait Pair: Any + Send + Sync {
+    /// The value's JSON, with the unknown fields of `stored`.
+    fn encode(&self, slot: &Slot, key: &[u8], stored: Option<&[u8]>) -> Result<Bytes, String>;
+}
+
+type Decode = fn(&Slot, &[u8], &[u8]) -> Result<Box<dyn Pair>, String>;
+
+impl<K: RowKey, V: RowValue> Pair for (K, V) {
+    fn encode(&self, slot: &Slot, key: &[u8], stored: Option<&[u8]>) -> Result<Bytes, String> {
+        read_key::<K>(slot, key)?;
+        let kept = stored.map(|json| slot.decode::<V>(json)).transpose()?.and_then(|loaded| loaded.kept);
+        Ok(slot.encode(&self.1, kept.as_ref())?.0)
+    }
+}
+
+const OWN_TYPES: &str = "a table holds rows of its own types";
+
+impl dyn Pair {
+    pub(crate) fn typed<K: RowKey, V: RowValue>(&self) -> &(K, V) {
+        (self as &dyn Any).downcast_ref().expect(OWN_TYPES)
+    }
+    pub(crate) fn value_mut<K: RowKey, V: RowValue>(&mut self) -> &mut V {
+        &mut (self as &mut dyn Any).downcast_mut::<(K, V)>().expect(OWN_TYPES).1
+    }
+    pub(crate) fn into_typed<K: RowKey, V: RowValue>(self: Box<Self>) -> (K, V) {
+        *(self as Box<dyn Any>).downcast().expect(OWN_TYPES)
+    }
+}
+
+impl Rows {
+    /// Whether the table could load this row.
+    ///
+    /// # Errors
+    /// Names the row, and what is wrong with its key or value.
+    pub fn fits(&self, key: &[u8], json: &[u8]) -> Result<(), String> {
+        self.check_size(key, json).and_then(|()| self.parse(key, json).map(drop))
+    }
+
+    /// Whether the table could be loaded with so many rows, and so many bytes of keys and JSON.
+    ///
+    /// # Errors
+    /// It is loaded whole, and they are too many.
+    pub fn fits_size(&self, count: u64, bytes: usize) -> Result<(), String> {
+        if self.paging.is_some() || (count <= WHOLE_ROWS && bytes <= HELD_BYTES) {
+            return Ok(());
+        }
+        Err(format!(
+            "table {:?} is too large to be loaded whole: it may have {WHOLE_ROWS} rows and {HELD_BYTES} bytes; \
+             make it a `PagedTable`, which reads the same rows",
+            self.slot.name
+        ))
+    }
+
+    pub(crate) fn new<K: RowKey, V: RowValue>(slot: Arc<Slot>) -> Self {
+        Self::empty(slot, |slot, key, json| {
+            Ok(Box::new((read_key::<K>(slot, key)?, slot.decode::<V>(json)?.value)))
+        })
+    }
+
+    fn empty(slot: Arc<Slot>, decode: Decode) -> Self {
+        let (version, header, len, held, held_bytes, before, is_cleared, failure, paging) =
+            Default::default();
+        Self { slot, decode, version, header, len, held, held_bytes, before, is_cleared, failure, paging }
+    }
+
+    /// Takes over the stored header, and forgets all rows.
+    pub(crate) fn load_header(&mut self, version: Version, value: Option<&[u8]>) -> Result<(), String> {
+        let name = self.slot.name;
+        let plain =
+            || format!("{name:?} is stored as a plain state, not as a table; give the table another name");
+        let header = value.map(|value| TableHeader::decode(value).ok_or_else(plain)).transpose()?;
+        *self = Self {
+            version,
+            header,
+            paging: self.paging.take(),
+            ..Self::empty(self.slot.clone(), self.decode)
+        };
+        self.len = self.stored_len();
+        self.fits_size(self.len as u64, 0)
+    }
+
+    /// The stored rows that count. A table without any never reads, so a sweep of its empty head does not disturb it.
+    pub(crate) fn stored_len(&self) -> usize {
+        match self.header.filter(|_| !self.is_cleared) {
+            Some(TableHeader::Rows(count)) => usize::try_from(count).unwrap_or(usize::MAX),
+            Some(TableHeader::Void) | None => 0,
+        }
+    }
+
+    pub(crate) fn parse(&self, key: &[u8], json: &[u8]) -> Result<Box<dyn Pair>, String> {
+        panic_as_error(|| (self.decode)(&self.slot, key, json)).map_err(|why| in_row(key, &why))
+    }
+
+    /// Takes a stored row into memory. A paged table touches it next.
+    pub(crate) fn hold(&mut self, key: Bytes, json: Bytes) -> Result<(), String> {
+        self.held_bytes += key.len() + json.len();
+        self.fits_size(self.held.len() as u64, self.held_bytes)?;
+        if self.held_bytes > HELD_BYTES {
+            let name = self.slot.name;
+            return Err(format!("a turn may touch {HELD_BYTES} bytes of table {name:?}; use several turns"));
+        }
+        let pair = self.parse(&key, &json)?;
+        self.held.insert(key, Row { pair, json });
+        Ok(())
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&dyn Pair> {
+        self.held.get(key).map(|row| &*row.pair)
+    }
+
+    pub(crate) fn get_mut(&mut self, key: Bytes) -> Option<&mut dyn Pair> {
+        let row = self.held.get_mut(&key)?;
+        self.before.entry(key).or_insert_with(|| Some(row.json.clone()));
+        Some(&mut *row.pair)
+    }
+
+    pub(crate) fn insert(&mut self, key: Bytes, pair: Box<dyn Pair>) -> Option<Box<dyn Pair>> {
+        let old = self.held.insert(key.clone(), Row { pair, json: Bytes::new() });
+        let (old, json) = old.map(|row| (row.pair, row.json)).unzip();
+        self.before.entry(key).or_insert(json);
+        self.len += usize::from(old.is_none());
+        old
+    }
+
+    pub(crate) fn remove(&mut self, key: Bytes) -> Option<Box<dyn Pair>> {
+        let row = self.held.remove(&key)?;
+        self.before.entry(key).or_insert(Some(row.json));
+        self.len = self.len.saturating_sub(1);
+        Some(row.pair)
+    }
+
+    /// Removes the rows in memory, and the `stored` ones.
+    pub(crate) fn clear(&mut self, stored: Vec<Bytes>) {
+        let held = std::mem::take(&mut self.held).into_iter().map(|(key, row)| (key, row.json));
+        for (key, json) in held.chain(stored.into_iter().map(|key| (key, Bytes::new()))) {
+            self.before.entry(key).or_insert(Some(json));
+        }
+        self.len = 0;
+        // Finishes a removal that was interrupted.
+        self.is_cleared |= self.header == Some(TableHeader::Void);
+    }
+
+    /// Removes all rows of a paged table without knowing their keys.
+    pub(crate) fn clear_unread(&mut self) {
+        (self.held, self.before, self.len, self.is_cleared) = (BTreeMap::new(), BTreeMap::new(), 0, true);
+    }
+
+    #[inline]
+    pub(crate) fn is_dirty(&self) -> bool {
+        !self.before.is_empty() || self.is_cleared || self.failure.is_some()
+    }
+
+    /// Encodes what the turn has changed.
+    pub(crate) fn changes(&mut self) -> Result<RowChanges, String> {
+        self.failure.clone().map_or(Ok(()), Err)?;
+        if self.is_cleared && self.len > 0 && self.header != Some(TableHeader::Void) {
+            return Err(format!(
+                "table {:?} had more than {CLEARED_ROWS} rows, so the turn that clears it cannot add any; add them in the next",
+                self.slot.name
+            ));
+        }
+        let mut rows = Vec::new();
+        for (key, was) in &self.before {
+            let mut json = None;
+            if let Some(row) = self.held.get_mut(key) {
+                let stored = was.as_deref().filter(|json| !json.is_empty());
+                row.json = panic_as_error(|| row.pair.encode(&self.slot, key, stored))
+                    .map_err(|why| in_row(key, &why))?;
+                let json = json.insert(row.json.clone());
+                self.check_size(key, json)?;
+            }
+            if json != *was {
+                rows.push((key.clone(), json));
+            }
+        }
+        self.fits_size(self.len as u64, self.bytes_when_saved())?;
+        Ok(match self.becomes_void() {
+            true => RowChanges { rows: Vec::new(), was: self.header, header: TableHeader::Void },
+            false => RowChanges { rows, was: self.header, header: TableHeader::Rows(self.len as u64) },
+        })
+    }
+
+    /// The store has accepted [`changes`](Self::changes). If they made the table void, its rows and header are gone.
+    pub(crate) fn mark_saved(&mut self, version: Version) {
+        self.header = (!self.becomes_void()).then_some(TableHeader::Rows(self.len as u64));
+        (self.version, self.held_bytes, self.is_cleared) = (version, self.bytes_when_saved(), false);
+        let touched = std::mem::take(&mut self.before);
+        let Some(paging) = &mut self.paging else { return };
+        let (cache, held) = (paging.cache.get_mut(), std::mem::take(&mut self.held));
+        match self.len {
+            0 => cache.clear(),
+            _ => touched.keys().for_each(|key| cache.put(key, held.get(key).map(|row| &row.json[..]))),
+        }
+    }
+
+    /// JSON for operators, of at most `limit` bytes: the number of rows, and the first of those in memory.
+    pub(crate) fn summary(&self, limit: usize) -> Result<String, String> {
+        let mut json = format!(r#"{{"millet.rows":{}"#, self.len);
+        for (key, row) in self.held.iter().take(SHOWN_ROWS) {
+            let key =
+                millet_json::write(&key::show(key), millet_json::Form::Stored).map_err(|e| e.to_string())?;
+            if row.json.is_empty() || json.len() + key.len() + row.json.len() + ",:}".len() > limit {
+                break;
+            }
+            json += &format!(",{key}:{}", String::from_utf8_lossy(&row.json));
+        }
+        let no_room = || format!("table {:?} is not shown: the other states take all room", self.slot.name);
+        Some(json + "}").filter(|json| json.len() <= limit).ok_or_else(no_room)
+    }
+
+    fn becomes_void(&self) -> bool {
+        self.len == 0 && (self.is_cleared || self.stored_len() > CLEARED_ROWS)
+    }
+
+    fn bytes_when_saved(&self) -> usize {
+        if self.paging.is_some() {
+            return 0;
+        }
+        self.before.iter().fold(self.held_bytes, |bytes, (key, was)| {
+            let size = |json: &Bytes| key.len() + json.len();
+            bytes + self.held.get(key).map_or(0, |row| size(&row.json)) - was.as_ref().map_or(0, size)
+        })
+    }
+
+    fn check_size(&self, key: &[u8], json: &[u8]) -> Result<(), String> {
+        for (what, bytes, limit) in
+            [("key", key.len(), limits::ROW_KEY_BYTES), ("value", json.len(), limits::STATE_BYTES)]
+        {
+            if bytes > limit {
+                let name = self.slot.name;
+                return Err(in_row(
+                    key,
+                    &format!("a {what} of table {name:?} may have {limit} bytes, not {bytes}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn read_key<K: RowKey>(slot: &Slot, key: &[u8]) -> Result<K, String> {
+    let other =
+        || format!("the key in table {:?} cannot be read as {}", slot.name, std::any::type_name::<K>());
+    K::from_stored(key).ok_or_else(other)
+}
+
+fn in_row(key: &[u8], why: &str) -> String {
+    format!("row {}: {why}", beginning(&key::show(key), 100))
+}
