@@ -7,6 +7,7 @@
 //! `ports` is the table of a node's ports. `names` maps environment variables to settings.
 
 mod clients;
+mod database_url;
 mod names;
 mod parse;
 #[doc(hidden)]
@@ -20,6 +21,7 @@ mod values;
 
 use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duration};
 
+pub use database_url::DatabaseUrl;
 use millet_core::limits;
 use millet_directory::SessionTiming;
 pub use parse::ConfigError;
@@ -284,7 +286,7 @@ impl Config {
         keys
     }
 
-    /// The settings in force, as TOML.
+    /// The settings in force, as TOML. A password in `node.state_store` is replaced with `***`.
     pub fn to_toml(&self) -> String {
         let (cluster, node, security) =
             (self.cluster.to_toml(), self.node.to_toml(), self.security.to_toml());

@@ -2,6 +2,8 @@
 
 use toml::de::DeValue;
 
+use crate::database_url::DatabaseUrl;
+
 /// The documentation of one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyDoc {
@@ -41,6 +43,18 @@ impl Setting for String {
     }
     fn to_toml(&self) -> String {
         quoted(self)
+    }
+}
+
+impl Setting for DatabaseUrl {
+    fn from_toml(value: &DeValue<'_>) -> Result<Self, String> {
+        String::from_toml(value).map(Self::from)
+    }
+    fn from_env(text: &str) -> Result<Self, String> {
+        String::from_env(text).map(Self::from)
+    }
+    fn to_toml(&self) -> String {
+        quoted(&self.to_string())
     }
 }
 
@@ -225,6 +239,13 @@ settings! {
         data_dir: String = "millet-data";
         /// Which engine keeps grain state on disk: `sled` or `redb`. Both are caches of log and snapshot.
         state_engine: String = "sled";
+        /// The PostgreSQL database for all grain state, as `postgres://USER@HOST/DATABASE`; the same on every node.
+        /// Empty: the metadata members keep the state. Needs the feature `postgres`.
+        state_store: DatabaseUrl = "";
+        /// A file with the password for `state_store`, instead of one in the URL.
+        state_store_password_file: String = "";
+        /// The CA certificates (PEM) trusted for `state_store`. Empty: the system's.
+        state_store_ca_file: String = "";
         /// The listen address for other nodes: grain calls and the metadata store. Port 0 picks a free port.
         peer_listen: String = "127.0.0.1:7400";
         /// The `host:port` that other nodes dial; empty: the bound address of `peer_listen`.
@@ -277,6 +298,8 @@ settings! {
         snapshot_every: u64 = 10_000_u64;
         /// Bytes of one segment file of the metadata log. At 4 MiB or more, the next segment is prepared in advance.
         log_segment_bytes: u64 = 16_777_216_u64;
+        /// Bytes of grain state in the built-in store beyond which growth is refused; 0: as many as the disk allows.
+        state_quota_bytes: u64 = 0_u64;
         /// Milliseconds until a graceful leave is cut short. Set it above the longest turn that should finish.
         drain_limit_ms: u64 = 25_000_u64;
         /// Milliseconds for which the node keeps serving after SIGTERM while `/readyz` fails. Set it to the time a load

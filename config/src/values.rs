@@ -5,7 +5,7 @@ use std::path::Path;
 use millet_core::{Address, labels};
 
 use super::{
-    Config,
+    Config, NodeSettings,
     parse::{Checked, InvalidValue},
     ports::PortId,
 };
@@ -24,6 +24,7 @@ pub(super) fn check(config: &Config) -> Checked {
     super::clients::check_values(n)?;
     n.members.iter().try_for_each(|member| dialled("node.members", member))?;
     one_of("node.state_engine", &n.state_engine, &["sled", "redb"])?;
+    database(n)?;
     one_of("node.rebalance", &n.rebalance, &["off", "on", "dry-run"])?;
     if n.rebalance_moves_per_second == 0 {
         return Err(InvalidValue {
@@ -50,6 +51,26 @@ pub(super) fn check(config: &Config) -> Checked {
         ("security.client_cert_file", &s.client_cert_file),
         ("security.client_key_file", &s.client_key_file),
     ] {
+        no_tilde(key, path)?;
+    }
+    Ok(())
+}
+
+/// The store checks the rest of the URL when the node starts.
+fn database(node: &NodeSettings) -> Checked {
+    let url = &node.state_store;
+    if !url.is_empty() && url.scheme().is_none() {
+        let why = "is not a PostgreSQL URL; write postgres://USER@HOST/DATABASE, or leave it empty".into();
+        return Err(InvalidValue { key: "node.state_store", why });
+    }
+    for (key, path) in [
+        ("node.state_store_password_file", &node.state_store_password_file),
+        ("node.state_store_ca_file", &node.state_store_ca_file),
+    ] {
+        if url.is_empty() && !path.is_empty() {
+            let why = "is set, but node.state_store is empty; name the database".into();
+            return Err(InvalidValue { key, why });
+        }
         no_tilde(key, path)?;
     }
     Ok(())

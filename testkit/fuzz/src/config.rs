@@ -13,10 +13,12 @@ pub(crate) fn run(input: &[u8]) {
     );
     let text = String::from_utf8_lossy(input.rest());
     match Config::read(Some(("fuzz.toml", &text)), [env]) {
-        Ok(config) => {
+        Ok(mut config) => {
             let written = config.to_toml();
             let again = Config::read(Some(("again.toml", &written)), []);
             let again = again.unwrap_or_else(|e| panic!("what was written is refused: {e}\n{written}"));
+            // A password is not written.
+            config.node.state_store = config.node.state_store.to_string().into();
             assert_eq!(again, config);
         }
         Err(e) => assert!(!e.to_string().is_empty()),
