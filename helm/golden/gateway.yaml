@@ -285,6 +285,7 @@ spec:
             - { name: MILLET_SECURITY_CLIENT_JWT_AUDIENCE, value: "game" }
             - { name: MILLET_SECURITY_CLIENT_CERT_FILE, value: /client-tls/tls.crt }
             - { name: MILLET_SECURITY_CLIENT_KEY_FILE, value: /client-tls/tls.key }
+            - { name: MILLET_NODE_STATE_STORE, valueFrom: { secretKeyRef: { name: "db-app", key: "url" } } }
           startupProbe:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1
@@ -419,6 +420,7 @@ spec:
             - { name: MILLET_SECURITY_CERT_FILE, value: /tls/tls.crt }
             - { name: MILLET_SECURITY_KEY_FILE, value: /tls/tls.key }
             - { name: MILLET_SECURITY_PEER_NAME, value: nodes.game-millet-peers.play.svc.cluster.local }
+            - { name: MILLET_NODE_STATE_STORE, valueFrom: { secretKeyRef: { name: "db-app", key: "url" } } }
           startupProbe:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1

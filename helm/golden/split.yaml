@@ -260,6 +260,9 @@ spec:
             - { name: MILLET_SECURITY_TOKENS_FILE, value: /tokens/tokens }
             - { name: MILLET_SECURITY_JWT_KEY_FILE, value: /jwt/jwt }
             - { name: MILLET_SECURITY_JWT_AUDIENCE, value: "game" }
+            - { name: MILLET_NODE_STATE_STORE, value: "postgres://millet@db/game" }
+            - { name: MILLET_NODE_STATE_STORE_PASSWORD_FILE, value: /postgres-password/password }
+            - { name: MILLET_NODE_STATE_STORE_CA_FILE, value: /postgres-ca/ca.crt }
           startupProbe:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1
@@ -290,6 +293,8 @@ spec:
             - { name: tls, mountPath: /tls, readOnly: true }
             - { name: tokens, mountPath: /tokens, readOnly: true }
             - { name: jwt, mountPath: /jwt, readOnly: true }
+            - { name: postgres-password, mountPath: /postgres-password, readOnly: true }
+            - { name: postgres-ca, mountPath: /postgres-ca, readOnly: true }
       volumes:
         - name: tls
           secret:
@@ -303,6 +308,20 @@ spec:
           secret:
             defaultMode: 288
             secretName: jwt
+        - name: postgres-password
+          secret:
+            defaultMode: 288
+            items:
+            - key: password
+              path: password
+            secretName: db-app
+        - name: postgres-ca
+          secret:
+            defaultMode: 288
+            items:
+            - key: ca.crt
+              path: ca.crt
+            secretName: db-ca
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -402,6 +421,9 @@ spec:
             - { name: MILLET_SECURITY_TOKENS_FILE, value: /tokens/tokens }
             - { name: MILLET_SECURITY_JWT_KEY_FILE, value: /jwt/jwt }
             - { name: MILLET_SECURITY_JWT_AUDIENCE, value: "game" }
+            - { name: MILLET_NODE_STATE_STORE, value: "postgres://millet@db/game" }
+            - { name: MILLET_NODE_STATE_STORE_PASSWORD_FILE, value: /postgres-password/password }
+            - { name: MILLET_NODE_STATE_STORE_CA_FILE, value: /postgres-ca/ca.crt }
           startupProbe:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1
@@ -432,6 +454,8 @@ spec:
             - { name: tls, mountPath: /tls, readOnly: true }
             - { name: tokens, mountPath: /tokens, readOnly: true }
             - { name: jwt, mountPath: /jwt, readOnly: true }
+            - { name: postgres-password, mountPath: /postgres-password, readOnly: true }
+            - { name: postgres-ca, mountPath: /postgres-ca, readOnly: true }
       volumes:
         - emptyDir: {}
           name: data
@@ -447,6 +471,20 @@ spec:
           secret:
             defaultMode: 288
             secretName: jwt
+        - name: postgres-password
+          secret:
+            defaultMode: 288
+            items:
+            - key: password
+              path: password
+            secretName: db-app
+        - name: postgres-ca
+          secret:
+            defaultMode: 288
+            items:
+            - key: ca.crt
+              path: ca.crt
+            secretName: db-ca
 ---
 # Source: millet/templates/init.yaml
 # Makes the cluster, once. Its name follows from what it does, since a Job cannot be changed; whenever it runs again
@@ -598,6 +636,20 @@ spec:
           annotations:
             summary: "Grains on {{ $labels.pod }} cannot save their state."
             runbook_url: docs/operate/full-disk.md
+        - alert: MilletDatabaseDown
+          expr: "millet_database_up{namespace=\"play\",service=\"game-millet-admin\"} == 0"
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{ $labels.pod }} cannot use the database."
+            runbook_url: docs/operate/postgres.md
+        - alert: MilletDatabaseLostCommits
+          expr: "increase(millet_database_losses_total{namespace=\"play\",service=\"game-millet-admin\"}[1h]) \u003e 0"
+          for: 0s
+          labels: { severity: critical }
+          annotations:
+            summary: "The database has lost commits that it had acknowledged to {{ $labels.pod }}."
+            runbook_url: docs/operate/postgres.md
         - alert: MilletCertificateExpires
           expr: "min by (pod) (millet_certificate_validity_seconds{namespace=\"play\",service=\"game-millet-admin\"} and millet_certificate_ending{namespace=\"play\",service=\"game-millet-admin\"} == 1)"
           for: 1h

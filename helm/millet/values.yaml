@@ -111,6 +111,18 @@ persistence:
   # Empty: the cluster's default. Every acknowledged write waits for its fdatasync.
   storageClass: ""
 
+postgres:
+  # The database for all grain state (docs/operate/postgres.md): `postgres://USER@HOST/DATABASE`, without a password. Empty: the members keep the state.
+  url: ""
+  # Instead of `url`: a secret with the URL, which may have a password.
+  urlSecret: ""
+  # The URL's key in that secret.
+  urlKey: url
+  # A secret with the database's password; its key is `password`.
+  passwordSecret: ""
+  # A secret with the CA that signed the database's certificate; its key is `ca.crt`.
+  caSecret: ""
+
 shutdown:
   # Milliseconds: after SIGTERM a pod says that it is not ready and serves on for so long, until no load balancer sends it callers.
   lameDuckMs: 5000

@@ -42,6 +42,18 @@
   severity: critical
   says: "Grains on {{ $labels.pod }} cannot save their state."
   page: full-disk
+- alert: MilletDatabaseDown
+  expr: millet_database_up{SEL} == 0
+  for: 1m
+  severity: critical
+  says: "{{ $labels.pod }} cannot use the database."
+  page: postgres
+- alert: MilletDatabaseLostCommits
+  expr: increase(millet_database_losses_total{SEL}[1h]) > 0
+  for: 0s
+  severity: critical
+  says: "The database has lost commits that it had acknowledged to {{ $labels.pod }}."
+  page: postgres
 - alert: MilletCertificateExpires
   expr: min by (pod) (millet_certificate_validity_seconds{SEL} and millet_certificate_ending{SEL} == 1)
   for: 1h

@@ -70,6 +70,20 @@
 {{- fail (printf "gateway.config.client_move_ms is %d, but clients get half of the drain limit at most; set shutdown.drainLimitMs to %d or more" $move (mul 2 $move)) }}
 {{- end }}
 {{- end }}
+{{- with $v.postgres }}
+{{- if and .url .urlSecret }}
+{{- fail "postgres.url and postgres.urlSecret both name the database; set one of them" }}
+{{- end }}
+{{- if and (or .passwordSecret .caSecret) (not .url) (not .urlSecret) }}
+{{- fail "postgres.url and postgres.urlSecret are empty, so the members would keep the state; name the database" }}
+{{- end }}
+{{- if and .url (not (regexMatch "^postgres(ql)?://" .url)) }}
+{{- fail "postgres.url is not a PostgreSQL URL; write postgres://USER@HOST/DATABASE" }}
+{{- end }}
+{{- if regexMatch "://[^/]*:.*@|[?&]password=" (.url | default "") }}
+{{- fail "postgres.url has a password, which every reader of the pods would see; use postgres.passwordSecret or postgres.urlSecret" }}
+{{- end }}
+{{- end }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millet.fullname" .) }}
 {{- if and $installed (not $v.allowShrink) }}
 {{- if lt (int $v.replicas) (int $installed.spec.replicas) }}

@@ -32,7 +32,10 @@ const SETS: &[(&str, &str)] = &[
     ),
     ("dev", "dev=true,replicas=1,persistence.enabled=false,tls.enabled=false"),
     ("dev with 3", "dev=true,persistence.enabled=false"),
-    ("tokens", "auth.tokensSecret=tokens,auth.toolsSecret=tools"),
+    (
+        "tokens and a database",
+        "auth.tokensSecret=tokens,auth.toolsSecret=tools,postgres.urlSecret=db,postgres.passwordSecret=db,postgres.caSecret=ca",
+    ),
     (
         "network policy with peers",
         "networkPolicy.adminFrom[0].namespaceSelector.matchLabels.a=b,networkPolicy.apiFrom[0].podSelector.matchLabels.c=d",
