@@ -93,6 +93,10 @@ pub trait Disk: Send + Sync + 'static {
     /// Takes an exclusive lock on a file, creating it and writing this process's id into it; held until
     /// the guard is dropped. `WouldBlock` if another process has it, with the id found in the message.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
+    /// The bytes that this process can still write to the file system that holds `dir`, if the system says.
+    fn free_bytes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
 }
 
 /// One open file. Positions are absolute; nothing is appended implicitly.

@@ -1,11 +1,15 @@
 //! Conversions of `state.proto`: the built-in state store's operations.
 
+mod found;
+mod query;
+
 use bytes::Bytes;
 use millet_core::{
     Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    store::{self, Change, Commit, Part, StoreError, Stored, Token, Version},
+    store::{self, Change, Commit, MessageId, Outgoing, Part, StoreError, Stored, Token, Version},
 };
 
+pub use self::{found::Found, query::Query};
 use crate::{
     WireError,
     common::grain_type,
@@ -87,10 +91,33 @@ fn grain(grain: Option<wire::GrainId>) -> Result<GrainId, WireError> {
     required(grain, "StateOp.grain")?.try_into()
 }
 
+fn size(n: u64) -> usize {
+    usize::try_from(n).unwrap_or(usize::MAX)
+}
+
+impl From<MessageId> for wire::StateMessageId {
+    fn from(MessageId { due_ms, number }: MessageId) -> Self {
+        Self { due_ms, number }
+    }
+}
+
+impl From<wire::StateMessageId> for MessageId {
+    fn from(wire::StateMessageId { due_ms, number }: wire::StateMessageId) -> Self {
+        Self { due_ms, number }
+    }
+}
+
 impl From<&Part> for state_op::Part {
     fn from(part: &Part) -> Self {
         let write = write_to_wire(part.write(), part.value().cloned());
-        Self { write: Some(write), only_checks: *part.change() == Change::Check }
+        let sent = |Outgoing { to, due_ms, body }| state_op::Sent { to: Some(to.into()), due_ms, body };
+        Self {
+            write: Some(write),
+            only_checks: *part.change() == Change::Check,
+            rows: part.rows().iter().cloned().map(|(key, value)| wire::StateRow { key, value }).collect(),
+            sent: part.sent().iter().cloned().map(sent).collect(),
+            taken: part.taken().iter().copied().map(Into::into).collect(),
+        }
     }
 }
 
@@ -100,9 +127,13 @@ impl TryFrom<state_op::Part> for Part {
         let w = required(part.write, "Part.write")?;
         let change =
             if part.only_checks { Change::Check } else { w.value.map_or(Change::Clear, Change::Save) };
+        let sent = |state_op::Sent { to, due_ms, body }| grain(to).map(|to| Outgoing { to, due_ms, body });
         let (grain, token) = (&grain(w.grain)?, token(w.epoch, w.session)?);
         let (shard, version) = (w.shard.map(ShardId), Version(w.version));
-        Ok(Self::new(store::Write { grain, slot: &w.slot, shard, token, version }, change))
+        Ok(Self::new(store::Write { grain, slot: &w.slot, shard, token, version }, change)
+            .with_rows(part.rows.into_iter().map(|row| (row.key, row.value)).collect())
+            .with_sent(part.sent.into_iter().map(sent).collect::<Result<_, _>>()?)
+            .with_taken(part.taken.into_iter().map(Into::into).collect()))
     }
 }
 
@@ -210,6 +241,8 @@ pub fn result_to_wire(result: Result<Done, StoreError>) -> Option<wire::StateOpR
         Err(StoreError::TooLarge { bytes, limit }) => {
             Kind::TooLarge(TooLarge { bytes: bytes as u64, limit: limit as u64 })
         }
+        Err(StoreError::Full(why)) => Kind::Full(why),
+        Err(StoreError::Moved(target)) => Kind::Moved(target),
         Err(_) => return None,
     };
     Some(wire::StateOpResult { kind: Some(kind) })
@@ -220,7 +253,6 @@ pub fn result_from_wire(result: wire::StateOpResult) -> Result<Result<Done, Stor
     use state_op_result::Kind;
     let epoch =
         |e: Option<wire::Epoch>| -> Result<Epoch, WireError> { required(e, "Fenced.epoch")?.try_into() };
-    let size = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
     Ok(match required(result.kind, "StateOpResult.kind")? {
         Kind::Stored(s) => Ok(Done::Stored(Stored { version: Version(s.version), value: s.value })),
         Kind::Written(w) => Ok(Done::Written(Version(w.version))),
@@ -230,6 +262,8 @@ pub fn result_from_wire(result: wire::StateOpResult) -> Result<Result<Done, Stor
         Kind::SessionEnded(s) => Err(StoreError::SessionEnded(SessionId(s.session))),
         Kind::Version(v) => Err(StoreError::Version { given: Version(v.given), stored: Version(v.stored) }),
         Kind::TooLarge(t) => Err(StoreError::TooLarge { bytes: size(t.bytes), limit: size(t.limit) }),
+        Kind::Full(why) => Err(StoreError::Full(why)),
+        Kind::Moved(target) => Err(StoreError::Moved(target)),
     })
 }
 
@@ -272,6 +306,8 @@ mod tests {
             Err(StoreError::SessionEnded(SessionId(1))),
             Err(StoreError::Version { given: Version(1), stored: Version(2) }),
             Err(StoreError::TooLarge { bytes: 2, limit: 1 }),
+            Err(StoreError::Full("why".into())),
+            Err(StoreError::Moved("where".into())),
         ];
         for r in results {
             assert_eq!(result_from_wire(result_to_wire(r.clone()).expect("a result")), Ok(r));

@@ -128,6 +128,8 @@ proptest! {
     #[test]
     fn the_state_store(bytes in protobuf()) {
         there_and_back::<wire::StateOp, state::Op>(&bytes);
+        there_and_back::<wire::StateQuery, state::Query>(&bytes);
+        there_and_back::<wire::StateFound, state::Found>(&bytes);
         if let Ok(result) = wire::StateOpResult::decode(&*bytes)
             && let Ok(result) = state::result_from_wire(result)
         {

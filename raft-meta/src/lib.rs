@@ -39,11 +39,14 @@ pub use addresses::{AddressBook, Process};
 #[cfg(feature = "member")]
 pub use member::{
     Holders, LeaseCount, LeaseCounts, Member, MemberError, MemberOptions, MemberSummary, PinnedShards,
+    StateUsage,
 };
 pub use millet_store::{
     engine::{self, EngineKind},
     group, history, identity, leader, log, machine, meta_group, state,
 };
+#[cfg(feature = "member")]
+pub use raft::GroupSize;
 #[cfg(feature = "member")]
 pub use service::Services;
 pub use timing::Timing;

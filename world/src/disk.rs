@@ -98,6 +98,10 @@ impl Disk for RealDisk {
         os::sync_file_system(&File::open(dir)?)
     }
 
+    fn free_bytes(&self, dir: &Path) -> Option<u64> {
+        os::free_bytes(dir)
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         if let Err(e) = os::lock_exclusive(&file) {

@@ -60,6 +60,13 @@ pub fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes)
 }
 
+/// The bytes that a process without privileges can still write to the file system of `dir`.
+pub fn free_bytes(dir: &Path) -> Option<u64> {
+    // A file system without a size reports no blocks at all.
+    let found = rustix::fs::statvfs(dir).ok().filter(|found| found.f_blocks > 0)?;
+    Some(found.f_bavail.saturating_mul(found.f_frsize))
+}
+
 /// Makes everything on the file system of `dir` durable (R19).
 pub fn sync_file_system(dir: &File) -> io::Result<()> {
     #[cfg(target_os = "linux")]

@@ -1,33 +1,21 @@
 //! The built-in state store as grains use it, through [`StateStore`].
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+mod requests;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, GrainId, GrainType, Grant, SessionId, ShardId, limits,
-    store::{Commit, StateStore, StoreError, Stored, Token, Version, Write},
+    store::{
+        Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
+        StoreError, Stored, Token, Version, Write,
+    },
 };
-use millet_proto::{
-    state::{Done, Op, result_from_wire},
-    wire::{self, state_client::StateClient as Wire},
-};
-use tonic::{Code, Response, Status, transport::Channel};
+use millet_proto::state::{Done, Found, Op, Query};
 
-use super::{
-    ClientOptions,
-    batch::{Batcher, Request},
-    channels::{Channels, Failure},
-};
-use crate::raft::MESSAGE_BYTES;
-
-/// The most that a part of a commit takes beside its value: type, key, name and numbers.
-const PART_BYTES: usize = limits::KEY_BYTES + 512;
+use self::requests::{Ops, Queries, Seals};
+use super::{ClientOptions, batch::Batcher, channels::Channels};
 
 /// The state store. Cheap to clone; its tasks end with the last clone.
 ///
@@ -40,20 +28,26 @@ pub struct StateClient {
     loads: Arc<Batcher<Ops>>,
     /// Batched separately, because a cluster in an upgrade refuses their whole batch.
     commits: Arc<Batcher<Ops>>,
+    queries: Arc<Batcher<Queries>>,
+    seals: Arc<Batcher<Seals>>,
 }
 
 impl StateClient {
     /// Starts the client's tasks; connects when first used.
     pub fn new(options: &ClientOptions) -> Self {
         let channels = Arc::new(Channels::new(&options.cluster, &options.members, options.dial.clone()));
-        let start = |name| {
-            Arc::new(Batcher::start(
-                Ops { channels: Arc::clone(&channels), was_taken: false.into() },
-                name,
+        let start = |name| Arc::new(Batcher::start(Ops(Arc::clone(&channels)), name, &options.spawner));
+        Self {
+            loads: start("state-load"),
+            ops: start("state-batch"),
+            commits: start("state-commit"),
+            queries: Arc::new(Batcher::start(
+                Queries(Arc::clone(&channels)),
+                "state-query",
                 &options.spawner,
-            ))
-        };
-        Self { loads: start("state-load"), ops: start("state-batch"), commits: start("state-commit") }
+            )),
+            seals: Arc::new(Batcher::start(Seals(channels), "state-seal", &options.spawner)),
+        }
     }
 
     async fn stored(&self, by: &Batcher<Ops>, op: Op) -> Result<Stored, StoreError> {
@@ -137,125 +131,103 @@ impl StateStore for StateClient {
             }
         })
     }
-}
 
-/// Sends commits. `None`: the cluster does not know them yet.
-async fn commit(
-    mut client: Wire<Channel>,
-    request: wire::StateBatchRequest,
-) -> Result<Response<Option<wire::StateBatchResponse>>, Status> {
-    let empty = wire::StateBatchRequest { cluster: request.cluster.clone(), ..Default::default() };
-    match client.commit(request).await {
-        // A node that is no member gives the same answer, but it also fails an empty batch.
-        Err(status) if status.code() == Code::Unimplemented => Ok(client.batch(empty).await?.map(|_| None)),
-        answer => Ok(answer?.map(Some)),
-    }
-}
-
-/// Operations that are sent together: all commits, or none.
-struct Ops {
-    channels: Arc<Channels>,
-    /// The cluster has taken such a batch. A member that refuses commits after that only lags.
-    was_taken: AtomicBool,
-}
-
-impl Request for Ops {
-    type Op = Op;
-    type Answer = Result<Done, StoreError>;
-
-    fn weight(op: &Op) -> usize {
-        match op {
-            Op::Write { value, .. } => value.as_ref().map_or(0, Bytes::len),
-            Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } => 0,
-            Op::Commit(commit) => commit.parts().iter().map(|part| PART_BYTES + part.value_bytes()).sum(),
-        }
+    fn has_tables(&self) -> bool {
+        true
     }
 
-    fn attempt(&self, ops: Vec<Op>, limit: Duration) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+    fn rows(&self, range: RowRange) -> BoxFuture<'_, Result<RowPage, StoreError>> {
         Box::pin(async move {
-            let member = self.channels.leader();
-            let mut client = Wire::new(self.channels.channel(member)?)
-                .max_encoding_message_size(MESSAGE_BYTES)
-                .max_decoding_message_size(MESSAGE_BYTES);
-            let (count, are_commits) = (ops.len(), matches!(ops.first(), Some(Op::Commit(_))));
-            let ops = ops.into_iter().map(Into::into).collect();
-            let request =
-                wire::StateBatchRequest { cluster: self.channels.cluster.to_string(), ops, forwarded: false };
-            let call = async {
-                if are_commits {
-                    commit(client, request).await
-                } else {
-                    Ok(client.batch(request).await?.map(Some))
-                }
-            };
-            let Some(answer) = self.channels.answered(member, tokio::time::timeout(limit, call).await)?
-            else {
-                if self.was_taken.load(Ordering::Relaxed) {
-                    return Err(Failure::NotDone("the leader has not applied the feature level yet".into()));
-                }
-                let why = "not every metadata member is known to run a build that has commits";
-                return Ok(vec![Err(StoreError::Unsupported(why.into())); count]);
-            };
-            self.was_taken.store(true, Ordering::Relaxed);
-            let read = |r| result_from_wire(r).unwrap_or_else(|e| Err(StoreError::Unknown(e.to_string())));
-            Ok(answer.results.into_iter().map(read).collect())
+            // Further bytes change no comparison with a key, and could make the whole batch too large.
+            let cut = |bound: Bytes| bound.slice(..bound.len().min(limits::ROW_KEY_BYTES + 1));
+            let range = RowRange { start: cut(range.start), end: range.end.map(cut), ..range };
+            let Found::Rows(page) = self.queries.ask(Query::Rows(range)).await? else { return Err(unfit()) };
+            Ok(page)
         })
     }
 
-    fn given_up(op: &Op, why: Failure) -> Self::Answer {
-        Err(match (op, why) {
-            // A read changes nothing, so its outcome is never unknown.
-            (Op::Load { .. }, Failure::NotDone(w) | Failure::Maybe(w) | Failure::Refused(w)) => {
-                StoreError::Unavailable(w)
+    fn inbox<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        from: MessageId,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<Incoming>, StoreError>> {
+        Box::pin(async move {
+            let query = Query::Inbox { grain: grain.clone(), from, limit };
+            let Found::Inbox(page) = self.queries.ask(query).await? else { return Err(unfit()) };
+            Ok(page)
+        })
+    }
+
+    fn due<'a>(
+        &'a self,
+        now_ms: u64,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(async move {
+            // One more than the page takes, to know whether the list goes on.
+            let (wanted, mut due, mut after) =
+                (limit.clamp(1, limits::PAGE_ITEMS) + 1, Vec::new(), after.cloned());
+            loop {
+                let query = Query::Due { now_ms, after, limit: wanted - due.len() };
+                let Found::Due { grains, resume_after } = self.queries.ask(query).await? else {
+                    return Err(unfit());
+                };
+                due.extend(grains);
+                if due.len() >= wanted || resume_after.is_none() {
+                    return Ok(Page::first(due, limit, |_| 0));
+                }
+                after = resume_after;
             }
-            (_, Failure::Maybe(w)) => StoreError::Unknown(w),
-            (_, Failure::NotDone(w) | Failure::Refused(w)) => StoreError::Unavailable(w),
         })
     }
 
-    /// A retry can be refused although the first attempt was applied: its answer was lost, and the row was fenced
-    /// since.
-    fn repeated(op: &Op, why: &str, answer: Self::Answer) -> Self::Answer {
-        match (op, answer) {
-            (
-                Op::Write { .. } | Op::Commit(_),
-                Err(
-                    e @ (StoreError::Fenced { .. }
-                    | StoreError::SessionEnded(_)
-                    | StoreError::Version { .. }
-                    | StoreError::Unavailable(_)),
-                ),
-            ) => Err(StoreError::Unknown(format!("{why}; then {e}"))),
-            (_, answer) => answer,
-        }
+    fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
+        Box::pin(async move {
+            let mut names = Vec::new();
+            loop {
+                let query = Query::Slots { ty: ty.clone(), after: names.last().cloned() };
+                let Found::Slots(page) = self.queries.ask(query).await? else { return Err(unfit()) };
+                names.extend(page.items);
+                if !page.has_more {
+                    names.sort_unstable();
+                    return Ok(names);
+                }
+            }
+        })
+    }
+
+    fn scan(&self, scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
+        Box::pin(async move {
+            let Found::Scan(page) = self.queries.ask(Query::Scan(scan)).await? else { return Err(unfit()) };
+            Ok(page)
+        })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use millet_core::Epoch;
+impl MoveSource for StateClient {
+    fn seal<'a>(
+        &'a self,
+        target: &'a str,
+        only_if_empty: bool,
+    ) -> BoxFuture<'a, Result<Option<String>, StoreError>> {
+        Box::pin(async move { self.seals.ask((target.to_owned(), only_if_empty)).await })
+    }
 
-    use super::*;
+    fn type_ids(&self) -> BoxFuture<'_, Result<Vec<u64>, StoreError>> {
+        Box::pin(async move {
+            let Found::TypeIds(ids) = self.queries.ask(Query::TypeIds).await? else { return Err(unfit()) };
+            Ok(ids)
+        })
+    }
 
-    /// The leader dies between its commit and its answer, another client opens the row, and the repeated write is
-    /// fenced. Its client must not be told that it has surely not been done.
-    #[test]
-    fn a_write_that_is_fenced_when_repeated_may_have_been_done_by_the_first_attempt() {
-        let token = Token { epoch: Epoch::default(), session: SessionId(1) };
-        let grain = GrainId::new(GrainType::new("a.Grain").expect("a name"), 1);
-        let slot = "s".to_owned();
-        let fenced = || Err(StoreError::Fenced { given: Epoch::default(), floor: Epoch::default() });
-        let write = Op::Write {
-            grain: grain.clone(),
-            slot: slot.clone(),
-            shard: None,
-            token,
-            version: Version::default(),
-            value: None,
-        };
-        assert!(matches!(Ops::repeated(&write, "lost", fenced()), Err(StoreError::Unknown(_))));
-        // An open has written nothing, and its refusal shows that a later activation exists.
-        let open = Op::Open { grain, slot, token };
-        assert!(matches!(Ops::repeated(&open, "lost", fenced()), Err(StoreError::Fenced { .. })));
+    fn floors<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Floors, StoreError>> {
+        Box::pin(async move {
+            let Found::Floors(floors) = self.queries.ask(Query::Floors(ty.clone())).await? else {
+                return Err(unfit());
+            };
+            Ok(floors)
+        })
     }
 }

@@ -4,14 +4,14 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use futures::future::join_all;
 use tokio::sync::oneshot;
 
-use super::{Running, Shared, change_request::PROBE_TIMEOUT};
+use super::{META, Running, Shared, Step, change_request::PROBE_TIMEOUT};
 use crate::{
     identity::DataDir,
     machine::{Command, FEATURE_LEVEL},
@@ -21,11 +21,16 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval until a new cluster is initialized, so that its first turns can commit.
 const NEW_CLUSTER_INTERVAL: Duration = Duration::from_millis(10);
+/// After so many polls in a row that have not reached every member, the level is not about to rise.
+const FAILED_POLLS: u32 = 3;
+/// A request waits so often and so long for this member to catch up with `meta`: half of a client's first attempt.
+const CATCH_UP_POLLS: u32 = 100;
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Saves the level in the data directory and, while this member leads `meta`, raises it as far as all members support.
 /// Ends with the member, or at this build's highest level.
 pub(super) async fn drive(shared: Weak<Shared>, running: Weak<Running>) {
-    let mut noted = 0;
+    let (mut noted, mut failed_polls) = (0, 0_u32);
     while noted < FEATURE_LEVEL {
         let (Some(here), Some(member)) = (shared.upgrade(), running.upgrade()) else { return };
         let level = member.machine.read().feature_level();
@@ -36,8 +41,21 @@ pub(super) async fn drive(shared: Weak<Shared>, running: Weak<Running>) {
                 Err(why) => tracing::warn!(level, why, "the feature level is not noted yet; trying again"),
             }
         }
-        if level < FEATURE_LEVEL {
-            raise(&member, level).await;
+        // The state machine accepts no level before the cluster is initialized.
+        if level < FEATURE_LEVEL && !is_new {
+            // Every member asks, because any may lead `state`.
+            match member.level_of_all().await {
+                Ok(known) => {
+                    failed_polls = 0;
+                    here.is_level_blocked.store(known < FEATURE_LEVEL, Relaxed);
+                    raise(&member, level, known).await;
+                }
+                Err(why) => {
+                    failed_polls = failed_polls.saturating_add(1);
+                    here.is_level_blocked.fetch_or(failed_polls >= FAILED_POLLS, Relaxed);
+                    tracing::debug!(why, "the feature level stays");
+                }
+            }
         }
         // Hold no strong reference during the pause.
         drop((here, member));
@@ -54,18 +72,29 @@ async fn note(shared: &Arc<Shared>, level: u32) -> Result<(), String> {
     rx.await.map_err(|_| "its thread has panicked".to_owned())?.map_err(|e| e.to_string())
 }
 
-async fn raise(running: &Running, level: u32) {
-    // The state machine accepts no level before the cluster is initialized.
-    if !running.leadership().established || running.machine.read().cluster().is_none() {
-        return;
-    }
-    match running.level_of_all().await {
-        Ok(known) if known > level => match running.put(Command::FeatureLevel(known)).await {
+async fn raise(running: &Running, level: u32, known: u32) {
+    if known > level && running.leadership().established {
+        match running.put(Command::FeatureLevel(known)).await {
             Ok(_) => tracing::info!(level = known, "every member knows this feature level: it is in force"),
             Err(e) => tracing::debug!(error = %e, "the feature level was not raised"),
-        },
-        Ok(_) => {}
-        Err(why) => tracing::debug!(why, "the feature level stays"),
+        }
+    }
+}
+
+impl Shared {
+    /// Whether the cluster is below `level`, and not about to reach it. False also if this member may only lag.
+    pub(crate) async fn stays_below(&self, running: &Running, level: u32) -> bool {
+        if !self.is_level_blocked.load(Relaxed) {
+            return false;
+        }
+        let Ok(leader) = running.step(META, Step::Read).await else { return false };
+        for _ in 0..CATCH_UP_POLLS {
+            if running.local_view(META).applied >= leader.applied {
+                return self.feature_level(running) < level;
+            }
+            tokio::time::sleep(CATCH_UP_INTERVAL).await;
+        }
+        false
     }
 }
 

@@ -17,6 +17,7 @@ mod presence_state;
 mod progress;
 mod queries;
 mod quorum;
+mod quota;
 mod readiness;
 mod removal_notice;
 mod running;
@@ -41,12 +42,13 @@ pub(crate) use progress::Progress;
 #[cfg(test)]
 pub(crate) use progress::meta_group;
 pub use queries::{Holders, LeaseCount, LeaseCounts, PinnedShards};
+pub use quota::StateUsage;
 pub(crate) use running::{IN_FLIGHT, Running};
 pub(crate) use shared::Shared;
 pub(crate) use steps::{Step, view_to_wire};
 
 use crate::{
-    Dial, Timing,
+    Dial, GroupSize, Timing,
     engine::EngineKind,
     identity::{IdentityError, Membership},
     status::ClusterStatus,
@@ -73,10 +75,12 @@ pub struct MemberOptions {
     pub dial: Dial,
     /// The engine below the `state` group.
     pub engine: EngineKind,
-    /// Entries between two snapshots of a group: bounds the log and the time of a restart.
+    /// Entries between two snapshots, for each 8 MiB of a group: bounds the log and the time of a restart.
     pub snapshot_every: u64,
     /// Bytes of a segment of the log.
     pub log_segment_bytes: u64,
+    /// The bytes of grain state beyond which growth is refused while this member leads. 0: as many as its disk allows.
+    pub state_quota_bytes: u64,
     /// The times that all members of the cluster share.
     pub timing: Timing,
     /// The first generation of grants at `init`: above the largest in any store that is configured (R16).
@@ -191,6 +195,16 @@ impl Member {
     /// How long batches of the log have taken to become durable since this member runs.
     pub fn log_syncs(&self) -> Option<Distribution> {
         self.shared.running().map(|r| r.syncs.read())
+    }
+
+    /// The sizes of each group's log and snapshot; empty until this member runs.
+    pub fn sizes(&self) -> Vec<GroupSize> {
+        self.shared.running().map_or_else(Vec::new, |r| vec![r.meta.size(), r.state.size()])
+    }
+
+    /// How full the built-in store is.
+    pub fn state_usage(&self) -> StateUsage {
+        self.shared.quota.usage()
     }
 
     /// Lease rows as applied here, and whether this member leads the `meta` group.

@@ -1,12 +1,15 @@
 //! State shared by the services and the member's handle: the data directory and, within a cluster, the running groups.
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 use millet_core::{NodeId, world::Threads};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::{MemberError, MemberOptions, Running};
+use super::{MemberError, MemberOptions, Running, quota::Quota};
 use crate::{
     Dial,
     identity::{DataDir, Identity, IdentityError, Membership, Starts, is_named},
@@ -20,6 +23,9 @@ pub(crate) struct Shared {
     pub(super) running: watch::Sender<Option<Arc<Running>>>,
     /// One start, adoption or init at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
+    pub(crate) quota: Quota,
+    /// Whether a member is old or does not answer, so that the feature level cannot rise to that of this build.
+    pub(super) is_level_blocked: AtomicBool,
 }
 
 impl Shared {
@@ -35,6 +41,8 @@ impl Shared {
         dir.not_left()?;
         let identity = Mutex::new(dir.identity().clone());
         Ok(Self {
+            quota: Quota::new(options.state_quota_bytes),
+            is_level_blocked: false.into(),
             options,
             dir: Mutex::new(Some(dir)),
             identity,

@@ -12,6 +12,8 @@ use crate::identity::{DataDir, Membership};
 
 /// The pause between attempts to save this member's removal on a failing disk.
 const LEAVE_PAUSE: Duration = Duration::from_secs(10);
+/// How often the store and the disk are measured.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Retires this member when another reports that it was removed while it was away. Runs on the Raft core, so the last
 /// step of [`Shared::retire`], which stops the core, also ends this task.
@@ -25,6 +27,22 @@ async fn leave_when_told(shared: Weak<Shared>, mut left: watch::Receiver<bool>) 
         drop(shared);
         tracing::warn!(error = %e, "this member was told that it has left its cluster, and cannot note it; trying again");
         tokio::time::sleep(LEAVE_PAUSE).await;
+    }
+}
+
+/// Keeps the quota current. Ends with the member.
+async fn measure_store(shared: Weak<Shared>, running: Weak<Running>) {
+    while let (Some(here), Some(member)) = (shared.upgrade(), running.upgrade()) {
+        let (disk, dir) = (Arc::clone(&here.options.disk), here.options.dir.clone());
+        let reader = member.reader.clone();
+        let measure = move || Ok((reader.stored_bytes()?, disk.free_bytes(&dir)));
+        // A read that fails stops the member.
+        if let Ok((stored_bytes, free_bytes)) = member.read_state(measure).await {
+            here.quota.update(stored_bytes, free_bytes);
+        }
+        // Hold no strong reference during the pause.
+        drop((here, member));
+        tokio::time::sleep(MEASURE_INTERVAL).await;
     }
 }
 
@@ -49,6 +67,7 @@ impl Shared {
         running.core.spawn(super::membership_change::drive(Arc::downgrade(&running), membership.clone()));
         running.core.spawn(leave_when_told(Arc::downgrade(self), running.left.clone()));
         running.core.spawn(super::feature_level::drive(Arc::downgrade(self), Arc::downgrade(&running)));
+        running.core.spawn(measure_store(Arc::downgrade(self), Arc::downgrade(&running)));
         Ok(running)
     }
 }

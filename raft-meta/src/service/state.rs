@@ -1,14 +1,14 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
 //! read the applied state.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
-use millet_core::store::StoreError;
+use millet_core::store::{StoreError, Version};
 use millet_proto::{
-    state::{Done, Op, result_to_wire},
+    state::{Op, Query, result_to_wire},
     wire::{self, state_client::StateClient, state_op::Kind, state_server::State},
 };
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, transport::Channel};
 
 use super::{
     bad, check_batch, confirm_read,
@@ -19,7 +19,7 @@ use crate::{
     machine::COMMIT_LEVEL,
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
-    state::{StateCommand, StateReply, StateResult},
+    state::{StateCommand, StateReader, StateReply, StateResult, is_over_quota, read_bytes},
 };
 
 /// An entry that is not committed after this is answered as unknown: the client asks elsewhere.
@@ -28,8 +28,10 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const ENTRY_BYTES: usize = MESSAGE_BYTES / 2;
 /// An entry takes one in-flight permit, and one more for every this many bytes.
 const PERMIT_BYTES: usize = 128 * 1024;
-/// Bytes of values in one answer, unless one alone is longer; the client asks for the rest again.
-const ANSWER_BYTES: usize = MESSAGE_BYTES / 2;
+/// An answer takes no further value after so many bytes; the client asks for the rest again.
+const ANSWER_BYTES: usize = MESSAGE_BYTES / 4;
+/// The name of the database in a seal. Every later refusal repeats it.
+const TARGET_BYTES: usize = 2048;
 
 /// Serves `State` for this member.
 pub(super) struct Service(pub(super) Arc<Shared>);
@@ -38,8 +40,8 @@ fn late() -> Status {
     Status::unavailable(format!("outcome unknown: not committed within {} s", COMMIT_TIMEOUT.as_secs()))
 }
 
-async fn write(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
-    let command = StateCommand::Batch(ops).encode();
+async fn propose(running: &Running, command: StateCommand) -> Result<Vec<StateResult>, Status> {
+    let command = command.encode();
     if command.len() > ENTRY_BYTES {
         return Err(Status::invalid_argument(format!(
             "a batch of {} bytes, at most {ENTRY_BYTES} are taken",
@@ -57,38 +59,111 @@ async fn write(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Stat
 }
 
 /// Reads change nothing, so every failure is reported as not done.
-async fn read(running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
+async fn read<T: Send + 'static>(
+    running: &Running,
+    work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
+) -> Result<T, Status> {
     confirm_read(&running.state, COMMIT_TIMEOUT).await?;
     let reader = running.reader.clone();
-    let load = move || {
-        let one = |op: Op| match op {
-            Op::Load { grain, slot, shard, token } => reader.load(&grain, &slot, shard, token),
-            Op::Open { .. } | Op::OpenShard { .. } | Op::Write { .. } | Op::Commit(_) => {
-                Ok(Err(StoreError::Unavailable("not a read".into())))
-            }
-        };
-        ops.into_iter().map(one).collect::<std::io::Result<Vec<_>>>()
-    };
-    running.read_state(load).await.map_err(|e| not_done(format!("the state engine: {e}"), None))
+    running
+        .read_state(move || work(&reader))
+        .await
+        .map_err(|e| not_done(format!("the state engine: {e}"), None))
 }
 
-async fn batch(running: &Running, ops: Vec<wire::StateOp>) -> Result<wire::StateBatchResponse, Status> {
-    check_batch(ops.len())?;
-    let ops = ops.into_iter().map(Op::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
-    let reads = ops.iter().all(|op| matches!(op, Op::Load { .. }));
-    let results = if reads { read(running, ops).await? } else { write(running, ops).await? };
-    let (mut bytes, mut answers) = (0, Vec::with_capacity(results.len()));
-    for result in results {
-        bytes += match &result {
-            Ok(Done::Stored(s)) => s.value.as_ref().map_or(0, bytes::Bytes::len),
-            _ => 0,
-        };
-        if bytes > ANSWER_BYTES && !answers.is_empty() {
-            break;
-        }
-        answers.push(result_to_wire(result).ok_or_else(|| Status::unavailable("outcome unknown"))?);
+/// Answers loads until the answer is full.
+fn load(reader: &StateReader, ops: Vec<Op>) -> io::Result<Vec<StateResult>> {
+    let (mut ops, mut results, mut bytes) = (ops.into_iter(), Vec::new(), 0);
+    while bytes < ANSWER_BYTES
+        && let Some(Op::Load { grain, slot, shard, token }) = ops.next()
+    {
+        let result = reader.load(&grain, &slot, shard, token)?;
+        bytes += read_bytes(&result);
+        results.push(result);
     }
-    Ok(wire::StateBatchResponse { results: answers })
+    Ok(results)
+}
+
+/// Rewrites `Full` and `Moved` for a client that would take them for an unknown outcome.
+///
+/// Only a status carries a text to it, and that says that none of the batch's `op_count` operations was done. If some
+/// were, a refused write gets a version conflict: the client ends the activation, and allows for its own earlier tries.
+fn for_old_client(results: &mut [StateResult], op_count: usize) -> Result<(), Status> {
+    let is_unchanged = results.len() == op_count && results.iter().all(Result::is_err);
+    for error in results.iter_mut().filter_map(|result| result.as_mut().err()) {
+        let is_full = matches!(error, StoreError::Full(_));
+        if matches!(error, StoreError::Moved(_)) || is_full && is_unchanged {
+            return Err(Status::failed_precondition(error.to_string()));
+        }
+        if is_full {
+            *error = StoreError::Version { given: Version(u64::MAX), stored: Version(u64::MAX) };
+        }
+    }
+    Ok(())
+}
+
+fn client(channel: Channel) -> StateClient<Channel> {
+    StateClient::new(channel)
+        .max_decoding_message_size(MESSAGE_BYTES)
+        .max_encoding_message_size(MESSAGE_BYTES)
+}
+
+impl Service {
+    fn route(&self, cluster: &str, forwarded: bool) -> Result<(Route, Arc<Running>), Status> {
+        let running = running(&self.0, cluster)?;
+        let leadership = running.state.leadership().borrow().clone();
+        Ok((route(&running, &leadership, forwarded)?, running))
+    }
+
+    /// Refuses below [`COMMIT_LEVEL`]. Callers do without after `Unimplemented`, so that is said only if waiting is no use.
+    async fn check_level(&self, running: &Running) -> Result<(), Status> {
+        if self.0.feature_level(running) >= COMMIT_LEVEL {
+            Ok(())
+        } else if self.0.stays_below(running, COMMIT_LEVEL).await {
+            Err(Status::unimplemented("not every member knows commits yet"))
+        } else {
+            Err(not_done("the leader has not applied the feature level yet", None))
+        }
+    }
+
+    async fn write(&self, running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
+        let command = match self.0.feature_level(running) >= COMMIT_LEVEL {
+            true => StateCommand::Packed {
+                ops: ops.into_iter().map(Into::into).collect(),
+                quota_bytes: self.0.quota.bytes(),
+            },
+            false => StateCommand::Batch(ops),
+        };
+        let results = propose(running, command).await?;
+        for error in results.iter().filter_map(|result| result.as_ref().err()).filter(|e| is_over_quota(e)) {
+            self.0.quota.note_refusal(error);
+        }
+        Ok(results)
+    }
+
+    async fn batch_here(
+        &self,
+        running: &Running,
+        batch: wire::StateBatchRequest,
+    ) -> Result<wire::StateBatchResponse, Status> {
+        let op_count = batch.ops.len();
+        check_batch(op_count)?;
+        let ops = batch.ops.into_iter().map(Op::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
+        if ops.iter().any(|op| matches!(op, Op::Commit(_))) {
+            self.check_level(running).await?;
+        }
+        let mut results = match ops.iter().all(|op| matches!(op, Op::Load { .. })) {
+            true => read(running, |reader| load(reader, ops)).await?,
+            false => self.write(running, ops).await?,
+        };
+        if !batch.knows_full_and_moved {
+            for_old_client(&mut results, op_count)?;
+        }
+        let results = results.into_iter().map(result_to_wire).collect::<Option<_>>();
+        Ok(wire::StateBatchResponse {
+            results: results.ok_or_else(|| Status::unavailable("outcome unknown"))?,
+        })
+    }
 }
 
 #[tonic::async_trait]
@@ -106,24 +181,53 @@ impl State for Service {
         request: Request<wire::StateBatchRequest>,
     ) -> Result<Response<wire::StateBatchResponse>, Status> {
         let message = request.into_inner();
-        let running = running(&self.0, &message.cluster)?;
-        let leadership = running.state.leadership().borrow().clone();
+        let (route, running) = self.route(&message.cluster, message.forwarded)?;
+        let Route::There(addr, channel) = route else {
+            return self.batch_here(&running, message).await.map(Response::new);
+        };
         let has_commits = message.ops.iter().any(|op| matches!(op.kind, Some(Kind::Commit(_))));
-        match route(&running, &leadership, message.forwarded)? {
-            Route::Here if has_commits && self.0.feature_level(&running) < COMMIT_LEVEL => {
-                Err(Status::unimplemented("not every member knows commits yet"))
-            }
-            Route::Here => batch(&running, message.ops).await.map(Response::new),
-            Route::There(addr, channel) => {
-                let message = wire::StateBatchRequest { forwarded: true, ..message };
-                let mut client = StateClient::new(channel)
-                    .max_decoding_message_size(MESSAGE_BYTES)
-                    .max_encoding_message_size(MESSAGE_BYTES);
-                pass_on(&addr, message, async move |m| {
-                    if has_commits { client.commit(m).await } else { client.batch(m).await }
-                })
-                .await
-            }
+        pass_on(&addr, wire::StateBatchRequest { forwarded: true, ..message }, async move |m| {
+            if has_commits { client(channel).commit(m).await } else { client(channel).batch(m).await }
+        })
+        .await
+    }
+
+    async fn read(
+        &self,
+        request: Request<wire::StateReadRequest>,
+    ) -> Result<Response<wire::StateReadResponse>, Status> {
+        let message = request.into_inner();
+        let (route, running) = self.route(&message.cluster, message.forwarded)?;
+        if let Route::There(addr, channel) = route {
+            let message = wire::StateReadRequest { forwarded: true, ..message };
+            return pass_on(&addr, message, async move |m| client(channel).read(m).await).await;
         }
+        check_batch(message.queries.len())?;
+        let queries =
+            message.queries.into_iter().map(Query::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
+        let found = read(&running, move |reader| reader.query(&queries)).await?;
+        Ok(Response::new(wire::StateReadResponse { found: found.into_iter().map(Into::into).collect() }))
+    }
+
+    async fn seal(
+        &self,
+        request: Request<wire::StateSealRequest>,
+    ) -> Result<Response<wire::StateSealResponse>, Status> {
+        let message = request.into_inner();
+        let (route, running) = self.route(&message.cluster, message.forwarded)?;
+        if let Route::There(addr, channel) = route {
+            let message = wire::StateSealRequest { forwarded: true, ..message };
+            return pass_on(&addr, message, async move |m| client(channel).seal(m).await).await;
+        }
+        let wire::StateSealRequest { target, only_if_empty, .. } = message;
+        if !(1..=TARGET_BYTES).contains(&target.len()) {
+            return Err(Status::invalid_argument(format!(
+                "a database's name must have 1 to {TARGET_BYTES} bytes"
+            )));
+        }
+        self.check_level(&running).await?;
+        let reply = propose(&running, StateCommand::Seal { target, only_if_empty }).await?.pop();
+        let target = if let Some(Err(StoreError::Moved(target))) = reply { Some(target) } else { None };
+        Ok(Response::new(wire::StateSealResponse { target }))
     }
 }

@@ -11,4 +11,5 @@ mod members;
 mod moves;
 mod rig;
 mod slow;
+mod state_level;
 mod state_store;

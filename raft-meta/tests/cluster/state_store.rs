@@ -1,45 +1,46 @@
-//! The state store over the wire: the conformance suite through three members, and what a lost quorum
+//! The state store over the wire: the conformance suite, the quota, older clients, and what a lost quorum
 //! answers.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use millet_core::{
-    Epoch, Grant, ShardId,
-    store::{Commit, StateStore, Token, Version, Write},
+    Epoch, Grant, SessionId, ShardId, limits,
+    store::{Change, Commit, MoveSource, Part, StateStore, StoreError, Token, Version, Write},
+};
+use millet_proto::{
+    state::{Op, result_from_wire},
+    wire::{StateBatchRequest, state_client::StateClient},
 };
 use millet_raft_meta::{EngineKind, Timing};
-use millet_testkit::until_async;
+use millet_testkit::{store_suite, until_async};
 
-use crate::cluster::rig::{Cluster, LIMIT, Settings, open, player};
+use crate::cluster::rig::{Cluster, LIMIT, Settings, dial, open, player};
 
-/// Every rule of `StateStore`, through the client, three members, Raft and the engine.
+/// Every rule of `StateStore`, through the client, a member, Raft and the engine.
 #[test]
 fn the_conformance_suite_passes_over_the_wire() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
-        let clusters = tokio::sync::Mutex::new(Vec::new());
+        let last = tokio::sync::Mutex::new(None::<Cluster>);
         let make = async || {
             let cluster = Cluster::of(1, Settings::default()).await;
             let store = cluster.state();
-            clusters.lock().await.push(cluster);
+            if let Some(used) = last.lock().await.replace(cluster) {
+                used.end().await;
+            }
             store
         };
-        millet_testkit::store_suite::run(&make).await;
-        millet_testkit::store_suite::run_commits(async || {
-            let (store, empty) = (make().await, Commit::new(Vec::new()).unwrap());
-            until_async("the level is raised", async || store.commit(empty.clone()).await.is_ok(), LIMIT)
-                .await;
-            store
-        })
-        .await;
-        for cluster in clusters.into_inner() {
-            cluster.end().await;
-        }
+        store_suite::run(&make).await;
+        // A new cluster is about to raise its level: it makes the first commit wait, and does not refuse it.
+        store_suite::run_commits(&make).await;
+        store_suite::run_tables(&make).await;
+        store_suite::run_move_source(&make).await;
+        last.into_inner().unwrap().end().await;
     });
 }
 
-fn token(session: millet_core::SessionId, index: u64) -> Token {
+pub fn token(session: SessionId, index: u64) -> Token {
     Token { epoch: Epoch { grant: Grant { generation: 1, index }, activation: 1 }, session }
 }
 
@@ -83,6 +84,8 @@ async fn saved_state_outlives_the_leader_and_a_restart_of_all(engine: EngineKind
     let found = store.open(&grain, "main", token).await.unwrap();
     assert_eq!((found.version, found.value), (version, Some(big)));
     assert_eq!(version, Version(61));
+    let has_quota = async || cluster.member(0).state_usage().quota_bytes < u64::MAX;
+    until_async("the default quota follows the disk", has_quota, LIMIT).await;
     cluster.end().await;
 }
 
@@ -98,7 +101,7 @@ async fn r2_the_store_learns_of_the_oldest_living_session() {
     let mut n = 5;
     let refused = async || {
         n += 1;
-        matches!(store.open(&player(1), "main", token(old, n)).await, Err(millet_core::store::StoreError::SessionEnded(s)) if s == old)
+        matches!(store.open(&player(1), "main", token(old, n)).await, Err(StoreError::SessionEnded(s)) if s == old)
     };
     until_async("the ended session is refused", refused, LIMIT).await;
     store.open(&player(1), "main", token(young, 1_000)).await.unwrap();
@@ -123,5 +126,68 @@ async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
     }
     let answer = tokio::time::timeout(Duration::from_secs(2), load()).await;
     assert!(!matches!(answer, Ok(Ok(_))), "{answer:?}");
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_or_sealed_store_refuses_new_and_old_clients_for_certain() {
+    let cluster = Cluster::of(1, Settings { state_quota_bytes: 400, ..Settings::default() }).await;
+    let (store, token) = (cluster.state(), token(SessionId(5), 5));
+    store.commit(Commit::new(Vec::new()).unwrap()).await.expect("the level is raised");
+    let write = Write { grain: &player(1), slot: "main", shard: None, token, version: Version(0) };
+    let refused = store.save(write, vec![7; 400].into()).await.unwrap_err();
+    assert!(
+        refused.to_string().contains("no room: the built-in store has reached its quota of 400"),
+        "{refused}"
+    );
+    store.save(write, vec![7; 4_000].into()).await.expect("it is compressed");
+    let usage = || cluster.member(0).state_usage();
+    until_async("the store is measured", async || usage().stored_bytes > 0, LIMIT).await;
+    assert!(usage().quota_bytes == 400 && usage().refusal_count > 0, "{:?}", usage());
+
+    let old_client = async |values: &[Option<Bytes>]| {
+        let op = |(key, value)| {
+            Op::Write {
+                grain: player(key),
+                slot: "main".into(),
+                shard: None,
+                token,
+                version: Version(0),
+                value,
+            }
+            .into()
+        };
+        let ops = (2..).zip(values.iter().cloned()).map(op).collect();
+        let request = StateBatchRequest { cluster: cluster.id.clone(), ops, ..Default::default() };
+        let answer = StateClient::new(dial().channel(&cluster.addrs[0])).batch(request).await;
+        let answer = answer.map_err(|status| (status.code(), status.message().to_owned()));
+        answer.map(|a| {
+            a.into_inner().results.into_iter().map(|r| result_from_wire(r).unwrap()).collect::<Vec<_>>()
+        })
+    };
+    let (values, certain) = ([Some(vec![7; 400].into()), None], tonic::Code::FailedPrecondition);
+    let (code, text) = old_client(&values[..1]).await.unwrap_err();
+    assert!(code == certain && text.contains("node.state_quota_bytes"), "{code}: {text}");
+    let mixed = old_client(&values).await.unwrap();
+    assert!(matches!(mixed[..], [Err(StoreError::Version { .. }), Ok(_)]), "{mixed:?}");
+    store.seal("", false).await.expect_err("it names no database");
+    store.seal("db", false).await.unwrap();
+    assert_eq!(old_client(&values).await, Err((certain, StoreError::Moved("db".into()).to_string())));
+    cluster.end().await;
+}
+
+/// By their bytes alone these commits would share one request, which the codec refuses for its many elements.
+#[tokio::test]
+async fn commits_of_many_tiny_rows_are_spread_over_requests() {
+    let cluster = Cluster::of(1, Settings::default()).await;
+    let (store, token) = (cluster.state(), token(SessionId(5), 5));
+    let rows: Vec<_> =
+        (0..limits::COMMIT_ROWS).map(|key| (key.to_be_bytes().to_vec().into(), None)).collect();
+    // The wrong version spares the member the work.
+    let write = Write { grain: &player(1), slot: "main", shard: None, token, version: Version(1) };
+    let commit = Commit::new(vec![Part::new(write, Change::Clear).with_rows(rows)]).unwrap();
+    for answer in futures::future::join_all((0..7).map(|_| store.commit(commit.clone()))).await {
+        assert!(answer.as_ref().is_err_and(|e| e.to_string().contains("was given")), "{answer:?}");
+    }
     cluster.end().await;
 }

@@ -176,6 +176,8 @@ impl One {
             engine: setup.engine,
             snapshot_every: setup.snapshot_every,
             log_segment_bytes: MemberOptions::LOG_SEGMENT_BYTES,
+            // These tests fill the disk on purpose.
+            state_quota_bytes: u64::MAX,
             timing: timing(),
             generation: 1,
         };

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, io, sync::Arc};
 use bytes::Bytes;
 use millet_core::{
     Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId,
-    store::{StoreError, Token, Version},
+    store::{Change, Commit, MessageId, Outgoing, Part, RowRange, Scan, StoreError, Token, Version, Write},
 };
-use millet_proto::state::{Done, Op};
+use millet_proto::state::{Done, Op, Query};
 use millet_raft_meta::{
     engine::{Engine, Put},
     group::{Applied, ApplyEntry, GroupMachine as _},
@@ -144,10 +144,38 @@ fn entries(input: &mut Input<'_>) {
         for op in ops {
             if let Op::Load { grain, slot, shard, token } = op {
                 drop(reader.load(&grain, &slot, shard, token));
+                for query in queries(grain, &slot) {
+                    drop(reader.query(&[query]));
+                }
             }
         }
     }
     comes_back(&engine, &mut group);
+}
+
+/// Every kind of read around one state.
+fn queries(grain: GrainId, slot: &str) -> [Query; 8] {
+    [
+        Query::Rows(RowRange::all(&grain, slot)),
+        Query::Rows(RowRange { is_reverse: true, ..RowRange::all(&grain, slot) }),
+        Query::Due { now_ms: 5, after: None, limit: 9 },
+        Query::Slots { ty: grain.ty.clone(), after: None },
+        Query::Scan(Scan::all(&grain.ty, slot)),
+        Query::TypeIds,
+        Query::Floors(grain.ty.clone()),
+        Query::Inbox { grain, from: MessageId::default(), limit: 9 },
+    ]
+}
+
+/// A commit with a compressed row and messages.
+fn packed(grain: &GrainId, slot: &str, token: Token) -> StateCommand {
+    let write = Write { grain, slot, shard: None, token, version: Version(0) };
+    let part = Part::new(write, Change::Save("table".into()))
+        .with_rows(vec![("a".into(), Some(vec![7; 600].into())), ("b".into(), None)])
+        .with_sent(vec![Outgoing { to: grain.clone(), due_ms: 3, body: "hello".into() }])
+        .with_taken(vec![MessageId::default()]);
+    let commit = Commit::new(vec![part]).expect("within the limits");
+    StateCommand::Packed { ops: vec![Op::Commit(commit).into()], quota_bytes: 1000 }
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
@@ -169,8 +197,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         StateCommand::Batch(vec![Op::Open { grain: grain.clone(), slot: slot.clone(), token }]),
         StateCommand::Batch(vec![write(0, Some(Bytes::from_static(b"gold"))), write(1, None)]),
         StateCommand::Batch(vec![Op::OpenShard { ty, shard, grant, session }]),
+        packed(&text, &slot, token),
         StateCommand::Batch(vec![Op::Load { grain: text, slot: slot.clone(), shard, token }]),
         StateCommand::OldestLiving(SessionId(201)),
+        StateCommand::Seal { target: "db".into(), only_if_empty: false },
     ];
     let reply = StateReply(vec![
         Ok(Done::Written(Version(5))),

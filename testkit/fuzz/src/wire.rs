@@ -61,6 +61,9 @@ const FORMS: &[fn(&[u8])] = &[
     again::<wire::MemberChanged>,
     again::<wire::BackupHeader>,
     again::<wire::BackupSection>,
+    same::<wire::StateQuery, state::Query>,
+    same::<wire::StateFound, state::Found>,
+    again::<wire::StateSealRequest>,
 ];
 
 pub(crate) fn run(input: &[u8]) {

@@ -51,6 +51,7 @@ fn options() -> MemberOptions {
         engine: EngineKind::Redb,
         snapshot_every: MemberOptions::SNAPSHOT_EVERY,
         log_segment_bytes: MemberOptions::LOG_SEGMENT_BYTES,
+        state_quota_bytes: 0,
         timing: Default::default(),
         generation: 1,
     }

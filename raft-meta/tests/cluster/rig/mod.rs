@@ -72,6 +72,7 @@ pub struct Node {
 
 pub struct Settings {
     pub snapshot_every: u64,
+    pub state_quota_bytes: u64,
     pub cluster: Option<String>,
     pub engine: EngineKind,
     pub timing: Timing,
@@ -84,6 +85,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             snapshot_every: MemberOptions::SNAPSHOT_EVERY,
+            state_quota_bytes: 0,
             cluster: None,
             engine: EngineKind::Redb,
             timing: Timing::default(),
@@ -132,6 +134,7 @@ pub fn options(dir: PathBuf, addr: &str, settings: &Settings) -> MemberOptions {
         engine: settings.engine,
         snapshot_every: settings.snapshot_every,
         log_segment_bytes: MemberOptions::LOG_SEGMENT_BYTES,
+        state_quota_bytes: settings.state_quota_bytes,
         timing: settings.timing,
         generation: 1,
     }

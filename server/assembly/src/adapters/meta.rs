@@ -8,7 +8,10 @@ use futures::stream::BoxStream;
 use millet_core::{
     BoxFuture, GrainId, GrainType, Grant, Revision, SessionId, ShardId,
     model::{Keepalive, KeepaliveAnswer, OpenSession, OpenedSession, Watched},
-    store::{Commit, StateStore, StoreError, Stored, Token, Version, Write},
+    store::{
+        Commit, Floors, Incoming, MessageId, MoveSource, Page, RowPage, RowRange, Scan, Scanned, StateStore,
+        StoreError, Stored, Token, Version, Write,
+    },
 };
 use millet_directory::{Acquired, Holder, KeeperLink, Meta, MetaError, ShardAck};
 use millet_raft_meta::client::{ClientOptions, KeeperClient, MetaClient, StateClient};
@@ -157,6 +160,58 @@ impl StateStore for ClusterStore {
 
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move { self.0.state()?.commit(commit).await })
+    }
+
+    fn has_tables(&self) -> bool {
+        true
+    }
+
+    fn rows(&self, range: RowRange) -> BoxFuture<'_, Result<RowPage, StoreError>> {
+        Box::pin(async move { self.0.state()?.rows(range).await })
+    }
+
+    fn inbox<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        from: MessageId,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<Incoming>, StoreError>> {
+        Box::pin(async move { self.0.state()?.inbox(grain, from, limit).await })
+    }
+
+    fn due<'a>(
+        &'a self,
+        now_ms: u64,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(async move { self.0.state()?.due(now_ms, after, limit).await })
+    }
+
+    fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
+        Box::pin(async move { self.0.state()?.slots(ty).await })
+    }
+
+    fn scan(&self, scan: Scan) -> BoxFuture<'_, Result<Page<Scanned>, StoreError>> {
+        Box::pin(async move { self.0.state()?.scan(scan).await })
+    }
+}
+
+impl MoveSource for ClusterStore {
+    fn seal<'a>(
+        &'a self,
+        target: &'a str,
+        only_if_empty: bool,
+    ) -> BoxFuture<'a, Result<Option<String>, StoreError>> {
+        Box::pin(async move { self.0.state()?.seal(target, only_if_empty).await })
+    }
+
+    fn type_ids(&self) -> BoxFuture<'_, Result<Vec<u64>, StoreError>> {
+        Box::pin(async move { self.0.state()?.type_ids().await })
+    }
+
+    fn floors<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Floors, StoreError>> {
+        Box::pin(async move { self.0.state()?.floors(ty).await })
     }
 }
 

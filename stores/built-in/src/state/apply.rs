@@ -1,31 +1,25 @@
 //! The rules of the state store over any view of its rows: floors, versions, generations, sessions (R2,
 //! R3, R11). Pure but for reading the view; the caller commits what comes out.
 
-use std::{collections::BTreeMap, io};
+use std::{cell::OnceCell, collections::BTreeMap, io};
 
 use bytes::Bytes;
 use millet_core::{
-    Epoch, GrainId, GrainType, Grant, SessionId, ShardId, limits, sabotage,
-    store::{Commit, StoreError, Stored, Token, Version, Write},
+    Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
+    limits::{self, SLOT_BYTES},
+    sabotage,
+    store::{Change, Commit, StoreError, Stored, Token, Version, Write},
 };
 use millet_proto::state::{Done, Op};
 
 use super::{
     command::StateResult,
-    rows::{self, GENERATION, HEADS_END, HEADS_START, Head, OLDEST, SLOT_BYTES, SWEEP},
+    draft::Draft,
+    packed::Value,
+    rows::{self, GENERATION, Head, LEDGER, Ledger, OLDEST, SEALED},
+    terms::{Fault, RowSource, Terms},
 };
-use crate::engine::{Engine, Put, successor};
-
-/// Heads looked at per `OldestLiving`: bounds what one log entry costs.
-const SWEEP_ROWS: usize = 256;
-/// The bytes that one scan of the sweep reads.
-const SWEEP_BYTES: usize = 4096;
-
-/// Where the rules read rows: an engine, or a map in the proof's models.
-pub trait RowSource {
-    /// The value of a key.
-    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>>;
-}
+use crate::engine::{Engine, Put};
 
 impl RowSource for dyn Engine {
     fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
@@ -36,35 +30,26 @@ impl RowSource for dyn Engine {
 /// The result of one operation, and the rows that it changes. Fails only if `source` does.
 pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<Put>)> {
     let mut rows = Rows::new(source);
-    Ok((rows.apply(op, true)?, rows.into_changes()))
+    Ok((rows.apply(op, Terms::PLAIN, true)?, rows.into_changes()))
 }
 
 /// The engine's rows and changes not yet made in it.
 pub(super) struct Rows<'a, S: ?Sized = dyn Engine> {
-    engine: &'a S,
-    changes: BTreeMap<Bytes, Option<Bytes>>,
+    pub engine: &'a S,
+    pub changes: BTreeMap<Bytes, Option<Bytes>>,
+    /// The row `SEALED`, once it was read. Every operation asks for it.
+    pub seal: OnceCell<Option<Bytes>>,
 }
 
-/// Why an operation did nothing: refused, or the disk failed.
-enum Fault {
-    Refused(StoreError),
-    Disk(io::Error),
-}
-
-impl From<StoreError> for Fault {
-    fn from(e: StoreError) -> Self {
-        Self::Refused(e)
-    }
-}
-impl From<io::Error> for Fault {
-    fn from(e: io::Error) -> Self {
-        Self::Disk(e)
+impl<S: RowSource + ?Sized> RowSource for Rows<'_, S> {
+    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.get(key)
     }
 }
 
 impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     pub fn new(engine: &'a S) -> Self {
-        Self { engine, changes: BTreeMap::new() }
+        Self { engine, changes: BTreeMap::new(), seal: OnceCell::new() }
     }
 
     /// The changes, in the order of their keys.
@@ -72,19 +57,19 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         self.changes.into_iter().collect()
     }
 
-    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+    pub fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
         match self.changes.get(key) {
             Some(changed) => Ok(changed.clone()),
             None => self.engine.row(key),
         }
     }
 
-    fn put(&mut self, key: Bytes, value: Bytes) {
+    pub fn put(&mut self, key: Bytes, value: Bytes) {
         self.changes.insert(key, Some(value));
     }
 
     /// Carries out one operation. `Err`: the disk failed. An `Open` reads the stored value only if `wants_reply`.
-    pub fn apply(&mut self, op: &Op, wants_reply: bool) -> io::Result<StateResult> {
+    pub fn apply(&mut self, op: &Op, terms: Terms<'_>, wants_reply: bool) -> io::Result<StateResult> {
         let done = match op {
             Op::Open { grain, slot, token } => self.open(grain, slot, *token, wants_reply).map(Done::Stored),
             Op::OpenShard { ty, shard, grant, session } => {
@@ -95,9 +80,9 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
             }
             Op::Write { grain, slot, shard, token, version, value } => {
                 let write = Write { grain, slot, shard: *shard, token: *token, version: *version };
-                self.write(write, value.as_ref()).map(Done::Written)
+                self.write(write, value.as_ref(), terms).map(Done::Written)
             }
-            Op::Commit(commit) => self.commit(commit).map(|()| Done::Committed),
+            Op::Commit(commit) => self.commit(commit, terms).map(|()| Done::Committed),
         };
         match done {
             Ok(done) => Ok(Ok(done)),
@@ -108,6 +93,31 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
 
     pub fn oldest(&self) -> io::Result<SessionId> {
         Ok(SessionId(self.get(OLDEST)?.map_or(Ok(0), |b| rows::decode_u64(&b))?))
+    }
+
+    pub fn ledger(&self) -> io::Result<Option<Ledger>> {
+        self.get(LEDGER)?.as_deref().map(Ledger::decode).transpose()
+    }
+
+    /// The database that the store is sealed for.
+    pub fn moved_to(&self) -> io::Result<Option<String>> {
+        let row = self.seal.get().cloned().map_or_else(|| self.get(SEALED), Ok)?;
+        Ok(self.seal.get_or_init(|| row).as_deref().map(rows::decode_text).transpose()?.map(str::to_owned))
+    }
+
+    fn check_unsealed(&self) -> Result<(), Fault> {
+        self.moved_to()?.map_or(Ok(()), |target| Err(StoreError::Moved(target).into()))
+    }
+
+    /// Passes on the verdict on a write's versions, unless it is `Moved`. That is said only of a write that was never
+    /// stored, so it holds for all earlier tries too. A repeat still succeeds, and a write that was overtaken gets the
+    /// refusal that the database would give.
+    fn unless_moved(&self, is_new: Result<bool, StoreError>) -> Result<bool, Fault> {
+        let is_ahead = matches!(&is_new, Err(StoreError::Version { given, stored }) if given > stored);
+        if is_new == Ok(true) || is_ahead {
+            self.check_unsealed()?;
+        }
+        Ok(is_new?)
     }
 
     /// The first checks of every operation: session, generation and shard floor.
@@ -125,7 +135,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     }
 
     /// The type's generation floor, or that of all types.
-    fn generation(&self, ty: &GrainType) -> io::Result<u32> {
+    pub fn generation(&self, ty: &GrainType) -> io::Result<u32> {
         let floor = |key: &[u8]| {
             let grant = self.get(key)?.map_or(Ok(Grant::default()), |b| rows::decode_grant(&b))?;
             Ok::<_, io::Error>(grant.generation)
@@ -145,7 +155,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         Ok(())
     }
 
-    fn head(&self, key: &[u8]) -> io::Result<Head> {
+    pub fn head(&self, key: &[u8]) -> io::Result<Head> {
         self.get(key)?.map_or(Ok(Head::default()), |b| Head::decode(&b))
     }
 
@@ -162,6 +172,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         wants_reply: bool,
     ) -> Result<Stored, Fault> {
         check_slot(slot)?;
+        self.check_unsealed()?;
         self.admit(&grain.ty, None, token)?;
         let (head_key, value_key) = rows::row_keys(grain, slot);
         let head = self.head(&head_key)?;
@@ -184,6 +195,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         grant: Grant,
         session: SessionId,
     ) -> Result<(), Fault> {
+        self.check_unsealed()?;
         self.admit(ty, Some(shard), Token { epoch: Epoch { grant, activation: 0 }, session })?;
         self.put(rows::shard_key(ty, shard), rows::encode_grant(grant));
         Ok(self.raise_generation(ty, grant)?)
@@ -207,46 +219,66 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
 
     fn load(&self, grain: &GrainId, slot: &str, shard: ShardId, token: Token) -> Result<Stored, Fault> {
         check_slot(slot)?;
-        let (head_key, value_key) = rows::row_keys(grain, slot);
-        let stored = loop {
-            let head = self.head(&head_key)?;
-            let value = if head.has_value { self.get(&value_key)? } else { None };
-            // A write in between would pair one version with another's value.
-            if self.head(&head_key)? == head {
-                fence(token.epoch, head.floor)?;
-                break whole(head, value)?;
-            }
-        };
+        let (head, stored) = self.state(&rows::row_keys(grain, slot).0)?;
+        if token != Token::ABOVE_ALL {
+            self.check_unsealed()?;
+        }
+        fence(token.epoch, head.floor)?;
         self.admit(&grain.ty, Some(shard), token)?;
         Ok(stored)
     }
 
-    fn write(&mut self, write: Write<'_>, value: Option<&Bytes>) -> Result<Version, Fault> {
+    /// A head and its value at one instant, even while another thread applies.
+    pub fn state(&self, head_key: &[u8]) -> io::Result<(Head, Stored)> {
+        loop {
+            let head = self.head(head_key)?;
+            let value = if head.has_value { self.get(&rows::value_key(head_key))? } else { None };
+            // A write in between would pair one version with another's value.
+            if self.head(head_key)? == head {
+                return Ok((head, whole(head, value)?));
+            }
+        }
+    }
+
+    fn write(&mut self, write: Write<'_>, value: Option<&Bytes>, terms: Terms<'_>) -> Result<Version, Fault> {
         check_slot(write.slot)?;
         if let Some(bytes) = value.map(Bytes::len).filter(|n| *n > limits::STATE_BYTES) {
             return Err(StoreError::TooLarge { bytes, limit: limits::STATE_BYTES }.into());
         }
         let head = self.admitted_head(write)?;
-        if head.version == next_version(write) && head.writer == write.token.epoch {
-            return Ok(head.version); // the write that is stored, once more (R3)
+        let is_new = match head.version {
+            // The write that is stored, once more (R3).
+            stored if stored == write.version.next() && head.writer == write.token.epoch => Ok(false),
+            stored if stored == write.version => Ok(true),
+            stored => Err(StoreError::Version { given: write.version, stored }),
+        };
+        if self.unless_moved(is_new)? {
+            let mut draft = Draft::new(self, self.ledger()?, terms);
+            draft.write(write, head, value, &[])?;
+            let changes = draft.finish()?;
+            self.changes.extend(changes);
+            self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;
         }
-        if head.version != write.version {
-            return Err(StoreError::Version { given: write.version, stored: head.version }.into());
-        }
-        self.store(write, value)?;
-        Ok(next_version(write))
+        Ok(write.version.next())
     }
 
     /// Changes nothing before every part is checked (G8).
-    fn commit(&mut self, commit: &Commit) -> Result<(), Fault> {
-        let mut stored = Vec::new();
+    fn commit(&mut self, commit: &Commit, terms: Terms<'_>) -> Result<(), Fault> {
+        let (mut stored, mut changed) = (Vec::new(), Vec::new());
         for part in commit.parts() {
             check_slot(part.write().slot)?;
             let head = self.admitted_head(part.write())?;
             stored.push((head.version, head.writer));
+            changed.extend((*part.change() != Change::Check).then_some(head));
         }
-        if commit.is_new(&stored)? {
-            commit.changes().try_for_each(|part| self.store(part.write(), part.value()))?;
+        if self.unless_moved(commit.is_new(&stored))? {
+            let mut draft = Draft::new(self, self.ledger()?, terms);
+            draft.commit(commit, changed)?;
+            let changes = draft.finish()?;
+            self.changes.extend(changes);
+            for write in commit.changes().map(|part| part.write()) {
+                self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;
+            }
         }
         Ok(())
     }
@@ -258,68 +290,6 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         fence(write.token.epoch, head.floor)?;
         Ok(head)
     }
-
-    /// Carries out a write that has passed all checks.
-    fn store(&mut self, write: Write<'_>, value: Option<&Bytes>) -> io::Result<()> {
-        let Token { epoch, session } = write.token;
-        let (head_key, value_key) = rows::row_keys(write.grain, write.slot);
-        let version = next_version(write);
-        self.put(
-            head_key,
-            Head { floor: epoch, session, version, writer: epoch, has_value: value.is_some() }.encode(),
-        );
-        self.changes.insert(value_key, value.cloned());
-        self.raise_generation(&write.grain.ty, epoch.grant)
-    }
-}
-
-pub(super) fn next_version(write: Write<'_>) -> Version {
-    Version(write.version.0.saturating_add(1))
-}
-
-impl Rows<'_> {
-    /// The next heads. Stops with the first scan that passes their end, because long values follow them.
-    fn heads(&self, mut from: Bytes) -> io::Result<Vec<(Bytes, Bytes)>> {
-        let mut page = Vec::new();
-        while page.len() < SWEEP_ROWS {
-            let rows = self.engine.scan(&from, SWEEP_ROWS - page.len(), SWEEP_BYTES)?;
-            let Some((last, _)) = rows.last() else { break };
-            from = successor(last);
-            page.extend(rows);
-            if from[..] >= *HEADS_END {
-                break;
-            }
-        }
-        Ok(page)
-    }
-
-    /// Refuses sessions below `oldest` from now on, and sweeps the next few heads. A head is deleted if it has no value
-    /// and its floor was granted before the oldest living session opened. Every grant is younger than its session, so
-    /// such a floor is below every token that is still admitted. The end of the floor's own session is not enough: the
-    /// grain may have moved to it from a younger session that still lives.
-    ///
-    /// The sweep position is replicated, so that all replicas sweep alike. The engine must hold all earlier changes.
-    pub fn raise_oldest(&mut self, oldest: SessionId) -> io::Result<()> {
-        debug_assert!(self.changes.is_empty(), "the sweep reads the engine alone");
-        let oldest = oldest.max(self.oldest()?);
-        self.put(Bytes::from_static(OLDEST), rows::encode_u64(oldest.0));
-        let from = self.engine.get(SWEEP)?.unwrap_or(Bytes::from_static(HEADS_START));
-        let page = self.heads(from)?;
-        let mut next = Bytes::from_static(HEADS_START);
-        if let Some((last, _)) =
-            page.last().filter(|(last, _)| page.len() == SWEEP_ROWS && last[..] < *HEADS_END)
-        {
-            next = successor(last);
-        }
-        self.put(Bytes::from_static(SWEEP), next);
-        for (key, value) in page.into_iter().take_while(|(key, _)| key[..] < *HEADS_END) {
-            let head = Head::decode(&value)?;
-            if !head.has_value && head.floor.grant.index < oldest.0 {
-                self.changes.insert(key, None);
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Joins head and value. A lost value is an error, because a grain that started empty would overwrite its state.
@@ -328,6 +298,8 @@ fn whole(head: Head, value: Option<Bytes>) -> io::Result<Stored> {
         let why = "a row of the state engine has lost its value: stop this member, remove its state engine's folder and start it again";
         return Err(io::Error::new(io::ErrorKind::InvalidData, why));
     }
+    let value =
+        value.map(|bytes| Value { bytes, is_compressed: head.is_compressed() }.unpack()).transpose()?;
     Ok(Stored { version: head.version, value })
 }
 

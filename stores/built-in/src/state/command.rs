@@ -4,11 +4,12 @@
 use bytes::Bytes;
 use millet_core::{
     Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    store::{Change, Commit, Part, StoreError, Stored, Token, Version, Write},
+    store::{Change, Commit, MessageId, Outgoing, Part, StoreError, Stored, Token, Version, Write},
 };
 use millet_proto::state::{Done, Op};
 use serde::{Deserialize, Serialize, de};
 
+use super::packed::PackedOp;
 use crate::group::Blob;
 
 /// Version of both encodings.
@@ -24,9 +25,23 @@ pub enum StateCommand {
     Batch(Vec<Op>),
     /// The oldest session that lives: lower ones are refused from here on. Never goes back.
     OldestLiving(SessionId),
+    /// As `Batch`, with compression and a quota. Needs feature level 7.
+    Packed {
+        /// The operations.
+        ops: Vec<PackedOp>,
+        /// An operation that grows the store beyond this is refused. The leader sets it, so all replicas decide alike.
+        quota_bytes: u64,
+    },
+    /// See [`MoveSource::seal`](millet_core::store::MoveSource::seal). Needs feature level 7.
+    Seal {
+        /// The database.
+        target: String,
+        /// Leaves a store as it is if it has a value or a message.
+        only_if_empty: bool,
+    },
 }
 
-/// The answer to a command: one result per operation, none to `OldestLiving`.
+/// The answer to a command: one result per operation, none to `OldestLiving`. To `Seal`: `Moved` if the store is sealed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct StateReply(pub Vec<StateResult>);
 
@@ -44,17 +59,28 @@ impl StateCommand {
         let form = match self {
             Self::Batch(ops) => CommandForm::Batch(ops.iter().map(OpForm::from).collect()),
             Self::OldestLiving(session) => CommandForm::OldestLiving(*session),
+            Self::Packed { ops, quota_bytes } => {
+                let ops = ops.iter().map(|packed| (OpForm::from(&packed.op), packed.are_compressed.clone()));
+                CommandForm::Packed { ops: ops.collect(), quota_bytes: *quota_bytes }
+            }
+            Self::Seal { target, only_if_empty } => {
+                CommandForm::Seal { target: target.clone(), only_if_empty: *only_if_empty }
+            }
         };
         encode(&form)
     }
 
     /// Decodes a command from the log.
     pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        Ok(match decode(bytes, "state command")? {
-            CommandForm::Batch(ops) => {
-                let ops = ops.into_iter().map(Op::try_from).collect::<Result<_, _>>();
-                Self::Batch(ops.map_err(|e| Unreadable { what: "state command", why: e.to_string() })?)
+        let what = "state command";
+        let op = |form: OpForm| Op::try_from(form).map_err(|e| Unreadable { what, why: e.to_string() });
+        Ok(match decode(bytes, what)? {
+            CommandForm::Batch(ops) => Self::Batch(ops.into_iter().map(op).collect::<Result<_, _>>()?),
+            CommandForm::Packed { ops, quota_bytes } => {
+                let packed = |(form, are_compressed)| op(form).map(|op| PackedOp { op, are_compressed });
+                Self::Packed { ops: ops.into_iter().map(packed).collect::<Result<_, _>>()?, quota_bytes }
             }
+            CommandForm::Seal { target, only_if_empty } => Self::Seal { target, only_if_empty },
             CommandForm::OldestLiving(session) => Self::OldestLiving(session),
         })
     }
@@ -103,6 +129,8 @@ fn decode<T: de::DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T
 enum CommandForm {
     Batch(Vec<OpForm>),
     OldestLiving(SessionId),
+    Packed { ops: Vec<(OpForm, Vec<bool>)>, quota_bytes: u64 },
+    Seal { target: String, only_if_empty: bool },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -147,6 +175,11 @@ struct PartForm {
     session: SessionId,
     version: Version,
     change: ChangeForm,
+    rows: Vec<(Blob, Option<Blob>)>,
+    /// Receiver, time and body.
+    sent: Vec<(GrainId, u64, Blob)>,
+    /// Time and number.
+    taken: Vec<(u64, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -164,12 +197,17 @@ impl From<&Part> for PartForm {
             Change::Save(value) => ChangeForm::Save(Blob(value.clone())),
             Change::Clear => ChangeForm::Clear,
         };
-        Self { grain: grain.clone(), slot: slot.to_owned(), shard, epoch, session, version, change }
+        let rows = part.rows().iter().cloned().map(|(key, value)| (Blob(key), value.map(Blob))).collect();
+        let sent = part.sent().iter().cloned().map(|sent| (sent.to, sent.due_ms, Blob(sent.body))).collect();
+        let taken = part.taken().iter().map(|id| (id.due_ms, id.number)).collect();
+        let (grain, slot) = (grain.clone(), slot.to_owned());
+        Self { grain, slot, shard, epoch, session, version, change, rows, sent, taken }
     }
 }
 
 impl From<PartForm> for Part {
-    fn from(PartForm { grain, slot, shard, epoch, session, version, change }: PartForm) -> Self {
+    fn from(form: PartForm) -> Self {
+        let PartForm { grain, slot, shard, epoch, session, version, change, rows, sent, taken } = form;
         let change = match change {
             ChangeForm::Check => Change::Check,
             ChangeForm::Save(Blob(value)) => Change::Save(value),
@@ -179,6 +217,9 @@ impl From<PartForm> for Part {
             Write { grain: &grain, slot: &slot, shard, token: Token { epoch, session }, version },
             change,
         )
+        .with_rows(rows.into_iter().map(|(key, value)| (key.0, value.map(|b| b.0))).collect())
+        .with_sent(sent.into_iter().map(|(to, due_ms, Blob(body))| Outgoing { to, due_ms, body }).collect())
+        .with_taken(taken.into_iter().map(|(due_ms, number)| MessageId { due_ms, number }).collect())
     }
 }
 
@@ -263,6 +304,8 @@ enum ResultForm {
     /// The text of an error that the machine itself never returns.
     Other(String),
     Committed,
+    Full(String),
+    Moved(String),
 }
 
 impl From<&StateResult> for ResultForm {
@@ -278,6 +321,8 @@ impl From<&StateResult> for ResultForm {
             Err(StoreError::TooLarge { bytes, limit }) => {
                 Self::TooLarge { bytes: *bytes as u64, limit: *limit as u64 }
             }
+            Err(StoreError::Full(why)) => Self::Full(why.clone()),
+            Err(StoreError::Moved(target)) => Self::Moved(target.clone()),
             // Only the reason: the decoded error adds "outcome unknown" again.
             Err(StoreError::Unknown(why)) => Self::Other(why.clone()),
             Err(other) => Self::Other(other.to_string()),
@@ -301,115 +346,12 @@ impl From<ResultForm> for StateResult {
             ResultForm::TooLarge { bytes, limit } => {
                 Err(StoreError::TooLarge { bytes: size(bytes), limit: size(limit) })
             }
+            ResultForm::Full(why) => Err(StoreError::Full(why)),
+            ResultForm::Moved(target) => Err(StoreError::Moved(target)),
             ResultForm::Other(why) => Err(StoreError::Unknown(why)),
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use millet_core::Key;
-
-    use super::*;
-
-    fn commands() -> Vec<StateCommand> {
-        let ty = GrainType::new("realm.Player").unwrap();
-        let grant = Grant { generation: 1, index: 300 };
-        let token = Token { epoch: Epoch { grant, activation: 7 }, session: SessionId(200) };
-        let (int, text) =
-            (GrainId::new(ty.clone(), 42), GrainId::new(ty.clone(), Key::text("anna").unwrap()));
-        let (slot, shard) = (String::from("profile"), ShardId(3));
-        let part = |(slot, change)| {
-            Part::new(Write { grain: &int, slot, shard: None, token, version: Version(4) }, change)
-        };
-        let parts =
-            [("a", Change::Check), ("b", Change::Save("gold".into())), ("c", Change::Clear)].map(part);
-        vec![
-            StateCommand::Batch(vec![Op::Open { grain: int.clone(), slot: slot.clone(), token }]),
-            StateCommand::Batch(vec![Op::OpenShard { ty, shard, grant, session: SessionId(200) }]),
-            StateCommand::Batch(vec![Op::Load { grain: text.clone(), slot: slot.clone(), shard, token }]),
-            StateCommand::Batch(vec![
-                Op::Write {
-                    grain: int,
-                    slot: slot.clone(),
-                    shard: None,
-                    token,
-                    version: Version(4),
-                    value: Some(Bytes::from_static(b"gold")),
-                },
-                Op::Write { grain: text, slot, shard: Some(shard), token, version: Version(0), value: None },
-            ]),
-            StateCommand::OldestLiving(SessionId(199)),
-            StateCommand::Batch(vec![Op::Commit(Commit::new(parts.into()).unwrap())]),
-        ]
-    }
-
-    fn replies() -> Vec<StateReply> {
-        let epoch = Epoch { grant: Grant { generation: 1, index: 300 }, activation: 7 };
-        vec![StateReply(vec![
-            Ok(Done::Stored(Stored { version: Version(4), value: Some(Bytes::from_static(b"gold")) })),
-            Ok(Done::Written(Version(5))),
-            Ok(Done::Opened),
-            Err(StoreError::Fenced { given: Epoch::default(), floor: epoch }),
-            Err(StoreError::SessionEnded(SessionId(200))),
-            Err(StoreError::Version { given: Version(4), stored: Version(5) }),
-            Err(StoreError::TooLarge { bytes: 300, limit: 200 }),
-        ])]
-    }
-
-    fn hex(b: &[u8]) -> String {
-        b.iter().map(|b| format!("{b:02x}")).collect()
-    }
-
-    /// A change of any of these makes old logs unreadable: it needs a new version byte.
-    #[test]
-    fn golden_bytes() {
-        let commands: Vec<String> = commands().iter().map(|c| hex(&c.encode())).collect();
-        let replies: Vec<String> = replies().iter().map(|c| hex(&c.encode())).collect();
-        assert_eq!(commands, GOLDEN_COMMANDS);
-        assert_eq!(replies, GOLDEN_REPLIES);
-    }
-    const GOLDEN_COMMANDS: [&str; 6] = [
-        "010001000c7265616c6d2e506c61796572002a0770726f66696c6501ac0207c801",
-        "010001010c7265616c6d2e506c617965720301ac02c801",
-        "010001020c7265616c6d2e506c617965720104616e6e610770726f66696c650301ac0207c801",
-        "010002030c7265616c6d2e506c61796572002a0770726f66696c650001ac0207c801040104676f6c64030c7265616c6d2e506c617965720104616e6e610770726f66696c65010301ac0207c8010000",
-        "0101c701",
-        "01000104030c7265616c6d2e506c61796572002a01610001ac0207c80104000c7265616c6d2e506c61796572002a01620001ac0207c801040104676f6c640c7265616c6d2e506c61796572002a01630001ac0207c8010402",
-    ];
-    const GOLDEN_REPLIES: [&str; 1] = ["010700040104676f6c640105020300000001ac020704c80105040506ac02c801"];
-
-    #[test]
-    fn commands_and_replies_come_back_as_they_went() {
-        for c in commands() {
-            assert_eq!(StateCommand::decode(&c.encode()).unwrap(), c);
-        }
-        for r in replies() {
-            assert_eq!(StateReply::decode(&r.encode()).unwrap(), r);
-        }
-        assert_eq!(StateReply::decode(&[]).unwrap(), StateReply::default());
-    }
-
-    #[test]
-    fn another_version_or_a_bad_name_is_an_error() {
-        let mut bytes = commands()[0].encode().to_vec();
-        bytes[0] = 9;
-        assert!(StateCommand::decode(&bytes).unwrap_err().to_string().contains("version 9"));
-        let mut bytes = commands()[0].encode().to_vec();
-        let at = bytes.windows(6).position(|w| w == b"realm.").unwrap();
-        bytes[at] = b' ';
-        assert!(StateCommand::decode(&bytes).is_err(), "a type name is checked when it is read");
-        assert!(StateCommand::decode(&[]).is_err());
-    }
-
-    /// A later release may add fields at the end: one that does not know them must stop, not leave them out.
-    #[test]
-    fn r24_bytes_behind_the_end_are_refused() {
-        for bytes in commands().iter().map(StateCommand::encode) {
-            let error = StateCommand::decode(&[&bytes[..], &[0]].concat()).unwrap_err().to_string();
-            assert!(error.contains("1 bytes behind the end"), "{error}");
-        }
-        let reply = replies()[0].encode();
-        assert!(StateReply::decode(&[&reply[..], &[0]].concat()).is_err());
-    }
-}
+mod tests;

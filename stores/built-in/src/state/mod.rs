@@ -1,13 +1,21 @@
 //! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`] that is a cache of
-//! snapshot file and log (R19). The rules are in `apply`; this file drives them.
+//! snapshot file and log (R19). The rules are in `apply`, `draft` and `upkeep`, the reads in `query`;
+//! this file drives them.
 //!
 //! It knows nothing of Raft, clocks or the network.
 
 mod apply;
 mod command;
 mod copy;
+mod draft;
+mod keys;
+mod packed;
+mod query;
 mod recover;
 mod rows;
+mod terms;
+mod upkeep;
+mod walk;
 
 use std::{
     io::{self, Read},
@@ -19,16 +27,20 @@ use millet_core::{
     GrainId, SessionId, ShardId,
     control::{self, Accepted},
     limits,
-    store::{Token, Write},
+    store::{StoreError, Token, Write},
 };
-use millet_proto::state::{Done, Op};
+use millet_proto::state::{Done, Found, Op, Query};
+use parking_lot::RwLock;
 use xxhash_rust::xxh3::Xxh3;
 
-use self::{apply::Rows, copy::Copied};
+use self::{apply::Rows, copy::Copied, terms::Terms};
 pub use self::{
-    apply::{RowSource, decide},
+    apply::decide,
     command::{StateCommand, StateReply, StateResult, Unreadable},
+    draft::is_over_quota,
+    packed::PackedOp,
     recover::{StateSurvey, recover, survey},
+    terms::RowSource,
 };
 use crate::{
     engine::{Engine, successor},
@@ -48,12 +60,17 @@ const SCAN_BYTES: usize = 4 << 20;
 /// The machine. Commands are [`StateCommand`]s, replies [`StateReply`]s.
 pub struct StateGroup {
     rows: Arc<Copied>,
+    /// Write-locked while the engine changes. A read of one page holds it to see one instant.
+    changing: Arc<RwLock<()>>,
     applied: Applied,
 }
 
 /// Reads the state while the machine runs. For a linearizable answer, first wait until the read index is applied.
 #[derive(Clone)]
-pub struct StateReader(Arc<Copied>);
+pub struct StateReader {
+    rows: Arc<Copied>,
+    changing: Arc<RwLock<()>>,
+}
 
 impl StateGroup {
     /// Opens the machine at its engine's mark, or at index 0 if the engine is empty. If that is behind the snapshot
@@ -65,12 +82,12 @@ impl StateGroup {
     /// As [`StateGroup::open`], in a process that may use so many bytes of memory, if anything limits it.
     pub fn open_within(engine: Arc<dyn Engine>, memory: Option<u64>) -> io::Result<Self> {
         let applied = applied(&*engine)?;
-        Ok(Self { rows: Copied::new(engine, memory), applied })
+        Ok(Self { rows: Copied::new(engine, memory), changing: Arc::default(), applied })
     }
 
     /// A reader of this machine's state.
     pub fn reader(&self) -> StateReader {
-        StateReader(self.rows.clone())
+        StateReader { rows: self.rows.clone(), changing: self.changing.clone() }
     }
 
     /// The engine, to guard or close it.
@@ -81,9 +98,45 @@ impl StateGroup {
     /// Writes the changes so far and the mark of the last entry to the engine, atomically.
     fn commit(&mut self, rows: Rows<'_>, applied: Applied) -> io::Result<()> {
         debug_assert!(applied.index >= self.applied.index, "the mark never goes back");
+        let _changing = self.changing.write();
         self.rows.apply(&rows.into_changes(), Some(&encode_mark(&applied)))?;
         self.applied = applied;
         Ok(())
+    }
+
+    /// Carries out the command of `entry`, which follows `applied`.
+    fn carry_out(
+        &mut self,
+        rows: &mut Rows<'_>,
+        applied: &Applied,
+        entry: &ApplyEntry,
+        command: StateCommand,
+    ) -> io::Result<Vec<StateResult>> {
+        // Replicas batch entries differently, but a scan of the engine must see the same rows on each.
+        let mut flush = |rows: &mut Rows<'_>| {
+            self.commit(std::mem::replace(rows, Rows::new(rows.engine)), applied.clone())
+        };
+        match command {
+            StateCommand::Batch(ops) => apply_ops(rows, entry, ops.iter().map(|op| (op, Terms::PLAIN))),
+            StateCommand::Packed { ops, quota_bytes } => {
+                if rows.has_uncounted()? {
+                    flush(rows)?;
+                    rows.count_some()?;
+                }
+                let ops = ops
+                    .iter()
+                    .map(|PackedOp { op, are_compressed }| (op, Terms { are_compressed, quota_bytes }));
+                apply_ops(rows, entry, ops)
+            }
+            StateCommand::OldestLiving(oldest) => {
+                flush(rows)?;
+                rows.raise_oldest(oldest).map(|()| Vec::new())
+            }
+            StateCommand::Seal { target, only_if_empty } => {
+                flush(rows)?;
+                Ok(rows.seal(target, only_if_empty)?.into_iter().map(StoreError::Moved).map(Err).collect())
+            }
+        }
     }
 }
 
@@ -107,32 +160,9 @@ impl GroupMachine for StateGroup {
             let command = command.map_err(|e| {
                 io::Error::new(io::ErrorKind::InvalidData, format!("entry {}: {e}", entry.index))
             })?;
-            let mut reply = Bytes::new();
-            match command {
-                None => {}
-                Some(StateCommand::Batch(ops)) => {
-                    let (mut results, mut bytes) = (Vec::new(), 0);
-                    for (position, op) in ops.iter().enumerate() {
-                        // Clients ask for the rest again.
-                        let wants_reply = entry.wanted && bytes < REPLY_BYTES;
-                        let result = rows.apply(op, wants_reply)?;
-                        show_accepted((entry.index, position * limits::COMMIT_PARTS), op, &result);
-                        if wants_reply {
-                            bytes += read_bytes(&result);
-                            results.push(result);
-                        }
-                    }
-                    if entry.wanted {
-                        reply = StateReply(results).encode();
-                    }
-                }
-                Some(StateCommand::OldestLiving(oldest)) => {
-                    // Replicas batch entries differently, but the sweep must see the same rows on each.
-                    self.commit(std::mem::replace(&mut rows, Rows::new(&*engine)), applied.clone())?;
-                    rows.raise_oldest(oldest)?;
-                    reply = StateReply::default().encode();
-                }
-            }
+            let results =
+                command.map(|command| self.carry_out(&mut rows, &applied, &entry, command)).transpose()?;
+            let reply = results.filter(|_| entry.wanted).map_or_else(Bytes::new, |r| StateReply(r).encode());
             let membership = entry.membership.unwrap_or(applied.membership);
             applied = Applied { index: entry.index, log_id: entry.log_id, membership };
             replies.push(reply);
@@ -156,21 +186,40 @@ impl StateReader {
     /// `StateStore::load`: reads a grain's state under a shard's floor, changing nothing. An error is a
     /// storage error. Reads the disk: not for an async thread.
     pub fn load(&self, grain: &GrainId, slot: &str, shard: ShardId, token: Token) -> io::Result<StateResult> {
-        let _whole = self.0.whole()?;
-        Rows::new(&*self.0.engine).load_at(grain, slot, shard, token)
+        let _whole = self.rows.whole()?;
+        Rows::new(&*self.rows.engine).load_at(grain, slot, shard, token)
+    }
+
+    /// Answers the first query, and as many more as fit into one answer. Reads the disk, as the other methods do.
+    pub fn query(&self, queries: &[Query]) -> io::Result<Vec<Found>> {
+        let _whole = self.rows.whole()?;
+        query::answer(&*self.rows.engine, &self.changing, queries)
+    }
+
+    /// The database that the store is sealed for.
+    pub fn moved_to(&self) -> io::Result<Option<String>> {
+        let _whole = self.rows.whole()?;
+        Rows::new(&*self.rows.engine).moved_to()
+    }
+
+    /// What counts toward the quota: values, table rows and messages, with their keys and after compression. Values from
+    /// before feature level 7 are counted a few with each entry.
+    pub fn stored_bytes(&self) -> io::Result<u64> {
+        let _whole = self.rows.whole()?;
+        Ok(Rows::new(&*self.rows.engine).ledger()?.unwrap_or_default().stored_bytes)
     }
 
     /// The oldest living session the machine was told of.
     pub fn oldest_living(&self) -> io::Result<SessionId> {
-        let _whole = self.0.whole()?;
-        Rows::new(&*self.0.engine).oldest()
+        let _whole = self.rows.whole()?;
+        Rows::new(&*self.rows.engine).oldest()
     }
 
     /// The applied index and a hash of all rows, for comparing members. It reads the engine directly, so it also covers
     /// rows that a snapshot would miss. `None`: an entry was applied meanwhile.
     pub fn fingerprint(&self) -> io::Result<Option<(u64, u64)>> {
-        let _whole = self.0.whole()?;
-        let engine = &*self.0.engine;
+        let _whole = self.rows.whole()?;
+        let engine = &*self.rows.engine;
         let (before, mut hash, mut from) = (applied(engine)?.index, Xxh3::new(), Bytes::new());
         loop {
             let rows = engine.scan(&from, SCAN_ROWS, SCAN_BYTES)?;
@@ -185,14 +234,35 @@ impl StateReader {
     }
 }
 
+/// Applies all operations of an entry, and returns as many results as fit into its reply.
+fn apply_ops<'a>(
+    rows: &mut Rows<'_>,
+    entry: &ApplyEntry,
+    ops: impl Iterator<Item = (&'a Op, Terms<'a>)>,
+) -> io::Result<Vec<StateResult>> {
+    let (mut results, mut bytes) = (Vec::new(), 0);
+    for (position, (op, terms)) in ops.enumerate() {
+        // Clients ask for the rest again.
+        let wants_reply = entry.wanted && bytes < REPLY_BYTES;
+        let result = rows.apply(op, terms, wants_reply)?;
+        show_accepted((entry.index, position * limits::COMMIT_PARTS), op, &result);
+        if wants_reply {
+            bytes += read_bytes(&result);
+            results.push(result);
+        }
+    }
+    Ok(results)
+}
+
 /// Shows the proof each open and write that was accepted. The parts of a commit take consecutive positions.
+/// Rows and messages change only with their part's version, so that stands for them.
 fn show_accepted(at: (u64, usize), op: &Op, result: &StateResult) {
     let (Op::Commit(commit), Ok(_)) = (op, result) else {
         return control::accepted(|| accepted(at, op, result));
     };
     for (n, part) in commit.changes().enumerate() {
         let write @ Write { grain, slot, token, .. } = part.write();
-        let (version, is_clear) = (Some(apply::next_version(write)), part.value().is_none());
+        let (version, is_clear) = (Some(write.version.next()), part.value().is_none());
         control::accepted(|| Some(Accepted { at: (at.0, at.1 + n), grain, slot, token, version, is_clear }));
     }
 }
@@ -204,7 +274,8 @@ fn accepted<'a>(at: (u64, usize), op: &'a Op, result: &StateResult) -> Option<Ac
     Some(Accepted { at, grain, slot, token: *token, version, is_clear })
 }
 
-fn read_bytes(result: &StateResult) -> usize {
+/// The length of the value that a result carries.
+pub fn read_bytes(result: &StateResult) -> usize {
     match result {
         Ok(Done::Stored(stored)) => stored.value.as_ref().map_or(0, Bytes::len),
         Ok(Done::Written(_) | Done::Opened | Done::Committed) | Err(_) => 0,
@@ -248,6 +319,14 @@ fn decode_mark(mut mark: Bytes) -> io::Result<Applied> {
 #[cfg(any(test, feature = "fuzzing"))]
 pub fn any_bytes(bytes: &[u8]) {
     rows::any_bytes(bytes);
+    drop(keys::parse_state_key(bytes));
+    if let Ok((grain, id)) = keys::parse_message_key(bytes) {
+        assert_eq!(keys::message_key(&grain, id)[..], *bytes);
+    }
+    if let Ok(value) = packed::Value::decode_row(&Bytes::copy_from_slice(bytes)) {
+        assert_eq!(value.encode_row()[..], *bytes);
+        drop(value.unpack());
+    }
     if let Ok(applied) = decode_mark(Bytes::copy_from_slice(bytes)) {
         assert_eq!(encode_mark(&applied)[..], *bytes);
     }

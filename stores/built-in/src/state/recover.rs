@@ -7,7 +7,7 @@ use millet_core::{Grant, SessionId};
 
 use super::{
     copy::{read_row, write_end, write_row},
-    rows::{self, GENERATION, OLDEST, SWEEP},
+    rows::{self, GENERATION, OLDEST, SEALED, SWEEP},
 };
 
 /// A summary of a copy of the state.
@@ -17,12 +17,18 @@ pub struct StateSurvey {
     pub rows: u64,
     /// How many values of grains it holds.
     pub values: u64,
+    /// Rows of tables.
+    pub table_rows: u64,
+    /// Messages in inboxes.
+    pub messages: u64,
     /// Bytes of keys and values.
     pub bytes: u64,
     /// The largest generation that any floor names.
     pub generation: u32,
     /// The oldest session that the store accepted.
     pub oldest: SessionId,
+    /// The database that the store is sealed for. The copy lacks all that was written there.
+    pub moved_to: Option<String>,
 }
 
 /// Reads a whole copy and summarises it.
@@ -39,10 +45,14 @@ pub fn survey(content: &mut dyn Read) -> io::Result<StateSurvey> {
                 found.generation = found.generation.max(rows::Head::decode(&value)?.floor.grant.generation);
             }
             Some(b'v') => found.values += 1,
+            Some(b'r') => found.table_rows += 1,
+            Some(b'q') => found.messages += 1,
             Some(_) | None => {}
         }
         if key == OLDEST {
             found.oldest = SessionId(rows::decode_u64(&value)?);
+        } else if key == SEALED {
+            found.moved_to = Some(rows::decode_text(&value)?.to_owned());
         } else if key == GENERATION {
             found.generation = found.generation.max(rows::decode_grant(&value)?.generation);
         }
@@ -52,7 +62,8 @@ pub fn survey(content: &mut dyn Read) -> io::Result<StateSurvey> {
 
 /// Writes a copy as the first state of a new cluster: values, versions and floors as they are, but one floor
 /// at `generation` for all types, those included that have no row, so that no token of the old cluster is
-/// taken any more (G1), and no session below `oldest`.
+/// taken any more (G1), and no session below `oldest`. Tables, inboxes and the ledger stay. So does a seal,
+/// because the database has newer values.
 pub fn recover(
     content: &mut dyn Read,
     to: &mut dyn Write,

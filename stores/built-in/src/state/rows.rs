@@ -4,8 +4,11 @@
 //! | key | value |
 //! |---|---|
 //! | `g` type | the type's generation floor |
-//! | `h` type, slot, key | a row's head: floor, session, version, writer |
-//! | `m` name | the machine's own: oldest session, sweep position, the generation floor of all types |
+//! | `h` type, slot, key | a row's head: floor, session, version, writer, extent |
+//! | `m` name | the machine's own: oldest session, sweep position, the generation floor of all types, ledger, seal |
+//! | `n` grain | the number of messages in an inbox that has any |
+//! | `q` grain, time, number | a message |
+//! | `r` type, slot, key, row key | a row of a table |
 //! | `s` type, shard | a shard's floor |
 //! | `v` type, slot, key | a row's value, apart, so that raising a floor does not rewrite it |
 
@@ -16,8 +19,10 @@ use millet_core::{Epoch, GrainId, GrainType, Grant, Key, SessionId, ShardId, sto
 
 /// Version of every value's form.
 const VERSION: u8 = 1;
-/// Longest name of a slot; more is `TooLarge`.
-pub(super) const SLOT_BYTES: usize = 128;
+/// Version of a head that has an extent. Needs feature level 7.
+const EXTENT_VERSION: u8 = 2;
+/// The length of such a head.
+pub(super) const HEAD_BYTES: usize = 66;
 
 /// The range of the keys of heads; the end is exclusive.
 pub(super) const HEADS_START: &[u8] = b"h";
@@ -29,6 +34,10 @@ pub(super) const OLDEST: &[u8] = b"m oldest";
 pub(super) const GENERATION: &[u8] = b"m generation";
 /// Where the next sweep goes on.
 pub(super) const SWEEP: &[u8] = b"m sweep";
+/// See [`Ledger`].
+pub(super) const LEDGER: &[u8] = b"m ledger";
+/// The database that the store is sealed for, as UTF-8.
+pub(super) const SEALED: &[u8] = b"m sealed";
 
 /// A row's head.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -40,15 +49,67 @@ pub(super) struct Head {
     /// Token of the write that made `version`.
     pub writer: Epoch,
     pub has_value: bool,
+    /// `None` until the ledger counts this state. Its value is not compressed then, and it has no rows.
+    pub extent: Option<Extent>,
+}
+
+/// How much a state holds. It is in the head, so that a save need not read the value that it replaces.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Extent {
+    /// The value's length as its grain sees it.
+    pub plain_bytes: u32,
+    /// Its length in the engine. It is compressed if that is less.
+    pub stored_bytes: u32,
+    pub row_count: u64,
+}
+
+/// The store's counters. The first entry of feature level 7 makes this row, so older builds never meet it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Ledger {
+    /// Values, table rows and messages, with their keys and as they are stored.
+    pub stored_bytes: u64,
+    /// The number of the last message that was sent.
+    pub last_message: u64,
+    /// Heads from this key on may have values from before the ledger that it does not count yet. Empty: none has.
+    pub uncounted_from: Bytes,
+}
+
+impl Default for Ledger {
+    fn default() -> Self {
+        Self { stored_bytes: 0, last_message: 0, uncounted_from: Bytes::from_static(HEADS_START) }
+    }
+}
+
+impl Ledger {
+    pub fn encode(&self) -> Bytes {
+        let (stored, last) = (self.stored_bytes.to_be_bytes(), self.last_message.to_be_bytes());
+        [&[VERSION][..], &stored, &last, &self.uncounted_from].concat().into()
+    }
+
+    pub fn decode(bytes: &[u8]) -> io::Result<Self> {
+        let (counters, from) = bytes.split_at_checked(17).ok_or_else(unreadable)?;
+        let mut b = versioned(counters, 17)?;
+        Ok(Self {
+            stored_bytes: b.get_u64(),
+            last_message: b.get_u64(),
+            uncounted_from: Bytes::copy_from_slice(from),
+        })
+    }
+}
+
+/// What the keys of this kind, type and slot begin with.
+pub(super) fn slot_prefix(kind: u8, ty: &GrainType, slot: &str) -> BytesMut {
+    let mut k = BytesMut::with_capacity(64);
+    k.put_u8(kind);
+    k.put_u64(ty.id());
+    k.put_u8(u8::try_from(slot.len()).expect("slots are checked against their limit"));
+    k.put_slice(slot.as_bytes());
+    k
 }
 
 /// Keys of a grain's state: head and value.
 pub(super) fn row_keys(grain: &GrainId, slot: &str) -> (Bytes, Bytes) {
-    let mut k = BytesMut::with_capacity(64);
-    k.put_u8(b'h');
-    k.put_u64(grain.ty.id());
-    k.put_u8(u8::try_from(slot.len()).expect("slots are checked against their limit"));
-    k.put_slice(slot.as_bytes());
+    let mut k = slot_prefix(b'h', &grain.ty, slot);
     match &grain.key {
         Key::Int(n) => {
             k.put_u8(0);
@@ -86,25 +147,52 @@ pub(super) fn shard_key(ty: &GrainType, shard: ShardId) -> Bytes {
 }
 
 impl Head {
+    pub fn row_count(&self) -> u64 {
+        self.extent.map_or(0, |extent| extent.row_count)
+    }
+
+    pub fn is_compressed(&self) -> bool {
+        self.extent.is_some_and(|extent| extent.stored_bytes < extent.plain_bytes)
+    }
+
+    /// What the ledger counts for this head and its value.
+    pub fn counted_bytes(&self, key: &[u8]) -> u64 {
+        let extent = self.extent.filter(|_| self.has_value);
+        extent.map_or(0, |extent| (2 * key.len() + HEAD_BYTES) as u64 + u64::from(extent.stored_bytes))
+    }
+
     pub fn encode(&self) -> Bytes {
-        let mut b = BytesMut::with_capacity(50);
-        b.put_u8(VERSION);
+        let mut b = BytesMut::with_capacity(HEAD_BYTES);
+        b.put_u8(if self.extent.is_some() { EXTENT_VERSION } else { VERSION });
         put_epoch(&mut b, self.floor);
         b.put_u64(self.session.0);
         b.put_u64(self.version.0);
         put_epoch(&mut b, self.writer);
         b.put_u8(u8::from(self.has_value));
+        if let Some(extent) = self.extent {
+            b.put_u32(extent.plain_bytes);
+            b.put_u32(extent.stored_bytes);
+            b.put_u64(extent.row_count);
+        }
         b.freeze()
     }
 
     pub fn decode(bytes: &[u8]) -> io::Result<Self> {
-        let mut b = versioned(bytes, 50)?;
+        let mut b = match bytes {
+            [EXTENT_VERSION, rest @ ..] if bytes.len() == HEAD_BYTES => rest,
+            _ => versioned(bytes, 50)?,
+        };
         Ok(Self {
             floor: epoch(&mut b),
             session: SessionId(b.get_u64()),
             version: Version(b.get_u64()),
             writer: epoch(&mut b),
             has_value: b.get_u8() != 0,
+            extent: b.has_remaining().then(|| Extent {
+                plain_bytes: b.get_u32(),
+                stored_bytes: b.get_u32(),
+                row_count: b.get_u64(),
+            }),
         })
     }
 }
@@ -147,11 +235,17 @@ fn epoch(b: &mut &[u8]) -> Epoch {
 fn versioned(bytes: &[u8], len: usize) -> io::Result<&[u8]> {
     match bytes.split_first() {
         Some((&VERSION, rest)) if bytes.len() == len => Ok(rest),
-        _ => {
-            let why = "a row of the state engine is unreadable: it is damaged, or of a later release; stop this member, remove its state engine's folder and start it again";
-            Err(io::Error::new(io::ErrorKind::InvalidData, why))
-        }
+        _ => Err(unreadable()),
     }
+}
+
+pub(super) fn decode_text(bytes: &[u8]) -> io::Result<&str> {
+    std::str::from_utf8(bytes).map_err(|_| unreadable())
+}
+
+pub(super) fn unreadable() -> io::Error {
+    let why = "a row of the state engine is unreadable: it is damaged, or of a later release; stop this member, remove its state engine's folder and start it again";
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 /// Fuzz target: bytes that decode as any kind of row must survive a round trip.
@@ -162,6 +256,9 @@ pub(super) fn any_bytes(bytes: &[u8]) {
     }
     if let Ok(grant) = decode_grant(bytes) {
         assert_eq!(encode_grant(grant)[..], *bytes);
+    }
+    if let Ok(ledger) = Ledger::decode(bytes) {
+        assert_eq!(ledger.encode()[..], *bytes);
     }
     if let Ok(n) = decode_u64(bytes) {
         assert_eq!(encode_u64(n)[..], *bytes);
@@ -181,8 +278,14 @@ mod tests {
     fn golden_bytes() {
         let hex = |b: &[u8]| b.iter().map(|b| format!("{b:02x}")).collect::<String>();
         let e = |index| Epoch { grant: Grant { generation: 1, index }, activation: 2 };
-        let head =
-            Head { floor: e(9), session: SessionId(8), version: Version(7), writer: e(5), has_value: true };
+        let head = Head {
+            floor: e(9),
+            session: SessionId(8),
+            version: Version(7),
+            writer: e(5),
+            has_value: true,
+            extent: None,
+        };
         assert_eq!(
             hex(&head.encode()),
             concat!(
@@ -199,6 +302,14 @@ mod tests {
             )
         );
         assert_eq!(Head::decode(&head.encode()).unwrap(), head);
+        let counted = Head { extent: Some(Extent { plain_bytes: 3, stored_bytes: 2, row_count: 1 }), ..head };
+        assert_eq!(
+            hex(&counted.encode()),
+            format!("02{}00000003000000020000000000000001", hex(&head.encode()[1..]))
+        );
+        assert_eq!(Head::decode(&counted.encode()).unwrap(), counted);
+        let ledger = Ledger { stored_bytes: 5, last_message: 6, ..Ledger::default() };
+        assert_eq!(hex(&ledger.encode()), concat!("01", "0000000000000005", "0000000000000006", "68"));
         let (head, value) = row_keys(&grain(42), "ab");
         assert_eq!(hex(&head), concat!("68", "27d3b7b6656742e4", "02", "6162", "00", "000000000000002a"));
         assert_eq!(hex(&value), concat!("76", "27d3b7b6656742e4", "02", "6162", "00", "000000000000002a"));

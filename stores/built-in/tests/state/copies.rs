@@ -96,7 +96,8 @@ fn r16_a_recovered_state_has_the_values_and_takes_no_token_of_the_old_cluster() 
     let mut new = Vec::new();
     recover(&mut &content(&mut group)[..], &mut new, 9, SessionId(4)).unwrap();
     let bytes = rows(&new).iter().map(|(key, value)| (key.len() + value.len()) as u64).sum();
-    let expected = StateSurvey { rows: 4, values: 1, bytes, generation: 9, oldest: SessionId(4) };
+    let expected =
+        StateSurvey { rows: 4, values: 1, bytes, generation: 9, oldest: SessionId(4), ..Default::default() };
     assert_eq!(survey(&mut &new[..]).unwrap(), expected);
 
     group.restore(group.applied(), Box::new(io::Cursor::new(new))).unwrap();

@@ -9,8 +9,10 @@ mod copies;
 mod filling;
 mod map;
 mod memtable;
+mod quota;
 mod recovery;
 mod space;
+mod tables;
 
 use std::{
     io::{self, Read},

@@ -1,0 +1,229 @@
+//! The requests of the state client: how each is sent, what it weighs, and what its failure means.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use millet_core::{
+    BoxFuture, limits,
+    store::{Commit, Part, StoreError},
+};
+use millet_proto::{
+    state::{Done, Found, Op, Query, result_from_wire},
+    wire::{self, state_client::StateClient as Wire},
+};
+use tonic::{Code, Response, Status, transport::Channel};
+
+use crate::{
+    client::{
+        batch::Request,
+        channels::{Channels, Failure},
+    },
+    raft::MESSAGE_BYTES,
+};
+
+/// The most that a part of a commit takes beside [`Part::bytes`]: type, key, name and numbers.
+const PART_BYTES: usize = limits::KEY_BYTES + 512;
+/// The same for a row or message. It also keeps a batch of tiny rows below the codec's limit of elements.
+const ITEM_BYTES: usize = 32;
+
+/// One attempt at the presumed leader. `None`: the cluster does not have the method yet.
+async fn send<T, F: Future<Output = Result<Response<T>, Status>>>(
+    channels: &Channels,
+    limit: Duration,
+    call: impl FnOnce(Wire<Channel>, String) -> F,
+) -> Result<Option<T>, Failure> {
+    let member = channels.leader();
+    let mut client = Wire::new(channels.channel(member)?)
+        .max_encoding_message_size(MESSAGE_BYTES)
+        .max_decoding_message_size(MESSAGE_BYTES);
+    let call = call(client.clone(), channels.cluster.to_string());
+    let answer = async {
+        match call.await {
+            // A node that is no member gives the same answer, but it also fails an empty batch.
+            Err(status) if status.code() == Code::Unimplemented => {
+                let empty =
+                    wire::StateBatchRequest { cluster: channels.cluster.to_string(), ..Default::default() };
+                Ok(client.batch(empty).await?.map(|_| None))
+            }
+            answer => Ok(answer?.map(Some)),
+        }
+    };
+    channels.answered(member, tokio::time::timeout(limit, answer).await)
+}
+
+fn unsupported() -> StoreError {
+    let why = "not every metadata member is known to run a build that has commits and tables; upgrade and start them all";
+    StoreError::Unsupported(why.into())
+}
+
+/// For a request that changes nothing, so that its outcome is never unknown.
+fn failed_read((Failure::NotDone(why) | Failure::Maybe(why) | Failure::Refused(why)): Failure) -> StoreError {
+    StoreError::Unavailable(why)
+}
+
+fn failed_write(failure: Failure) -> StoreError {
+    match failure {
+        Failure::Maybe(why) => StoreError::Unknown(why),
+        Failure::NotDone(why) | Failure::Refused(why) => StoreError::Unavailable(why),
+    }
+}
+
+fn item_count(part: &Part) -> usize {
+    part.rows().len() + part.sent().len() + part.taken().len()
+}
+
+/// Whether single saves of one grain can stand in for it. They are recognised as repeats if the commit arrives after all.
+fn has_fallback(commit: &Commit) -> bool {
+    commit
+        .parts()
+        .iter()
+        .all(|part| item_count(part) == 0 && part.write().grain == commit.parts()[0].write().grain)
+}
+
+/// Operations that are sent together: all commits, or none.
+pub(super) struct Ops(pub Arc<Channels>);
+
+impl Request for Ops {
+    type Op = Op;
+    type Answer = Result<Done, StoreError>;
+
+    fn weight(op: &Op) -> usize {
+        let of_part = |part: &Part| PART_BYTES + part.bytes() + ITEM_BYTES * item_count(part);
+        match op {
+            Op::Write { value, .. } => value.as_ref().map_or(0, Bytes::len),
+            Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } => 0,
+            Op::Commit(commit) => commit.parts().iter().map(of_part).sum(),
+        }
+    }
+
+    fn attempt(&self, ops: Vec<Op>, limit: Duration) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+        Box::pin(async move {
+            let (count, are_commits) = (ops.len(), matches!(ops.first(), Some(Op::Commit(_))));
+            let ops = ops.into_iter().map(Into::into).collect();
+            let answer = send(&self.0, limit, |mut client, cluster| async move {
+                let request =
+                    wire::StateBatchRequest { cluster, ops, knows_full_and_moved: true, forwarded: false };
+                if are_commits { client.commit(request).await } else { client.batch(request).await }
+            });
+            let Some(answer) = answer.await? else { return Ok(vec![Err(unsupported()); count]) };
+            let read = |r| result_from_wire(r).unwrap_or_else(|e| Err(StoreError::Unknown(e.to_string())));
+            Ok(answer.results.into_iter().map(read).collect())
+        })
+    }
+
+    fn given_up(op: &Op, why: Failure) -> Self::Answer {
+        Err(if matches!(op, Op::Load { .. }) { failed_read(why) } else { failed_write(why) })
+    }
+
+    /// A retry can be refused although the first attempt was applied: its answer was lost, and the row was fenced
+    /// since. Or the first attempt arrives late, and finds room.
+    fn repeated(op: &Op, why: &str, answer: Self::Answer) -> Self::Answer {
+        answer.map_err(|error| match (op, &error) {
+            (Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. }, _) => error,
+            // These hold for every attempt: a sealed store says `Moved` only of a write that it has never stored.
+            (_, StoreError::Moved(_) | StoreError::TooLarge { .. } | StoreError::Unknown(_)) => error,
+            (Op::Commit(commit), StoreError::Unsupported(_)) if has_fallback(commit) => error,
+            (Op::Write { .. } | Op::Commit(_), _) => StoreError::Unknown(format!("{why}; then {error}")),
+        })
+    }
+}
+
+/// Reads that need no token. Those of a batch share one read index.
+pub(super) struct Queries(pub Arc<Channels>);
+
+impl Request for Queries {
+    type Op = Query;
+    type Answer = Result<Found, StoreError>;
+
+    fn weight(_: &Query) -> usize {
+        0
+    }
+
+    fn attempt(
+        &self,
+        queries: Vec<Query>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+        Box::pin(async move {
+            let (count, queries) = (queries.len(), queries.into_iter().map(Into::into).collect());
+            let answer = send(&self.0, limit, |mut client, cluster| async move {
+                client.read(wire::StateReadRequest { cluster, queries, forwarded: false }).await
+            });
+            let Some(answer) = answer.await? else { return Ok(vec![Err(unsupported()); count]) };
+            answer
+                .found
+                .into_iter()
+                .map(|found| Found::try_from(found).map(Ok).map_err(Failure::unreadable))
+                .collect()
+        })
+    }
+
+    fn given_up(_: &Query, why: Failure) -> Self::Answer {
+        Err(failed_read(why))
+    }
+}
+
+/// Seals: the target, and whether only an empty store is meant. They are rare, so an attempt sends only the first.
+pub(super) struct Seals(pub Arc<Channels>);
+
+impl Request for Seals {
+    type Op = (String, bool);
+    type Answer = Result<Option<String>, StoreError>;
+
+    fn weight(_: &Self::Op) -> usize {
+        0
+    }
+
+    fn attempt(
+        &self,
+        mut seals: Vec<Self::Op>,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Vec<Self::Answer>, Failure>> {
+        Box::pin(async move {
+            let (target, only_if_empty) = seals.swap_remove(0);
+            let answer = send(&self.0, limit, |mut client, cluster| async move {
+                client.seal(wire::StateSealRequest { cluster, target, only_if_empty, forwarded: false }).await
+            });
+            Ok(vec![answer.await?.map(|answer| answer.target).ok_or_else(unsupported)])
+        })
+    }
+
+    fn given_up(_: &Self::Op, why: Failure) -> Self::Answer {
+        Err(failed_write(why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millet_core::{
+        Epoch, GrainId, GrainType, SessionId,
+        store::{Token, Version},
+    };
+
+    use super::*;
+
+    /// The leader dies between its commit and its answer, another client opens the row, and the repeated write is
+    /// fenced. Its client must not be told that it has surely not been done.
+    #[test]
+    fn a_write_that_is_fenced_when_repeated_may_have_been_done_by_the_first_attempt() {
+        let token = Token { epoch: Epoch::default(), session: SessionId(1) };
+        let grain = GrainId::new(GrainType::new("a.Grain").expect("a name"), 1);
+        let slot = "s".to_owned();
+        let fenced = || Err(StoreError::Fenced { given: Epoch::default(), floor: Epoch::default() });
+        let write = Op::Write {
+            grain: grain.clone(),
+            slot: slot.clone(),
+            shard: None,
+            token,
+            version: Version::default(),
+            value: None,
+        };
+        assert!(matches!(Ops::repeated(&write, "lost", fenced()), Err(StoreError::Unknown(_))));
+        let (full, moved) = (Err(StoreError::Full("quota".into())), Err(StoreError::Moved("db".into())));
+        assert!(matches!(Ops::repeated(&write, "lost", full), Err(StoreError::Unknown(_))));
+        assert_eq!(Ops::repeated(&write, "lost", moved.clone()), moved);
+        // An open has written nothing, and its refusal shows that a later activation exists.
+        let open = Op::Open { grain, slot, token };
+        assert!(matches!(Ops::repeated(&open, "lost", fenced()), Err(StoreError::Fenced { .. })));
+    }
+}

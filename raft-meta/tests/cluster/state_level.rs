@@ -1,0 +1,113 @@
+//! The state store while a member's build keeps the feature level below that of commits (R24).
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+};
+
+use millet_core::{
+    SessionId,
+    store::{Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Version, Write},
+};
+use millet_proto::wire::{
+    self,
+    bootstrap_client::BootstrapClient,
+    bootstrap_server::{Bootstrap, BootstrapServer},
+};
+use millet_raft_meta::{
+    Member,
+    client::{ClientOptions, StateClient},
+    machine::COMMIT_LEVEL,
+};
+use millet_testkit::{TokioSpawner, until_async, until_ok};
+use tonic::{
+    Request, Response, Status,
+    service::Routes,
+    transport::{Server, server::TcpIncoming},
+};
+
+use crate::cluster::{
+    rig::{LIMIT, Settings, bind, dial, options, player},
+    state_store::token,
+};
+
+/// A member's `Bootstrap` service, which reports this level as its build's.
+struct Reporting(BootstrapClient<Routes>, Arc<AtomicU32>);
+
+type Answer<T> = Result<Response<T>, Status>;
+
+#[tonic::async_trait]
+impl Bootstrap for Reporting {
+    async fn inspect(&self, request: Request<wire::InspectRequest>) -> Answer<wire::InspectResponse> {
+        let answer = self.0.clone().inspect(request).await?.into_inner();
+        Ok(Response::new(wire::InspectResponse { level: self.1.load(Relaxed), ..answer }))
+    }
+    async fn greet(&self, request: Request<wire::Presence>) -> Answer<wire::Greeting> {
+        self.0.clone().greet(request).await.map(|answer| Response::new(answer.into_inner()))
+    }
+    async fn adopt(&self, request: Request<wire::AdoptRequest>) -> Answer<wire::AdoptResponse> {
+        self.0.clone().adopt(request).await.map(|answer| Response::new(answer.into_inner()))
+    }
+    async fn init(&self, request: Request<wire::InitRequest>) -> Answer<wire::InitResponse> {
+        self.0.clone().init(request).await.map(|answer| Response::new(answer.into_inner()))
+    }
+}
+
+async fn start(dir: &Path, level: &Arc<AtomicU32>) -> (Member, String) {
+    let listener = bind("127.0.0.1:0").await;
+    let addr = listener.local_addr().unwrap().to_string();
+    let settings = Settings { state_quota_bytes: 1, ..Settings::default() };
+    let member = Member::start(options(dir.to_owned(), &addr, &settings)).await.unwrap();
+    let real = member.services().add_to(Routes::default());
+    let reporting = BootstrapServer::new(Reporting(BootstrapClient::new(real.clone()), level.clone()));
+    let routes = Routes::new(reporting).into_axum_router().fallback_service(real.into_axum_router());
+    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+    tokio::spawn(Server::builder().add_routes(routes.into()).serve_with_incoming(incoming));
+    (member, addr)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn r24_commits_seals_and_the_quota_wait_until_every_member_knows_them() {
+    let (dir, level) = (tempfile::tempdir().unwrap(), Arc::new(AtomicU32::new(COMMIT_LEVEL - 1)));
+    let ((a, at_a), (b, at_b)) =
+        (start(&dir.path().join("a"), &level).await, start(&dir.path().join("b"), &level).await);
+    let addrs = [at_a, at_b];
+    let cluster = a.init(&addrs).await.unwrap().cluster;
+    // A new client for each request, so that the member that does not lead has to forward it.
+    let through = |addr: &String| {
+        let (members, spawner) = (vec![addr.clone()], Arc::new(TokioSpawner::current()));
+        StateClient::new(&ClientOptions { cluster: cluster.clone(), members, dial: dial(), spawner })
+    };
+    let (grain, token) = (&player(1), token(SessionId(5), 5));
+    let write = Write { grain, slot: "main", shard: None, token, version: Version(0) };
+    let part = Part::new(Write { version: Version(1), ..write }, Change::Save("t".into()));
+    let commit = Commit::new(vec![part.clone()]).unwrap();
+    for addr in &addrs {
+        through(addr).save(write, vec![7; 4_000].into()).await.expect("an old entry has no quota");
+        for answer in
+            [through(addr).commit(commit.clone()).await, through(addr).seal("db", false).await.map(drop)]
+        {
+            assert!(matches!(answer, Err(StoreError::Unsupported(_))), "{answer:?}");
+        }
+    }
+
+    level.store(COMMIT_LEVEL, Relaxed);
+    let (store, rows) = (through(&addrs[0]), vec![("k".into(), Some(vec![7; 900].into()))]);
+    let commit = Commit::new(vec![part.with_rows(rows)]).unwrap();
+    until_ok("the level is raised", async || store.commit(commit.clone()).await, LIMIT).await;
+    let growth = store.save(Write { slot: "other", ..write }, "x".into()).await.unwrap_err();
+    assert!(growth.to_string().contains("quota"), "{growth}");
+    for addr in &addrs {
+        assert_eq!(through(addr).seal("db", false).await, Ok(Some("db".into())));
+        let page = through(addr).rows(RowRange::all(grain, "main")).await.unwrap();
+        assert_eq!(page.rows.items, [("k".into(), vec![7; 900].into())]);
+    }
+    let are_alike = async || a.state_rows().is_some_and(|rows| b.state_rows() == Some(rows));
+    until_async("both members have the same rows", are_alike, LIMIT).await;
+    a.abandon().await;
+    b.abandon().await;
+}

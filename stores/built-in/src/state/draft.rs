@@ -1,0 +1,185 @@
+//! Works out what a write or commit changes in the engine, and whether there is room for it. `apply` has checked its
+//! tokens and versions. Nothing is changed here, so a refusal leaves no trace (G8).
+
+use std::{collections::BTreeMap, io, slice};
+
+use bytes::Bytes;
+use millet_core::{
+    GrainId, limits,
+    store::{Commit, MessageId, Outgoing, RowChange, StoreError, TableHeader, Token, Write},
+};
+
+use super::{
+    keys,
+    packed::Value,
+    rows::{self, Extent, Head, LEDGER, Ledger},
+    terms::{Fault, RowSource, Terms},
+};
+
+/// How the text of a refusal by the quota begins.
+const OVER_QUOTA: &str = "the built-in store has reached its quota";
+
+/// Whether the quota has caused this error. A full inbox is `Full` too.
+pub fn is_over_quota(error: &StoreError) -> bool {
+    matches!(error, StoreError::Full(why) if why.starts_with(OVER_QUOTA))
+}
+
+/// The changes of one operation.
+pub(super) struct Draft<'a> {
+    rows: &'a dyn RowSource,
+    changes: BTreeMap<Bytes, Option<Bytes>>,
+    are_compressed: slice::Iter<'a, bool>,
+    quota_bytes: u64,
+    /// `None` below feature level 7, where all rows must be those that older builds write.
+    ledger: Option<Ledger>,
+    added: Size,
+    removed: Size,
+}
+
+#[derive(Default)]
+struct Size {
+    /// Decides whether an operation grows. A value of the same length may compress a little worse than the last.
+    plain_bytes: u64,
+    stored_bytes: u64,
+}
+
+impl Size {
+    fn add_row(&mut self, key: &[u8], extent: Extent) {
+        self.plain_bytes += key.len() as u64 + u64::from(extent.plain_bytes);
+        self.stored_bytes += key.len() as u64 + 1 + u64::from(extent.stored_bytes);
+    }
+
+    fn add_state(&mut self, key: &[u8], head: Head, plain_bytes: Option<u64>) {
+        self.plain_bytes += plain_bytes.map_or(0, |bytes| key.len() as u64 + bytes);
+        self.stored_bytes += head.counted_bytes(key);
+    }
+}
+
+impl<'a> Draft<'a> {
+    pub fn new(rows: &'a dyn RowSource, ledger: Option<Ledger>, terms: Terms<'a>) -> Self {
+        let (changes, added, removed) = Default::default();
+        let (are_compressed, quota_bytes) = (terms.are_compressed.iter(), terms.quota_bytes);
+        Self { rows, changes, are_compressed, quota_bytes, ledger, added, removed }
+    }
+
+    /// Adds a commit. `heads` has the stored head of each part that changes its state.
+    pub fn commit(&mut self, commit: &Commit, heads: Vec<Head>) -> Result<(), Fault> {
+        self.ledger.get_or_insert_default();
+        for to in commit.growing_inboxes() {
+            if self.message_count(to)? >= limits::INBOX_MESSAGES as u64 {
+                return Err(StoreError::full_inbox(to).into());
+            }
+        }
+        for (part, head) in commit.changes().zip(heads) {
+            self.write(part.write(), head, part.value(), part.rows())?;
+            part.taken().iter().try_for_each(|id| self.put_message(part.write().grain, *id, None))?;
+        }
+        for Outgoing { to, due_ms, body } in commit.changes().flat_map(|part| part.sent()) {
+            let ledger = self.ledger.get_or_insert_default();
+            ledger.last_message = ledger.last_message.saturating_add(1);
+            let id = MessageId { due_ms: *due_ms, number: ledger.last_message };
+            self.put_message(to, id, Some(Value { bytes: body.clone(), is_compressed: false }))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the change of one state, whose stored head is `old`.
+    pub fn write(
+        &mut self,
+        write: Write<'_>,
+        old: Head,
+        value: Option<&Bytes>,
+        table: &[RowChange],
+    ) -> io::Result<()> {
+        let value = value.map(|bytes| self.next_value(bytes));
+        let row_count = old.row_count().saturating_add_signed(self.change_table(write, table)?);
+        let extent = Extent { row_count, ..value.as_ref().map(Value::extent).unwrap_or_default() };
+        let Token { epoch, session } = write.token;
+        let (version, has_value) = (write.version.next(), value.is_some());
+        let mut new = Head { floor: epoch, session, version, writer: epoch, has_value, extent: None };
+        let (head_key, value_key) = rows::row_keys(write.grain, write.slot);
+        if self.ledger.is_some() {
+            new.extent = Some(extent);
+            let before = self.plain_bytes(old, &value_key)?;
+            // Erasing begins with this header, which may be a few bytes longer than the one that it replaces.
+            let is_void =
+                value.as_ref().and_then(|v| TableHeader::decode(&v.bytes)) == Some(TableHeader::Void);
+            let after = before.filter(|_| is_void).or(has_value.then_some(extent.plain_bytes.into()));
+            self.removed.add_state(&head_key, old, before);
+            self.added.add_state(&head_key, new, after);
+        }
+        self.changes.insert(head_key, Some(new.encode()));
+        self.changes.insert(value_key, value.map(|value| value.bytes));
+        Ok(())
+    }
+
+    /// The changes, unless they grow the store beyond its quota.
+    pub fn finish(mut self) -> Result<BTreeMap<Bytes, Option<Bytes>>, StoreError> {
+        let Some(ledger) = self.ledger else { return Ok(self.changes) };
+        let stored_bytes = ledger
+            .stored_bytes
+            .saturating_add(self.added.stored_bytes)
+            .saturating_sub(self.removed.stored_bytes);
+        if self.added.plain_bytes > self.removed.plain_bytes && stored_bytes > self.quota_bytes {
+            return Err(StoreError::Full(format!(
+                "{OVER_QUOTA} of {} bytes; erase data, give the members more disk, raise `node.state_quota_bytes`, or move to PostgreSQL (docs/operate/full-disk.md)",
+                self.quota_bytes
+            )));
+        }
+        self.changes.insert(Bytes::from_static(LEDGER), Some(Ledger { stored_bytes, ..ledger }.encode()));
+        Ok(self.changes)
+    }
+
+    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.changes.get(key).cloned().map_or_else(|| self.rows.row(key), Ok)
+    }
+
+    fn next_value(&mut self, bytes: &Bytes) -> Value {
+        Value { bytes: bytes.clone(), is_compressed: self.are_compressed.next() == Some(&true) }
+    }
+
+    /// The plain length of a state's value, if it has one.
+    fn plain_bytes(&self, head: Head, value_key: &[u8]) -> io::Result<Option<u64>> {
+        Ok(match head.extent {
+            _ if !head.has_value => None,
+            Some(extent) => Some(extent.plain_bytes.into()),
+            None => self.get(value_key)?.map(|value| value.len() as u64),
+        })
+    }
+
+    /// Returns the change in the number of rows.
+    fn change_table(&mut self, write: Write<'_>, changes: &[RowChange]) -> io::Result<i64> {
+        if changes.is_empty() {
+            return Ok(0);
+        }
+        let prefix = keys::table_prefix(write.grain, write.slot);
+        let put = |(key, value): &RowChange| {
+            let value = value.as_ref().map(|bytes| self.next_value(bytes));
+            self.put_row(keys::joined(&prefix, key), value)
+        };
+        changes.iter().map(put).sum()
+    }
+
+    /// Sets or removes a table's row or a message. Returns the change in their number.
+    fn put_row(&mut self, key: Bytes, new: Option<Value>) -> io::Result<i64> {
+        let old = self.get(&key)?.as_ref().map(Value::decode_row).transpose()?;
+        for (size, value) in [(&mut self.removed, &old), (&mut self.added, &new)] {
+            if let Some(value) = value {
+                size.add_row(&key, value.extent());
+            }
+        }
+        self.changes.insert(key, new.as_ref().map(Value::encode_row));
+        Ok(i64::from(new.is_some()) - i64::from(old.is_some()))
+    }
+
+    fn message_count(&self, grain: &GrainId) -> io::Result<u64> {
+        self.get(&keys::message_count_key(grain))?.map_or(Ok(0), |count| rows::decode_u64(&count))
+    }
+
+    fn put_message(&mut self, grain: &GrainId, id: MessageId, body: Option<Value>) -> io::Result<()> {
+        let change = self.put_row(keys::message_key(grain, id), body)?;
+        let count = self.message_count(grain)?.saturating_add_signed(change);
+        self.changes.insert(keys::message_count_key(grain), (count > 0).then(|| rows::encode_u64(count)));
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! The engine's keys of table rows and messages, and the parsing of keys. `rows` lists all kinds of keys.
+//! A text has its length in front here, so that no table's or inbox's prefix begins another's.
+
+use std::{io, ops::Range};
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use millet_core::{GrainId, GrainType, Key, store::MessageId};
+
+use super::rows::{decode_text, slot_prefix, unreadable};
+
+/// What the keys of all messages begin with.
+pub(super) const MESSAGES: &[u8] = b"q";
+/// What the keys of all values begin with.
+pub(super) const VALUES: &[u8] = b"v";
+
+/// All keys that begin with `prefix`.
+pub(super) fn under(prefix: &[u8]) -> Range<Bytes> {
+    let last = prefix.iter().rposition(|byte| *byte != u8::MAX).expect("every key begins with a letter");
+    Bytes::copy_from_slice(prefix)..joined(&prefix[..last], &[prefix[last] + 1])
+}
+
+pub(super) fn joined(prefix: &[u8], rest: &[u8]) -> Bytes {
+    [prefix, rest].concat().into()
+}
+
+/// What the keys of this kind and type begin with.
+pub(super) fn type_prefix(kind: u8, type_id: u64) -> Bytes {
+    joined(&[kind], &type_id.to_be_bytes())
+}
+
+/// What the keys of a table's rows begin with.
+pub(super) fn table_prefix(grain: &GrainId, slot: &str) -> Bytes {
+    with_key(slot_prefix(b'r', &grain.ty, slot), &grain.key)
+}
+
+/// What the keys of a grain's messages begin with. It has the type's name, which the search for due messages returns.
+pub(super) fn inbox_prefix(grain: &GrainId) -> Bytes {
+    let mut k = BytesMut::from(MESSAGES);
+    put_text(&mut k, grain.ty.as_str());
+    with_key(k, &grain.key)
+}
+
+pub(super) fn message_count_key(grain: &GrainId) -> Bytes {
+    joined(b"n", &inbox_prefix(grain)[1..])
+}
+
+pub(super) fn message_key(grain: &GrainId, id: MessageId) -> Bytes {
+    [&inbox_prefix(grain)[..], &id.due_ms.to_be_bytes(), &id.number.to_be_bytes()].concat().into()
+}
+
+/// The reverse of [`message_key`].
+pub(super) fn parse_message_key(key: &[u8]) -> io::Result<(GrainId, MessageId)> {
+    let parse = || {
+        let k = &mut key.strip_prefix(MESSAGES)?;
+        let ty = GrainType::new(take_text(k)?).ok()?;
+        let key = match k.try_get_u8().ok()? {
+            0 => Key::Int(k.try_get_u64().ok()?),
+            1 => Key::text(take_text(k)?).ok()?,
+            _ => return None,
+        };
+        let id = MessageId { due_ms: k.try_get_u64().ok()?, number: k.try_get_u64().ok()? };
+        k.is_empty().then(|| (GrainId::new(ty, key), id))
+    };
+    parse().ok_or_else(unreadable)
+}
+
+/// The type's id, the slot and the grain's key in the key of a head or value.
+pub(super) fn parse_state_key(key: &[u8]) -> io::Result<(u64, &str, Key)> {
+    let parse = || {
+        let mut k = key.get(1..)?;
+        let (type_id, slot_bytes) = (k.try_get_u64().ok()?, k.try_get_u8().ok()?);
+        let (slot, rest) = k.split_at_checked(slot_bytes.into())?;
+        let key = match rest {
+            [0, number @ ..] => Key::Int(u64::from_be_bytes(number.try_into().ok()?)),
+            [1, text @ ..] => Key::text(decode_text(text).ok()?).ok()?,
+            _ => return None,
+        };
+        Some((type_id, decode_text(slot).ok()?, key))
+    };
+    parse().ok_or_else(unreadable)
+}
+
+fn with_key(mut k: BytesMut, key: &Key) -> Bytes {
+    match key {
+        Key::Int(n) => {
+            k.put_u8(0);
+            k.put_u64(*n);
+        }
+        Key::Text(text) => {
+            k.put_u8(1);
+            put_text(&mut k, text);
+        }
+    }
+    k.freeze()
+}
+
+fn put_text(k: &mut BytesMut, text: &str) {
+    k.put_u16(u16::try_from(text.len()).expect("names and keys are checked against their limits"));
+    k.put_slice(text.as_bytes());
+}
+
+fn take_text<'a>(k: &mut &'a [u8]) -> Option<&'a str> {
+    let bytes = usize::from(k.try_get_u16().ok()?);
+    decode_text(k.split_off(..bytes)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn golden_bytes() {
+        let grain = GrainId::new(GrainType::new("realm.Player").unwrap(), Key::text("al").unwrap());
+        assert_eq!(table_prefix(&grain, "s")[..], *b"r\x27\xd3\xb7\xb6\x65\x67\x42\xe4\x01s\x01\0\x02al");
+        assert_eq!(
+            message_count_key(&GrainId::new(grain.ty.clone(), 7)),
+            "n\0\x0crealm.Player\0\0\0\0\0\0\0\0\x07"
+        );
+        let id = MessageId { due_ms: 3, number: 4 };
+        let key = message_key(&grain, id);
+        assert_eq!(key, "q\0\x0crealm.Player\x01\0\x02al\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04");
+        assert_eq!(parse_message_key(&key).unwrap(), (grain, id));
+        assert_eq!(under(b"r\x01\xff\xff").end, "r\x02");
+    }
+}
