@@ -6,5 +6,6 @@ pub mod auction;
 pub mod board;
 pub mod cart;
 pub mod exchange;
+pub mod guild;
 pub mod inn;
 pub mod places;

@@ -22,6 +22,7 @@ use guide::{
     board::{Board, BoardService},
     cart::{Cart, CartService, Outcome},
     exchange::{Exchange, ExchangeService, PriceFeed},
+    guild::{Guild, GuildService, ItemId},
     inn::{Inn, InnService},
     places::{self, BannerService, RegionService, region},
 };
@@ -175,4 +176,17 @@ async fn an_outside_caller_leaves_the_key_of_a_routed_method_out() {
         assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
     }
     assert_eq!(node.get::<RegionService>(Key::text("eu/harbour").unwrap()).visitors().await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_guild_sells_an_item_once_and_ranks_each_member_once() {
+    let cluster = Cluster::start(1, |node| node.grain::<Guild>().counters()).await.unwrap();
+    let guild = cluster.get::<GuildService>(1);
+    assert_eq!(guild.forge("axe".into(), 30).await, Ok(ItemId(1)));
+    assert_eq!([guild.sell(ItemId(1)).await, guild.sell(ItemId(1)).await], [Ok(Some(30)), Ok(None)]);
+
+    for (member, score) in [("ada", 5), ("bo", 7), ("ada", 9)] {
+        guild.report(member.into(), score).await.unwrap();
+    }
+    assert_eq!(guild.best().await, Ok(vec![(9, "ada".into()), (7, "bo".into())]));
 }

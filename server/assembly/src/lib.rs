@@ -40,13 +40,17 @@ pub use millet_runtime::LateTicks;
 pub use millet_runtime::PackedMemory;
 /// Lists the fields that a grain takes along when it moves: `millet::migrates!(board);` inside `impl Grain for …`.
 pub use millet_runtime::migrates;
+/// Makes a struct the key of a table: `millet::row_key!(ItemId);`.
+pub use millet_runtime::row_key;
 /// Lists a grain's persistent fields: `millet::states!(profile, inventory);` inside `impl Grain for …`.
 pub use millet_runtime::states;
+pub use millet_runtime::{PagedTable, RowKey, RowValue, Table};
 
 /// The part of `millet::prelude` that needs a node.
 pub mod prelude {
     pub use millet_runtime::{
-        Create, Ctx, EndReason, Exclusive, Grain, GrainOptions, GrainRef, Persist, Persistent, Placement,
+        Create, Ctx, EndReason, Exclusive, Grain, GrainOptions, GrainRef, PagedTable, Persist, Persistent,
+        Placement, Table,
     };
 
     pub use crate::{adapters::json::JsonCaller, node::Node, system_grains::traits::*};

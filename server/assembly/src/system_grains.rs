@@ -1,7 +1,10 @@
 //! How programs reach the crates in `system-grains/`: a method that hosts each, its module in `millet`, and its traits
 //! in the prelude. Users and rooms also come with the role `gateway`, so `node::hosting` installs them.
+//! Erasure and expiry stand on reminders, so `stores/data` is reached here too.
 
-use crate::node::NodeBuilder;
+use millet_core::Service;
+
+use crate::node::{Node, NodeBuilder};
 
 impl NodeBuilder {
     /// Hosts the table of reminders; `ctx.reminder(name)` needs a node that does.
@@ -9,6 +12,36 @@ impl NodeBuilder {
     pub fn reminders(self) -> Self {
         self.install("reminders", millet_reminders::install)
     }
+
+    /// Hosts named counters and sequences of ids, and lets this node use them.
+    #[must_use]
+    #[inline] // As `millet_counters::install`.
+    pub fn counters(self) -> Self {
+        self.resource(millet_counters::Blocks::default()).install("counters", millet_counters::install)
+    }
+}
+
+impl counters::CounterCtx for crate::Node {
+    fn named_counter(&self, name: &str) -> counters::NamedCounter {
+        self.runtime().named_counter(name)
+    }
+}
+
+/// Named counters, and sequences of small ids.
+pub mod counters {
+    pub use millet_counters::{CounterCtx, IdSequence, NamedCounter, Overflow};
+}
+
+impl Node {
+    /// The stored grains of a type: to read them without activating any, or to erase one.
+    pub fn stored<S: Service>(&self) -> data::StoredGrains<S> {
+        data::StoredGrains::new(self.runtime().detached())
+    }
+}
+
+/// Stored data without its grains, erasure and expiry.
+pub mod data {
+    pub use millet_data::{DataCtx, DataError, ErasedGrain, RowPages, StatePages, StoredGrains};
 }
 
 /// The users and rooms of the client edge, as grains and programs see them.
@@ -26,5 +59,5 @@ pub mod reminders {
 }
 
 pub(crate) mod traits {
-    pub use super::{clients::ClientCtx, reminders::RemindCtx};
+    pub use super::{clients::ClientCtx, counters::CounterCtx, data::DataCtx, reminders::RemindCtx};
 }
