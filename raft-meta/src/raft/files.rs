@@ -28,6 +28,8 @@ const HEAD: usize = 8 + 8 + 4 + 4;
 const FOOT: u64 = 16;
 /// Bytes read or written at once.
 const CHUNK: usize = 256 * 1024;
+/// A file is synced after so many bytes. One sync of a whole large snapshot would hold up the syncs of the log.
+const SYNC_BYTES: u64 = 16 << 20;
 /// Log id and membership are small; more is damage.
 const MARK_BYTES: usize = 1024 * 1024;
 
@@ -37,6 +39,10 @@ pub(crate) struct SnapshotFiles {
     dir: PathBuf,
     group: GroupId,
     current: Mutex<Option<SnapshotFile>>,
+    /// The length of the current file, readable while `keep` waits for the disk.
+    bytes: AtomicU64,
+    /// Counts the files that were made current.
+    kept: AtomicU64,
     /// Numbers the temporary files, so that their names never collide.
     next: AtomicU64,
     /// Counts the snapshots being sent. The pointer also identifies the files of this folder.
@@ -124,12 +130,23 @@ impl SnapshotFiles {
         for older in found.into_iter().filter(|_| damage.is_none()) {
             disk.remove(&path(older))?; // the process ended before it could
         }
-        let files = Self { disk, dir, group, current: Mutex::new(current), next: AtomicU64::new(0), home };
+        let [bytes, kept, next] = [current.as_ref().map_or(0, SnapshotFile::len), 0, 0].map(AtomicU64::new);
+        let files = Self { disk, dir, group, current: Mutex::new(current), bytes, kept, next, home };
         Ok((files, damage))
     }
 
     pub(crate) fn current(&self) -> io::Result<Option<SnapshotFile>> {
         Ok(self.current.lock().clone())
+    }
+
+    /// The bytes of the current snapshot; 0 without one.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// How many snapshots have become current since the folder was opened.
+    pub(super) fn kept(&self) -> u64 {
+        self.kept.load(Ordering::Relaxed)
     }
 
     /// Whether any snapshot, current or older, is being sent to another member.
@@ -149,9 +166,9 @@ impl SnapshotFiles {
         let mut out = self.incoming()?;
         out.write_all(&head(&applied))?;
         source.write_to(&mut out)?;
-        let foot = foot(out.len, out.hash.digest());
-        out.write_all(&foot)?;
-        out.finish()
+        let checksum = out.hash.digest();
+        out.write_all(&foot(out.len, checksum))?;
+        out.finish_with(Some(checksum))
     }
 
     /// A new file for a snapshot that comes from another member, foot included.
@@ -183,8 +200,13 @@ impl SnapshotFiles {
         let path = self.dir.join(format!("snapshot-{}-{:020}", self.group.0, file.inner.applied.index));
         self.disk.rename(&file.inner.path, &path).map_err(named(&path))?;
         self.disk.sync_dir(&self.dir).map_err(named(&path))?;
-        let kept = open(&*self.disk, &path, &self.home)?;
-        if let Some(old) = current.replace(kept.clone()) {
+        let kept = open_as(&*self.disk, &path, &self.home, None, Some(file.inner.checksum))?;
+        let old = current.replace(kept.clone());
+        self.bytes.store(kept.len(), Ordering::Relaxed);
+        self.kept.fetch_add(1, Ordering::Relaxed);
+        // Removing a large file takes long.
+        drop(current);
+        if let Some(old) = old {
             self.disk.remove(&old.inner.path).map_err(named(&old.inner.path))?;
         }
         Ok(kept)
@@ -247,14 +269,16 @@ impl Drop for Open {
 
 /// Opens a snapshot file and checks all of it.
 fn open(disk: &dyn Disk, path: &Path, home: &Arc<AtomicUsize>) -> io::Result<SnapshotFile> {
-    open_as(disk, path, home, None)
+    open_as(disk, path, home, None, None)
 }
 
+/// `known` is the checksum of a file that this process has just written or checked. Its content is not read then.
 fn open_as(
     disk: &dyn Disk,
     path: &Path,
     home: &Arc<AtomicUsize>,
     unkept: Option<Arc<dyn Disk>>,
+    known: Option<u64>,
 ) -> io::Result<SnapshotFile> {
     let file = disk.open(path)?;
     let len = file.len()?;
@@ -268,15 +292,8 @@ fn open_as(
     if end.get_u64_le() != body {
         return Err(damaged(path, "length"));
     }
-    let (mut hash, mut at, mut chunk) = (Xxh3::new(), 0, vec![0; CHUNK]);
-    while at < body {
-        let n = usize::try_from((body - at).min(CHUNK as u64)).unwrap_or(CHUNK);
-        file.read_at(at, &mut chunk[..n])?;
-        hash.update(&chunk[..n]);
-        at += n as u64;
-    }
     let checksum = end.get_u64_le();
-    if hash.digest() != checksum {
+    if known.map_or_else(|| checksum_of(&*file, body), Ok)? != checksum {
         return Err(damaged(path, "checksum"));
     }
     let (applied, content) = read_head(&*file, path, body)?;
@@ -292,6 +309,17 @@ fn open_as(
             checksum,
         }),
     })
+}
+
+fn checksum_of(file: &dyn DiskFile, body: u64) -> io::Result<u64> {
+    let (mut hash, mut at, mut chunk) = (Xxh3::new(), 0, vec![0; CHUNK]);
+    while at < body {
+        let n = usize::try_from((body - at).min(CHUNK as u64)).unwrap_or(CHUNK);
+        file.read_at(at, &mut chunk[..n])?;
+        hash.update(&chunk[..n]);
+        at += n as u64;
+    }
+    Ok(hash.digest())
 }
 
 fn read_head(file: &dyn DiskFile, path: &Path, body: u64) -> io::Result<(Applied, u64)> {
@@ -386,6 +414,9 @@ impl Incoming {
     fn flush_buffer(&mut self) -> io::Result<()> {
         if let Some(file) = &self.file {
             file.write_at(self.written, &self.buffer).map_err(named(&self.path))?;
+            if self.len / SYNC_BYTES > self.written / SYNC_BYTES {
+                file.sync_data().map_err(named(&self.path))?;
+            }
         }
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
@@ -393,12 +424,16 @@ impl Incoming {
     }
 
     /// Syncs, and checks that it is whole.
-    pub(crate) fn finish(mut self) -> io::Result<SnapshotFile> {
+    pub(crate) fn finish(self) -> io::Result<SnapshotFile> {
+        self.finish_with(None)
+    }
+
+    fn finish_with(mut self, checksum: Option<u64>) -> io::Result<SnapshotFile> {
         self.flush_buffer()?;
         if let Some(file) = &self.file {
             file.sync_data().map_err(named(&self.path))?;
         }
-        let file = open_as(&*self.disk, &self.path, &self.home, Some(Arc::clone(&self.disk)))?;
+        let file = open_as(&*self.disk, &self.path, &self.home, Some(Arc::clone(&self.disk)), checksum)?;
         self.file = None;
         Ok(file)
     }

@@ -20,13 +20,12 @@ use tokio::{
 use super::{
     admitted::AdmittedStarts,
     codec::ours,
-    compaction::Compaction,
+    compaction::{Compaction, GroupSize, Position, TAIL_PART},
     contact::{Contact, Contacts},
     files::SnapshotFiles,
     heartbeat::{Grid, beat},
     inbound::{GroupInbound, Inbound},
     log::Log,
-    log_size::LogSize,
     machine::{Executor, Machine, settle},
     network::{Factory, Left, Origin},
     types::{Blob, Cfg, LeaderId},
@@ -99,7 +98,7 @@ pub(crate) struct GroupOptions {
     /// Set when another member says that this one has left.
     pub(crate) left: Left,
     pub(crate) core: Core,
-    /// Entries between two snapshots.
+    /// Entries between two snapshots of a small group.
     pub(crate) snapshot_every: u64,
     pub(crate) timing: Timing,
     /// Whether the machine waits for a disk and so gets a thread of its own.
@@ -155,6 +154,7 @@ pub(crate) struct Group {
     /// The end of the log when it was opened.
     opened: LogEnd,
     pub(super) book: AddressBook,
+    pub(super) compaction: Arc<Compaction>,
 }
 
 fn config(options: &GroupOptions) -> io::Result<Config> {
@@ -175,9 +175,10 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         max_payload_entries: 512,
         max_append_entries: Some(1_024),
         install_snapshot_timeout: 120_000,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_every),
+        // `compaction` triggers them.
+        snapshot_policy: SnapshotPolicy::Never,
         replication_lag_threshold: options.snapshot_every * 2,
-        max_in_snapshot_log_to_keep: options.snapshot_every / 4,
+        max_in_snapshot_log_to_keep: options.snapshot_every / TAIL_PART,
         purge_batch_size: 64,
         api_channel_size: Some(4_096),
         notification_channel_size: Some(65_536),
@@ -206,7 +207,11 @@ impl Group {
         executor.run(move || settle(&*log, id, &on, &mut *settled.lock())).await??;
         let adapter =
             Machine::new(Arc::clone(&machine), executor, Arc::clone(&files), Arc::clone(&options.threads));
-        let log_size = Arc::clone(&adapter.log_size);
+        let (log, log_size) = (Arc::downgrade(&options.log), Arc::clone(&adapter.log_size));
+        let compaction = Arc::new(Compaction { group: id, log, files: Arc::clone(&files), log_size });
+        let snapshot = files.current()?.map_or(0, |file| file.applied().index);
+        let applied = machine.lock().applied().index;
+        compaction.resume(options.snapshot_every, snapshot, applied);
         let log = Log::open(Arc::clone(&options.log), options.group)?;
         let opened = log.opened();
         let origin = Origin {
@@ -221,9 +226,10 @@ impl Group {
         let started = core.run(async move { Raft::new(member, config, factory, log, adapter).await }).await?;
         let raft = started
             .map_err(|e| io::Error::other(format!("group {} does not start: {e}", options.group.0)))?;
-        let leadership = watch_leadership(&core, &raft, member, log_size, book.clone());
+        let leadership = watch_leadership(&core, &raft, member, Arc::clone(&compaction), book.clone());
         // `Group::failed` reports why the group has stopped.
         core.spawn(beat(raft.clone(), options.timing, core.grid).map(drop));
+        core.spawn(Arc::clone(&compaction).cut_regularly(raft.clone()).map(drop));
         let (contacts, stops) = (Arc::new(Contacts::new(options.timing.heartbeat)), watch::Sender::default());
         let inbound = GroupInbound {
             raft: Opaque::new(raft.clone()),
@@ -233,7 +239,8 @@ impl Group {
             stops,
         };
         let inbound = Arc::new(inbound);
-        Ok(Self { raft: Opaque::new(raft), machine, member, core, leadership, inbound, opened, book })
+        let raft = Opaque::new(raft);
+        Ok(Self { raft, machine, member, core, leadership, inbound, opened, book, compaction })
     }
 
     /// Enables elections, once the whole member can serve. A leader that still refuses requests would block the group.
@@ -316,6 +323,10 @@ impl Group {
         // Uncommitted entries may still be truncated.
         let kept = flushed.and_then(|at| at.last_log_id).min(committed).map_or(0, |id| ours(id.index));
         LogEnd { term, last: last.max(self.opened.last), kept }
+    }
+
+    pub(crate) fn size(&self) -> GroupSize {
+        self.compaction.size()
     }
 
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
@@ -413,10 +424,10 @@ fn watch_leadership(
     core: &Core,
     raft: &Raft<Cfg, Machine>,
     member: u64,
-    log_size: Arc<LogSize>,
+    compaction: Arc<Compaction>,
     book: AddressBook,
 ) -> watch::Receiver<Leadership> {
-    let (mut metrics, raft, mut compaction) = (raft.metrics(), raft.clone(), Compaction::default());
+    let (mut metrics, raft, mut seen) = (raft.metrics(), raft.clone(), Position::default());
     let (tx, rx) = watch::channel(Leadership::default());
     core.handle.spawn(async move {
         loop {
@@ -441,8 +452,7 @@ fn watch_leadership(
                     true
                 }
             });
-            let snapshot = metrics.borrow_watched().snapshot;
-            let stopped = compaction.check(&raft, &log_size, snapshot).await.is_err();
+            let stopped = compaction.check(&raft, &mut seen).await.is_err();
             if stopped || metrics.changed().await.is_err() {
                 tx.send_replace(Leadership::default());
                 return;

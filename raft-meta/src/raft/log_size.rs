@@ -1,24 +1,54 @@
-//! Limits a group's log in bytes. openraft takes snapshots by entry count, but entry sizes differ by a factor of
-//! 100,000. `compaction` acts on the limit.
+//! Decides when a group takes a snapshot: when its log has grown in proportion to the last snapshot. So the snapshot
+//! bytes that one write causes do not grow with the data. `machine` counts, and `compaction` acts.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+/// The log may always grow by this many bytes. Beyond that, by the size of the last snapshot.
+const LOG_BYTES: u64 = 64 << 20;
+/// The log may grow by `snapshot_every` entries for so many bytes of snapshot. By default that is 840 bytes an entry,
+/// a fifth of the block that the log syncs for it.
+const SCALE_BYTES: u64 = 8 << 20;
+/// The largest multiple of `snapshot_every`. An entry takes 72 bytes of memory.
+const SCALE_LIMIT: u64 = 50;
+/// While a snapshot is being sent, a newer one would purge the log that the receiver needs next. So the log may grow by
+/// five times the entries and twice the bytes, or by 1 GiB. There is a limit because a silent receiver never finishes.
+const LENT_ENTRIES_FACTOR: u64 = 5;
+const LENT_BYTES: u64 = 1 << 30;
 
-/// The bytes of applied commands that trigger a snapshot. Both groups' logs, with the entries that arrive while a
-/// snapshot is written, then take a tenth of the Helm chart's volume.
-const LOG_BYTES: u64 = 512 << 20;
-
-/// The bytes applied since this limit last triggered a snapshot.
+/// What was applied since the last snapshot began.
 #[derive(Default)]
-pub(super) struct LogSize(AtomicU64);
+pub(super) struct LogSize {
+    /// The setting `snapshot_every`.
+    pub(super) every: u64,
+    pub(super) entries: u64,
+    pub(super) bytes: u64,
+    /// Whether the entries must leave the log because of their age.
+    pub(super) is_old: bool,
+}
+
+/// The bytes of log between two snapshots.
+pub(super) fn byte_limit(snapshot_bytes: u64) -> u64 {
+    snapshot_bytes.max(LOG_BYTES)
+}
 
 impl LogSize {
-    pub(super) fn grows(&self, bytes: usize) {
-        self.0.fetch_add(bytes as u64, Ordering::Relaxed);
+    pub(super) fn grows(&mut self, entry_bytes: usize) {
+        self.entries += 1;
+        self.bytes += entry_bytes as u64;
     }
 
-    /// Whether it is time for a snapshot; the count then begins anew.
-    pub(super) fn is_full(&self) -> bool {
-        self.0.load(Ordering::Relaxed) > LOG_BYTES && self.0.swap(0, Ordering::Relaxed) > 0
+    /// A snapshot begins, or is installed.
+    pub(super) fn reset(&mut self) {
+        *self = Self { every: self.every, ..Self::default() };
+    }
+
+    /// Whether it is time for a snapshot. `is_lent`: one is being sent to another member.
+    pub(super) fn is_full(&self, snapshot_bytes: u64, is_lent: bool) -> bool {
+        let scaled = snapshot_bytes.clamp(SCALE_BYTES, SCALE_LIMIT * SCALE_BYTES);
+        let mut entries = self.every.saturating_mul(scaled) / SCALE_BYTES;
+        let mut bytes = byte_limit(snapshot_bytes);
+        if is_lent {
+            (entries, bytes) = (LENT_ENTRIES_FACTOR * entries, LENT_BYTES.max(2 * bytes));
+        }
+        self.is_old || self.entries >= entries.max(1) || self.bytes >= bytes
     }
 }
 
@@ -26,12 +56,20 @@ impl LogSize {
 mod tests {
     use super::*;
 
+    fn entries_until_full(entry_bytes: usize, snapshot_mib: u64, is_lent: bool) -> u64 {
+        let mut size = LogSize { every: 100, ..LogSize::default() };
+        while !size.is_full(snapshot_mib << 20, is_lent) {
+            size.grows(entry_bytes);
+        }
+        size.entries
+    }
+
     #[test]
-    fn a_log_is_full_once_for_all_that_was_applied() {
-        let length = LogSize::default();
-        length.grows(usize::try_from(LOG_BYTES).expect("fits"));
-        assert!(!length.is_full());
-        length.grows(1);
-        assert!(length.is_full() && !length.is_full());
+    fn the_log_grows_in_proportion_to_the_snapshot_within_limits() {
+        let at = |bytes, is_lent| [0, 96, 960, 9600].map(|mib| entries_until_full(bytes, mib, is_lent));
+        assert_eq!(at(10, false), [100, 1200, 5000, 5000]);
+        assert_eq!(at(10, true), [500, 6000, 25_000, 25_000]);
+        assert_eq!(at(4 << 20, false), [16, 24, 240, 2400]);
+        assert_eq!(at(4 << 20, true), [256, 256, 480, 4800]);
     }
 }

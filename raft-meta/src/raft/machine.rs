@@ -37,10 +37,6 @@ const JOBS: usize = 8;
 type Job = Box<dyn FnOnce() + Send>;
 pub(crate) type OurSnapshot = openraft::type_config::alias::SnapshotOf<Cfg, SnapshotFile>;
 
-/// How often in a row a new snapshot is deferred while one is being sent. Without a limit the log would fill the disk,
-/// because sending to a silent member never ends.
-const DEFERRED: u32 = 4;
-
 /// Where a machine's work runs.
 pub(crate) enum Executor {
     /// On the Raft core's own thread: for machines in memory.
@@ -90,9 +86,7 @@ pub(crate) struct Machine {
     executor: Executor,
     files: Arc<SnapshotFiles>,
     threads: Arc<dyn Threads>,
-    pub(super) log_size: Arc<LogSize>,
-    /// Snapshots deferred in a row because one is being sent.
-    deferred: u32,
+    pub(super) log_size: Arc<Mutex<LogSize>>,
 }
 
 impl Machine {
@@ -102,14 +96,14 @@ impl Machine {
         files: Arc<SnapshotFiles>,
         threads: Arc<dyn Threads>,
     ) -> Self {
-        Self { machine, executor, files, threads, log_size: Arc::default(), deferred: 0 }
+        Self { machine, executor, files, threads, log_size: Arc::default() }
     }
 
     async fn apply_batch(&self, batch: Vec<(Entry, Option<ApplyResponder<Cfg>>)>) -> io::Result<()> {
         let (mut entries, mut responders) =
             (Vec::with_capacity(batch.len()), Vec::with_capacity(batch.len()));
         for (entry, responder) in batch {
-            self.log_size.grows(size(&entry));
+            self.log_size.lock().grows(size(&entry));
             entries.push(ApplyEntry { wanted: responder.is_some(), ..to_apply(entry)? });
             responders.push(responder);
         }
@@ -131,6 +125,7 @@ impl Machine {
     }
 
     async fn builder(&self) -> Builder {
+        self.log_size.lock().reset();
         let machine = Arc::clone(&self.machine);
         let source = self.executor.run(move || machine.lock().snapshot()).await.and_then(|source| source);
         Builder {
@@ -210,13 +205,10 @@ impl RaftStateMachine<Cfg> for Machine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        // A newer snapshot would purge the log beyond the one being sent. The receiver would then need the newer
-        // snapshot too, and so on for as long as the load lasts.
-        if !force && self.files.is_lent() && self.deferred < DEFERRED {
-            self.deferred += 1;
+        // A repeated trigger may arrive after the snapshot that it asked for.
+        if !force && !self.log_size.lock().is_full(self.files.bytes(), self.files.is_lent()) {
             return None;
         }
-        self.deferred = 0;
         Some(self.builder().await)
     }
 
@@ -246,6 +238,7 @@ impl RaftStateMachine<Cfg> for Machine {
             machine.lock().restore(applied, kept.content()?)
         };
         self.executor.run(install).await??;
+        self.log_size.lock().reset();
         Ok(())
     }
 

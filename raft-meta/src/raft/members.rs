@@ -315,7 +315,7 @@ impl Group {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::{path::PathBuf, sync::Arc};
 
     use millet_core::world::Disk;
@@ -325,20 +325,24 @@ mod tests {
     use super::*;
     use crate::{
         Timing,
+        group::GroupMachine,
         identity::Start,
         log::{GroupId, Wal, WalOptions},
         meta_group::MetaGroup,
         raft::{AdmittedStarts, Core, GroupOptions, SnapshotFiles},
     };
 
-    const LIMIT: Duration = Duration::from_secs(20);
+    pub(in crate::raft) const LIMIT: Duration = Duration::from_secs(20);
 
     async fn alone() -> Group {
-        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        alone_on(Arc::new(SimDisk::new()), MetaGroup::new(|_| ())).await
+    }
+
+    pub(in crate::raft) async fn alone_on(disk: Arc<dyn Disk>, machine: impl GroupMachine) -> Group {
+        let small = WalOptions { first_segment_bytes: 1 << 16, segment_bytes: 1 << 16, ..WalOptions::new(1) };
         let threads = Arc::new(StdThreads);
         let dir = PathBuf::from("/data");
-        let wal =
-            Wal::open(Arc::clone(&disk), &*threads, &dir.join("log"), WalOptions::new(1)).expect("fresh");
+        let wal = Wal::open(Arc::clone(&disk), &*threads, &dir.join("log"), small).expect("fresh");
         let dial = |addr: &str| {
             tonic::transport::Endpoint::from_shared(format!("http://{addr}"))
                 .expect("an address")
@@ -359,7 +363,7 @@ mod tests {
             timing: Timing::default(),
             on_disk: false,
         };
-        let group = Group::start(options, MetaGroup::new(|_| ())).await.expect("starts");
+        let group = Group::start(options, machine).await.expect("starts");
         group.take_part().await.expect("it runs");
         group.initialize(&[(1, "127.0.0.1:1".to_owned())].into()).await.expect("fresh");
         let established = async || group.leadership().borrow().established;

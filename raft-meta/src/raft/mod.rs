@@ -24,6 +24,7 @@ mod types;
 pub(crate) use admitted::AdmittedStarts;
 #[cfg(feature = "fuzzing")]
 pub(crate) use codec::any_bytes;
+pub use compaction::GroupSize;
 pub(crate) use contact::Contact;
 pub(crate) use files::{Damage, SnapshotFile, SnapshotFiles};
 pub(crate) use handle::{Core, Group, GroupMetrics, GroupOptions, Leadership, ProposeError};

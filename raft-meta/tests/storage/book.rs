@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use millet_core::store::{Stored, Version};
+use millet_core::world::Entropy as _;
+use millet_testkit::SeededEntropy;
 
 use crate::log_crash::payload;
 
@@ -109,5 +111,14 @@ impl Book {
 
 /// The value that version of a grain has.
 pub fn value(grain: u64, version: u64, bytes: usize) -> Bytes {
-    payload(grain * 1_000_003 + version, bytes)
+    let seed = grain * 1_000_003 + version;
+    // The golden directories hold values up to this size. Larger ones must stay large when they are compressed.
+    if bytes <= 20_000 {
+        return payload(seed, bytes);
+    }
+    let (dice, mut value) = (SeededEntropy::new(seed), Vec::with_capacity(bytes + 8));
+    while value.len() < bytes {
+        value.extend_from_slice(&dice.next_u64().to_le_bytes());
+    }
+    Bytes::from(value).slice(..bytes)
 }

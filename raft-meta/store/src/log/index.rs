@@ -258,6 +258,13 @@ impl Group {
         (!self.slots.is_empty()).then(|| self.first + self.slots.len() as u64 - 1)
     }
 
+    /// The bytes of the payloads in `range`.
+    pub fn bytes(&self, range: Range<u64>) -> u64 {
+        let slots = (range.start.max(self.first)..range.end).map_while(|index| self.slot(index));
+        let cached = |slot: &Slot| slot.payload.as_ref().map_or(0, |payload| payload.len() as u64);
+        slots.map(|slot| slot.location.map_or_else(|| cached(slot), |at| at.len.into())).sum()
+    }
+
     fn slot(&self, index: u64) -> Option<&Slot> {
         self.slots.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }

@@ -69,4 +69,12 @@ pub trait LogStore: Send + Sync + 'static {
     fn save_committed(&self, group: GroupId, committed: Bytes, done: Done);
     /// Entries in `range`, as far as they exist; sees appends not yet durable.
     fn read(&self, group: GroupId, range: Range<u64>) -> io::Result<Vec<LogEntry>>;
+    /// The bytes of the payloads in `range`. The default reads them, and counts nothing if that fails.
+    fn bytes(&self, group: GroupId, range: Range<u64>) -> u64 {
+        self.read(group, range).iter().flatten().map(|entry| entry.payload.len() as u64).sum()
+    }
+    /// Begins a new file, so that purging all entries so far removes their bytes from the disk.
+    fn roll(&self, done: Done) {
+        done(Ok(()));
+    }
 }

@@ -50,6 +50,8 @@ pub(super) enum Op {
         group: GroupId,
         committed: Bytes,
     },
+    /// Begins a new segment after the batch.
+    Roll,
     /// Had no effect. It is queued so that its caller gets the error in order.
     Refused(io::Error),
 }
@@ -68,7 +70,7 @@ impl Op {
             Self::Purge { mark: b, .. }
             | Self::Vote { vote: b, .. }
             | Self::Committed { committed: b, .. } => record::size(b.len()),
-            Self::Refused(_) => 0,
+            Self::Roll | Self::Refused(_) => 0,
         }
     }
 }

@@ -160,6 +160,14 @@ impl LogStore for Wal {
         });
     }
 
+    fn bytes(&self, group: GroupId, range: Range<u64>) -> u64 {
+        self.shared.with(|m| m.index.groups.get(&group).map_or(0, |group| group.bytes(range)))
+    }
+
+    fn roll(&self, done: Done) {
+        self.shared.push(done, |_| Ok(Op::Roll));
+    }
+
     fn read(&self, group: GroupId, range: Range<u64>) -> io::Result<Vec<LogEntry>> {
         self.shared.check()?;
         let located: Vec<_> = self.shared.with(|m| {

@@ -197,7 +197,7 @@ impl Writer {
                     freed.push(f);
                 }
                 Op::Vote { group, vote } => lines.push(Line::plain(Kind::Vote, *group, 0, vote)),
-                Op::Committed { .. } | Op::Refused(_) => {}
+                Op::Committed { .. } | Op::Roll | Op::Refused(_) => {}
             }
         }
         lines.extend(committed.iter().map(|(group, c)| Line::plain(Kind::Committed, *group, 0, c)));
@@ -210,7 +210,16 @@ impl Writer {
                 }
             }
         });
+        if ops.iter().any(|op| matches!(op, Op::Roll)) {
+            self.roll(self.next_sequence(), self.options.segment_bytes, 0)?;
+            // Moving the oldest entries now would carry them into the new segment.
+            self.rolled = false;
+        }
         Ok(())
+    }
+
+    fn next_sequence(&self) -> u64 {
+        self.current.as_ref().map_or(1, |c| c.sequence + 1)
     }
 
     /// Writes one batch and syncs it.
@@ -220,8 +229,7 @@ impl Writer {
         }
         let bytes: usize = lines.iter().map(|l| record::size(l.payload.len())).sum();
         if self.current.as_ref().is_none_or(|c| c.used + bytes as u64 > c.size) {
-            let next = self.current.as_ref().map_or(1, |c| c.sequence + 1);
-            self.roll(next, self.options.segment_bytes, bytes)?;
+            self.roll(self.next_sequence(), self.options.segment_bytes, bytes)?;
         }
         let current = self.current.as_mut().expect("a log that has started has a segment");
         let at = current.used;
@@ -403,7 +411,7 @@ fn note(durable: &mut BTreeMap<GroupId, Marks>, ops: &[Op], committed: &BTreeMap
                 }
             }
             Op::Vote { group, vote } => durable.entry(*group).or_default().vote = Some(vote.clone()),
-            Op::Append { .. } | Op::Truncate { .. } | Op::Committed { .. } | Op::Refused(_) => {}
+            Op::Append { .. } | Op::Truncate { .. } | Op::Committed { .. } | Op::Roll | Op::Refused(_) => {}
         }
     }
     for (group, c) in committed {
