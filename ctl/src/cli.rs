@@ -3,14 +3,14 @@
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::{
-    audit, bench, call, check, client, context, doctor, events,
+    audit, bench, call, check, client, context, data, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
     grain, lease, meta, node,
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
-    shell, status, stub, template, top, version,
+    shell, status, store, stub, template, top, version,
 };
 
 /// For whoever is called at night and has never seen a cluster.
@@ -21,7 +21,7 @@ const FIRST: &str = "Where to begin:
   milletctl events --follow             what happens
   milletctl ring plan --remove NODE     what a removal would move; `node drain NODE` does it
   milletctl meta replace ID HOST:PORT   a fresh member in the place of a lost one
-  milletctl meta backup FILE            everything, while it runs; `millet meta restore` reads it
+  milletctl meta backup FILE            all that the members hold; `millet meta restore` reads it
 Each command has its own --help.";
 
 /// Sees and steers a Millet cluster, and calls its grains.
@@ -57,6 +57,12 @@ pub enum Command {
     /// Reminders: which are set, which fail, and cancelling them.
     #[command(subcommand)]
     Reminder(reminder::Command),
+    /// Stored data: which grains have some; export, import and erasure.
+    #[command(subcommand)]
+    Data(data::Command),
+    /// The database that holds the state: its health, its owner, and moving there.
+    #[command(subcommand)]
+    Store(store::Command),
     /// Shards of sharded types: who holds them, and moving one.
     #[command(subcommand)]
     Stub(stub::Command),
@@ -78,7 +84,7 @@ pub enum Command {
     /// For monitoring: one line, and the exit code that Nagios expects.
     #[command(subcommand)]
     Check(check::Command),
-    /// Looks at this machine: ports, clock, limits, disk, versions.
+    /// Looks at this machine: ports, clock, limits, disk, versions; and at the cluster's database.
     Doctor(doctor::Doctor),
     /// Bounded load, with percentiles.
     #[command(subcommand)]
@@ -108,6 +114,8 @@ impl Command {
             }
             Self::Client(client) => client.is_read(),
             Self::Reminder(reminder) => reminder.is_read(),
+            Self::Data(data) => matches!(data, data::Command::List { .. }),
+            Self::Store(store) => matches!(store, store::Command::Status),
             Self::Node(node) => node.is_read(),
             Self::Grain(grain) => grain.is_read(),
             Self::Stub(stub) => stub.is_read(),
@@ -127,6 +135,8 @@ impl Command {
             Self::Reminder(reminder) => !reminder.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
+            Self::Data(data) => matches!(data, data::Command::Import(_) | data::Command::Erase { .. }),
+            Self::Store(store) => !matches!(store, store::Command::Status),
             _ => false,
         }
     }
@@ -145,6 +155,8 @@ impl Command {
             Self::Client(client) => client::run(client, session).await?.into(),
             Self::Room(room) => room::run(room, session).await?.into(),
             Self::Reminder(reminder) => reminder::run(reminder, session).await?.into(),
+            Self::Data(data) => data::run(data, session).await?,
+            Self::Store(store) => store::run(store, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),
             Self::Lease(lease) => lease::run(lease, session).await?.into(),
             Self::Ring(ring) => ring::run(ring, session).await?.into(),

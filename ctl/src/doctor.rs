@@ -1,5 +1,5 @@
-//! `milletctl doctor`: looks at this machine, as far as a node would depend on it. Asks nobody but listeners of
-//! this machine and the admin listener.
+//! `milletctl doctor`: looks at this machine, as far as a node would depend on it, and at the cluster's database. Asks
+//! nobody but listeners of this machine and the admin listener.
 
 use std::{
     fs::{File, OpenOptions},
@@ -9,6 +9,7 @@ use std::{
 };
 
 use clap::Args;
+use millet_proto::admin::StoreVerdict;
 use serde_json::json;
 
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     input::address,
     output::{Answer, Grid, col},
     session::Session,
-    status,
+    status, store,
     text::time,
     version,
 };
@@ -52,11 +53,13 @@ pub struct Doctor {
 struct Row {
     check: String,
     is_good: bool,
+    /// It is good enough, but worth reading.
+    warns: bool,
     detail: String,
 }
 
 fn row(check: impl Into<String>, is_good: bool, detail: impl Into<String>) -> Row {
-    Row { check: check.into(), is_good, detail: detail.into() }
+    Row { check: check.into(), is_good, warns: false, detail: detail.into() }
 }
 
 pub(crate) async fn run(doctor: &Doctor, session: &Session) -> Result<Answer, Trouble> {
@@ -69,10 +72,17 @@ pub(crate) async fn run(doctor: &Doctor, session: &Session) -> Result<Answer, Tr
     rows.push(clock(before.0.elapsed(), before.1, SystemTime::now()));
     rows.push(files());
     rows.push(versions(session).await);
+    rows.extend(database(session).await);
     let is_good = rows.iter().all(|r| r.is_good);
-    let word = |r: &Row| if r.is_good { "ok" } else { "bad" }.to_owned();
-    let values =
-        rows.iter().map(|r| json!({ "check": r.check, "ok": r.is_good, "detail": r.detail })).collect();
+    let word = |r: &Row| match (r.is_good, r.warns) {
+        (false, _) => "bad".to_owned(),
+        (true, true) => "warning".to_owned(),
+        (true, false) => "ok".to_owned(),
+    };
+    let values = rows
+        .iter()
+        .map(|r| json!({ "check": r.check, "ok": r.is_good, "warning": r.warns, "detail": r.detail }))
+        .collect();
     let grid = Grid::of(
         &rows,
         &[col("CHECK", |r: &Row| r.check.clone()), col("RESULT", word), col("DETAIL", |r| r.detail.clone())],
@@ -164,6 +174,22 @@ async fn versions(session: &Session) -> Row {
             row("version", false, detail)
         }
     }
+}
+
+/// A node that cannot be asked, such as one of an older build, is no fault of this machine.
+async fn database(session: &Session) -> Vec<Row> {
+    let findings = match store::ask(session).await {
+        Ok(status) => store::findings(&status),
+        Err(trouble) => return vec![row("store", true, format!("not looked at: {}", trouble.what))],
+    };
+    if findings.is_empty() {
+        return vec![row("store", true, "no node has a database")];
+    }
+    let rows = findings.iter().map(|found| Row {
+        warns: found.verdict() == StoreVerdict::Warning,
+        ..row(format!("store {}", found.subject), found.verdict() != StoreVerdict::Error, &found.text)
+    });
+    rows.collect()
 }
 
 #[cfg(test)]

@@ -89,6 +89,9 @@ impl Trouble {
             Code::Unimplemented => {
                 let what = match status.message() {
                     "" => "this address does not serve that",
+                    said if said.starts_with("/millet.admin.") => {
+                        "this node runs an older build, which cannot do that"
+                    }
                     said => said,
                 };
                 let next = "name the admin listener (node.admin_listen) of a node of this version";

@@ -252,7 +252,7 @@ impl Answer {
     /// Prints it: data on standard output, notes on standard error.
     pub fn print(&self, form: &Form) -> Result<Exit, Trouble> {
         let text = form.render(self)?;
-        let written = write(&text).map_err(|trouble| match self.exit {
+        let written = write(&shielded(&text)).map_err(|trouble| match self.exit {
             Exit::Done => trouble,
             // What became of a write counts more than what became of its answer.
             exit => Trouble { exit, ..trouble },
@@ -269,6 +269,11 @@ impl Answer {
 
 /// To standard output. A reader that has gone away (`| head`) wants no more, which is no failure.
 pub fn print(text: &str) -> Result<(), Trouble> {
+    print_exactly(&shielded(text))
+}
+
+/// As [`print()`], byte for byte: for output that goes to no terminal.
+pub fn print_exactly(text: &str) -> Result<(), Trouble> {
     match write(text)? {
         true => Ok(()),
         false => std::process::exit(Exit::Done as i32),
@@ -278,7 +283,7 @@ pub fn print(text: &str) -> Result<(), Trouble> {
 /// To standard output; false if its reader has gone away.
 fn write(text: &str) -> Result<bool, Trouble> {
     let mut out = io::stdout().lock();
-    match out.write_all(shielded(text).as_bytes()).and_then(|()| out.flush()) {
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(e) if e.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(e) => Err(Trouble::new(Exit::Failed, format!("standard output: {e}"), "write somewhere else")),
         Ok(()) => Ok(true),

@@ -6,8 +6,9 @@ use millet_client::{BadAddress, Client, Options, Tls, is_loopback};
 use millet_proto::{
     admin::{
         client_service_client::ClientServiceClient, cluster_service_client::ClusterServiceClient,
-        grain_service_client::GrainServiceClient, node_service_client::NodeServiceClient,
-        placement_service_client::PlacementServiceClient, reminder_service_client::ReminderServiceClient,
+        data_service_client::DataServiceClient, grain_service_client::GrainServiceClient,
+        node_service_client::NodeServiceClient, placement_service_client::PlacementServiceClient,
+        reminder_service_client::ReminderServiceClient, store_service_client::StoreServiceClient,
     },
     wire::members_client::MembersClient,
 };
@@ -152,6 +153,14 @@ impl Session {
 
     pub(crate) async fn reminders(&self) -> Result<ReminderServiceClient<Link>, Trouble> {
         Ok(ReminderServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn data(&self) -> Result<DataServiceClient<Link>, Trouble> {
+        Ok(DataServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn store(&self) -> Result<StoreServiceClient<Link>, Trouble> {
+        Ok(StoreServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub(crate) async fn placement(&self) -> Result<PlacementServiceClient<Link>, Trouble> {

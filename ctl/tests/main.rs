@@ -1,6 +1,7 @@
 //! Tests of `milletctl`, against a stand-in server and against real nodes.
 
 mod call;
+mod data;
 mod live;
 mod manual;
 mod meta;

@@ -3193,6 +3193,41 @@ pub mod bootstrap_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// In a commit, a row without a value is removed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateRow {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+}
+impl ::prost::Name for StateRow {
+    const NAME: &'static str = "StateRow";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateRow".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateRow".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateMessageId {
+    #[prost(uint64, tag = "1")]
+    pub due_ms: u64,
+    #[prost(uint64, tag = "2")]
+    pub number: u64,
+}
+impl ::prost::Name for StateMessageId {
+    const NAME: &'static str = "StateMessageId";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateMessageId".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateMessageId".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StateOp {
     #[prost(oneof = "state_op::Kind", tags = "1, 2, 3, 4, 5")]
@@ -3294,11 +3329,36 @@ pub mod state_op {
         }
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Sent {
+        #[prost(message, optional, tag = "1")]
+        pub to: ::core::option::Option<super::GrainId>,
+        #[prost(uint64, tag = "2")]
+        pub due_ms: u64,
+        #[prost(bytes = "bytes", tag = "3")]
+        pub body: ::prost::bytes::Bytes,
+    }
+    impl ::prost::Name for Sent {
+        const NAME: &'static str = "Sent";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateOp.Sent".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateOp.Sent".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
     pub struct Part {
         #[prost(message, optional, tag = "1")]
         pub write: ::core::option::Option<Write>,
         #[prost(bool, tag = "2")]
         pub only_checks: bool,
+        #[prost(message, repeated, tag = "3")]
+        pub rows: ::prost::alloc::vec::Vec<super::StateRow>,
+        #[prost(message, repeated, tag = "4")]
+        pub sent: ::prost::alloc::vec::Vec<Sent>,
+        #[prost(message, repeated, tag = "5")]
+        pub taken: ::prost::alloc::vec::Vec<super::StateMessageId>,
     }
     impl ::prost::Name for Part {
         const NAME: &'static str = "Part";
@@ -3351,7 +3411,7 @@ impl ::prost::Name for StateOp {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateOpResult {
-    #[prost(oneof = "state_op_result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "state_op_result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub kind: ::core::option::Option<state_op_result::Kind>,
 }
 /// Nested message and enum types in `StateOpResult`.
@@ -3484,6 +3544,10 @@ pub mod state_op_result {
         TooLarge(TooLarge),
         #[prost(message, tag = "8")]
         Committed(Done),
+        #[prost(string, tag = "9")]
+        Full(::prost::alloc::string::String),
+        #[prost(string, tag = "10")]
+        Moved(::prost::alloc::string::String),
     }
 }
 impl ::prost::Name for StateOpResult {
@@ -3502,6 +3566,9 @@ pub struct StateBatchRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub ops: ::prost::alloc::vec::Vec<StateOp>,
+    /// The client reads the results `full` and `moved`.
+    #[prost(bool, tag = "3")]
+    pub knows_full_and_moved: bool,
     #[prost(bool, tag = "15")]
     pub forwarded: bool,
 }
@@ -3528,6 +3595,440 @@ impl ::prost::Name for StateBatchResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.v1.StateBatchResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateQuery {
+    #[prost(oneof = "state_query::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    pub kind: ::core::option::Option<state_query::Kind>,
+}
+/// Nested message and enum types in `StateQuery`.
+pub mod state_query {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Rows {
+        #[prost(message, optional, tag = "1")]
+        pub grain: ::core::option::Option<super::GrainId>,
+        #[prost(string, tag = "2")]
+        pub slot: ::prost::alloc::string::String,
+        #[prost(bytes = "bytes", tag = "3")]
+        pub start: ::prost::bytes::Bytes,
+        #[prost(bytes = "bytes", optional, tag = "4")]
+        pub end: ::core::option::Option<::prost::bytes::Bytes>,
+        #[prost(bool, tag = "5")]
+        pub is_reverse: bool,
+        #[prost(uint64, tag = "6")]
+        pub limit: u64,
+    }
+    impl ::prost::Name for Rows {
+        const NAME: &'static str = "Rows";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Rows".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Rows".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Inbox {
+        #[prost(message, optional, tag = "1")]
+        pub grain: ::core::option::Option<super::GrainId>,
+        #[prost(message, optional, tag = "2")]
+        pub from: ::core::option::Option<super::StateMessageId>,
+        #[prost(uint64, tag = "3")]
+        pub limit: u64,
+    }
+    impl ::prost::Name for Inbox {
+        const NAME: &'static str = "Inbox";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Inbox".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Inbox".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Due {
+        #[prost(uint64, tag = "1")]
+        pub now_ms: u64,
+        #[prost(message, optional, tag = "2")]
+        pub after: ::core::option::Option<super::GrainId>,
+        #[prost(uint64, tag = "3")]
+        pub limit: u64,
+    }
+    impl ::prost::Name for Due {
+        const NAME: &'static str = "Due";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Due".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Due".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Slots {
+        #[prost(string, tag = "1")]
+        pub r#type: ::prost::alloc::string::String,
+        #[prost(string, optional, tag = "2")]
+        pub after: ::core::option::Option<::prost::alloc::string::String>,
+    }
+    impl ::prost::Name for Slots {
+        const NAME: &'static str = "Slots";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Slots".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Slots".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Scan {
+        #[prost(string, tag = "1")]
+        pub r#type: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub slot: ::prost::alloc::string::String,
+        #[prost(message, optional, tag = "3")]
+        pub from: ::core::option::Option<super::Key>,
+        #[prost(bool, tag = "4")]
+        pub excludes_from: bool,
+        #[prost(bool, tag = "5")]
+        pub wants_values: bool,
+        #[prost(uint64, tag = "6")]
+        pub limit: u64,
+    }
+    impl ::prost::Name for Scan {
+        const NAME: &'static str = "Scan";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Scan".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Scan".into()
+        }
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct TypeIds {}
+    impl ::prost::Name for TypeIds {
+        const NAME: &'static str = "TypeIds";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.TypeIds".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.TypeIds".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Rows(Rows),
+        #[prost(message, tag = "2")]
+        Inbox(Inbox),
+        #[prost(message, tag = "3")]
+        Due(Due),
+        #[prost(message, tag = "4")]
+        Slots(Slots),
+        #[prost(message, tag = "5")]
+        Scan(Scan),
+        #[prost(message, tag = "6")]
+        TypeIds(TypeIds),
+        #[prost(string, tag = "7")]
+        FloorsOfType(::prost::alloc::string::String),
+    }
+}
+impl ::prost::Name for StateQuery {
+    const NAME: &'static str = "StateQuery";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateQuery".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateFound {
+    #[prost(oneof = "state_found::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    pub kind: ::core::option::Option<state_found::Kind>,
+}
+/// Nested message and enum types in `StateFound`.
+pub mod state_found {
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Rows {
+        #[prost(uint64, tag = "1")]
+        pub version: u64,
+        #[prost(message, repeated, tag = "2")]
+        pub rows: ::prost::alloc::vec::Vec<super::StateRow>,
+        #[prost(bool, tag = "3")]
+        pub has_more: bool,
+    }
+    impl ::prost::Name for Rows {
+        const NAME: &'static str = "Rows";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Rows".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Rows".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Incoming {
+        #[prost(message, optional, tag = "1")]
+        pub id: ::core::option::Option<super::StateMessageId>,
+        #[prost(bytes = "bytes", tag = "2")]
+        pub body: ::prost::bytes::Bytes,
+    }
+    impl ::prost::Name for Incoming {
+        const NAME: &'static str = "Incoming";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Incoming".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Incoming".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Inbox {
+        #[prost(message, repeated, tag = "1")]
+        pub messages: ::prost::alloc::vec::Vec<Incoming>,
+        #[prost(bool, tag = "2")]
+        pub has_more: bool,
+    }
+    impl ::prost::Name for Inbox {
+        const NAME: &'static str = "Inbox";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Inbox".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Inbox".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Due {
+        #[prost(message, repeated, tag = "1")]
+        pub grains: ::prost::alloc::vec::Vec<super::GrainId>,
+        #[prost(message, optional, tag = "2")]
+        pub resume_after: ::core::option::Option<super::GrainId>,
+    }
+    impl ::prost::Name for Due {
+        const NAME: &'static str = "Due";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Due".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Due".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Slots {
+        #[prost(string, repeated, tag = "1")]
+        pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(bool, tag = "2")]
+        pub has_more: bool,
+    }
+    impl ::prost::Name for Slots {
+        const NAME: &'static str = "Slots";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Slots".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Slots".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Scanned {
+        #[prost(message, optional, tag = "1")]
+        pub key: ::core::option::Option<super::Key>,
+        #[prost(uint64, tag = "2")]
+        pub version: u64,
+        #[prost(bytes = "bytes", optional, tag = "3")]
+        pub value: ::core::option::Option<::prost::bytes::Bytes>,
+        #[prost(message, optional, tag = "4")]
+        pub floor: ::core::option::Option<super::Epoch>,
+        #[prost(message, optional, tag = "5")]
+        pub writer: ::core::option::Option<super::Epoch>,
+    }
+    impl ::prost::Name for Scanned {
+        const NAME: &'static str = "Scanned";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Scanned".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Scanned".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Scan {
+        #[prost(message, repeated, tag = "1")]
+        pub states: ::prost::alloc::vec::Vec<Scanned>,
+        #[prost(bool, tag = "2")]
+        pub has_more: bool,
+    }
+    impl ::prost::Name for Scan {
+        const NAME: &'static str = "Scan";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Scan".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Scan".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct TypeIds {
+        #[prost(fixed64, repeated, tag = "1")]
+        pub ids: ::prost::alloc::vec::Vec<u64>,
+    }
+    impl ::prost::Name for TypeIds {
+        const NAME: &'static str = "TypeIds";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.TypeIds".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.TypeIds".into()
+        }
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct ShardFloor {
+        #[prost(uint32, tag = "1")]
+        pub shard: u32,
+        #[prost(message, optional, tag = "2")]
+        pub grant: ::core::option::Option<super::Grant>,
+    }
+    impl ::prost::Name for ShardFloor {
+        const NAME: &'static str = "ShardFloor";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.ShardFloor".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.ShardFloor".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Message)]
+    pub struct Floors {
+        #[prost(uint32, tag = "1")]
+        pub generation: u32,
+        #[prost(message, repeated, tag = "2")]
+        pub shards: ::prost::alloc::vec::Vec<ShardFloor>,
+    }
+    impl ::prost::Name for Floors {
+        const NAME: &'static str = "Floors";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateFound.Floors".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateFound.Floors".into()
+        }
+    }
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Rows(Rows),
+        #[prost(message, tag = "2")]
+        Inbox(Inbox),
+        #[prost(message, tag = "3")]
+        Due(Due),
+        #[prost(message, tag = "4")]
+        Slots(Slots),
+        #[prost(message, tag = "5")]
+        Scan(Scan),
+        #[prost(message, tag = "6")]
+        TypeIds(TypeIds),
+        #[prost(message, tag = "7")]
+        Floors(Floors),
+    }
+}
+impl ::prost::Name for StateFound {
+    const NAME: &'static str = "StateFound";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateFound".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateFound".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateReadRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub queries: ::prost::alloc::vec::Vec<StateQuery>,
+    #[prost(bool, tag = "15")]
+    pub forwarded: bool,
+}
+impl ::prost::Name for StateReadRequest {
+    const NAME: &'static str = "StateReadRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateReadRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateReadRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StateReadResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub found: ::prost::alloc::vec::Vec<StateFound>,
+}
+impl ::prost::Name for StateReadResponse {
+    const NAME: &'static str = "StateReadResponse";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateReadResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateReadResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateSealRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub target: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub only_if_empty: bool,
+    #[prost(bool, tag = "15")]
+    pub forwarded: bool,
+}
+impl ::prost::Name for StateSealRequest {
+    const NAME: &'static str = "StateSealRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateSealRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateSealRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateSealResponse {
+    /// Absent: the store is not sealed.
+    #[prost(string, optional, tag = "1")]
+    pub target: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for StateSealResponse {
+    const NAME: &'static str = "StateSealResponse";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.StateSealResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.StateSealResponse".into()
     }
 }
 /// Generated client implementations.
@@ -3665,6 +4166,50 @@ pub mod state_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Commit"));
             self.inner.unary(req, path, codec).await
         }
+        /// Linearizable reads that need no token. Answers at least the first query; the client asks for the rest again.
+        pub async fn read(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StateReadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateReadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Read");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Read"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Freezes the store for a move to a database. UNIMPLEMENTED as Commit.
+        pub async fn seal(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StateSealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateSealResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.State/Seal");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.State", "Seal"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3693,6 +4238,22 @@ pub mod state_server {
             request: tonic::Request<super::StateBatchRequest>,
         ) -> std::result::Result<
             tonic::Response<super::StateBatchResponse>,
+            tonic::Status,
+        >;
+        /// Linearizable reads that need no token. Answers at least the first query; the client asks for the rest again.
+        async fn read(
+            &self,
+            request: tonic::Request<super::StateReadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateReadResponse>,
+            tonic::Status,
+        >;
+        /// Freezes the store for a move to a database. UNIMPLEMENTED as Commit.
+        async fn seal(
+            &self,
+            request: tonic::Request<super::StateSealRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StateSealResponse>,
             tonic::Status,
         >;
     }
@@ -3844,6 +4405,92 @@ pub mod state_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CommitSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.State/Read" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadSvc<T: State>(pub Arc<T>);
+                    impl<T: State> tonic::server::UnaryService<super::StateReadRequest>
+                    for ReadSvc<T> {
+                        type Response = super::StateReadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StateReadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as State>::read(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.State/Seal" => {
+                    #[allow(non_camel_case_types)]
+                    struct SealSvc<T: State>(pub Arc<T>);
+                    impl<T: State> tonic::server::UnaryService<super::StateSealRequest>
+                    for SealSvc<T> {
+                        type Response = super::StateSealResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StateSealRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as State>::seal(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SealSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7701,6 +8348,55 @@ impl ::prost::Name for InspectStateResponse {
         "/millet.v1.InspectStateResponse".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectStoreRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+}
+impl ::prost::Name for InspectStoreRequest {
+    const NAME: &'static str = "InspectStoreRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectStoreRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectStoreRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectListRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ListStoredRequest>,
+}
+impl ::prost::Name for InspectListRequest {
+    const NAME: &'static str = "InspectListRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectListRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectListRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectExportRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ExportDataRequest>,
+}
+impl ::prost::Name for InspectExportRequest {
+    const NAME: &'static str = "InspectExportRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectExportRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectExportRequest".into()
+    }
+}
 /// Generated client implementations.
 pub mod inspect_client {
     #![allow(
@@ -8517,6 +9213,459 @@ pub mod inspect_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millet.v1.Inspect";
     impl<T> tonic::server::NamedService for InspectServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod inspect_data_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// As Inspect, for a node's stores.
+    #[derive(Debug, Clone)]
+    pub struct InspectDataClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl InspectDataClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> InspectDataClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InspectDataClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            InspectDataClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn store(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectStoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::NodeStore>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/Store",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "Store"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectListRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListStoredResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/List",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn export(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectExportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ExportDataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/Export",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "Export"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod inspect_data_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with InspectDataServer.
+    #[async_trait]
+    pub trait InspectData: std::marker::Send + std::marker::Sync + 'static {
+        async fn store(
+            &self,
+            request: tonic::Request<super::InspectStoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::NodeStore>,
+            tonic::Status,
+        >;
+        async fn list(
+            &self,
+            request: tonic::Request<super::InspectListRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListStoredResponse>,
+            tonic::Status,
+        >;
+        async fn export(
+            &self,
+            request: tonic::Request<super::InspectExportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ExportDataResponse>,
+            tonic::Status,
+        >;
+    }
+    /// As Inspect, for a node's stores.
+    #[derive(Debug)]
+    pub struct InspectDataServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> InspectDataServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for InspectDataServer<T>
+    where
+        T: InspectData,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.v1.InspectData/Store" => {
+                    #[allow(non_camel_case_types)]
+                    struct StoreSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectStoreRequest>
+                    for StoreSvc<T> {
+                        type Response = super::super::admin::v1::NodeStore;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectStoreRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::store(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StoreSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectData/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectListRequest>
+                    for ListSvc<T> {
+                        type Response = super::super::admin::v1::ListStoredResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectListRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectData/Export" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectExportRequest>
+                    for ExportSvc<T> {
+                        type Response = super::super::admin::v1::ExportDataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectExportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::export(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for InspectDataServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.v1.InspectData";
+    impl<T> tonic::server::NamedService for InspectDataServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

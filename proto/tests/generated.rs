@@ -52,7 +52,7 @@ fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 18] = [
     "common",
     "meta",
     "raft",
@@ -69,6 +69,8 @@ const FILES: [&str; 16] = [
     "millet/admin/v1/grain",
     "millet/admin/v1/placement",
     "millet/admin/v1/reminder",
+    "millet/admin/v1/data",
+    "millet/admin/v1/store",
 ];
 
 /// The service `Peer` once more, with frames that the transport reads and writes itself (`src/frame.rs`).

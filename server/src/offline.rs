@@ -103,6 +103,7 @@ pub async fn run(command: Meta) -> anyhow::Result<()> {
                 "state:      up to entry {}, {} values, {} rows of {} bytes",
                 found.state_index, state.values, state.rows, state.bytes
             );
+            say_what_is_missing(state.moved_to.as_deref());
             println!("generation: {}; a restore begins above it", found.generation());
             Ok(())
         }
@@ -154,9 +155,21 @@ async fn made(world: &World, made: &Recovered, new: &NewMember) {
     println!("came from:  {}", made.old);
     println!("generation: {}", made.generation);
     println!("state:      {} values", made.values);
+    say_what_is_missing(made.moved_to.as_deref());
     println!("next:       start the node with node.data_dir = {:?}; it leads alone at once,", new.dir);
     println!(
         "            then add two members with `milletctl meta add HOST:PORT`, the first with --standby"
     );
     println!("            nodes must name the new cluster or its members; those of {} are refused", made.old);
+}
+
+fn say_what_is_missing(moved_to: Option<&str>) {
+    println!("without:    state in PostgreSQL or in a store of your own");
+    if let Some(database) = moved_to {
+        println!(
+            "            the state has moved to {}; the values above are older",
+            database.escape_debug()
+        );
+        println!("            a restored cluster needs that node.state_store, and `milletctl store adopt`");
+    }
 }

@@ -7,10 +7,12 @@ use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer,
         cluster_service_server::{ClusterService, ClusterServiceServer},
+        data_service_server::DataServiceServer,
         grain_service_server::{GrainService, GrainServiceServer},
         node_service_server::{NodeService, NodeServiceServer},
         placement_service_server::{PlacementService, PlacementServiceServer},
         reminder_service_server::ReminderServiceServer,
+        store_service_server::StoreServiceServer,
         *,
     },
     backup::Writer,
@@ -22,7 +24,7 @@ use millet_proto::{
 use tokio_stream::{Stream, StreamExt as _, wrappers::TcpListenerStream};
 use tonic::{Request, Response, Status, async_trait, transport::Server};
 
-use super::canned;
+use super::{canned, fake_data::FakeStore};
 
 pub(super) type Answer<T> = Result<Response<T>, Status>;
 type Told<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -38,6 +40,8 @@ pub async fn start() -> String {
         .add_service(PlacementServiceServer::new(Fake))
         .add_service(ClientServiceServer::new(Fake))
         .add_service(ReminderServiceServer::new(Fake))
+        .add_service(DataServiceServer::new(Fake))
+        .add_service(StoreServiceServer::new(FakeStore::default()))
         .add_service(MembersServer::new(Fake))
         .serve_with_incoming(TcpListenerStream::new(listener));
     tokio::spawn(serve);

@@ -4,6 +4,7 @@
 pub mod canned;
 pub mod fake;
 mod fake_clients;
+mod fake_data;
 mod fake_reminders;
 pub mod purse;
 pub mod typed;

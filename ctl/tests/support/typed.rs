@@ -68,6 +68,33 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "reminder cancel inn --dry-run --operation-id c-2",
         ],
     ),
+    ("data-list", &["* data list inn", "data list inn --limit 1", "data list old"]),
+    (
+        "data-export",
+        &[
+            "data export inn inn/3",
+            "data export inn --to {dir}/inns",
+            "data export inn --to {dir}/inns",
+            "data export odd --to {dir}/odd -o json",
+        ],
+    ),
+    (
+        "data-import",
+        &[
+            "data import {dir}/inns",
+            "data import {dir}/inns --overwrite -o json",
+            "data import {dir}/inns --dry-run",
+            "data import {dir}/inns --unread",
+            "data import /no/such/file",
+        ],
+    ),
+    (
+        "data-erase",
+        &["* data erase inn/7 --operation-id e-1", "data erase inn/7 --dry-run --operation-id e-1"],
+    ),
+    ("store-status", &["* store status"]),
+    ("store-adopt", &["store adopt realm-07c2 --operation-id a-1", "store adopt realm-07c2 --dry-run"]),
+    ("store-move", &["store move --dry-run", "store move --yes", "store move -o json"]),
     ("room-list", &["* room list", "room list --after everybody"]),
     ("room-show", &["* room show lobby"]),
     (

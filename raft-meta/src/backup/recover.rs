@@ -61,6 +61,8 @@ pub struct Recovered {
     pub generation: u32,
     /// How many values of grains it holds.
     pub values: u64,
+    /// The database that the state has moved to. The values are from before that.
+    pub moved_to: Option<String>,
     /// The last entries in it: of `meta`, of `state`.
     pub indexes: (u64, u64),
 }
@@ -228,7 +230,8 @@ impl NewMember {
         let founders = vec![(MEMBER, self.addr.clone())];
         dir.join(Membership { cluster: cluster.clone(), member: MEMBER, secret, founders })?;
         let indexes = (meta_index, state_index);
-        Ok(Recovered { cluster, old: old.cluster, generation, values: survey.state.values, indexes })
+        let (values, moved_to) = (survey.state.values, survey.state.moved_to.clone());
+        Ok(Recovered { cluster, old: old.cluster, generation, values, moved_to, indexes })
     }
 
     fn write_groups(

@@ -7,9 +7,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_core::{ErrorKind, Key, store::Version};
+use millet_core::{
+    BoxFuture, ErrorKind, Key, ShardId,
+    store::{Token, Version},
+};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+
+use crate::Detached;
 
 /// Orders that wait for activations of one type; more are refused.
 const ORDERS: usize = 256;
@@ -73,9 +78,30 @@ pub enum NotWritten {
 
 pub(crate) type Outcome = Result<StateWritten, NotWritten>;
 
+/// The activation that holds a grain, for code that writes to its stores.
+pub struct Holder {
+    /// Its fencing token.
+    pub token: Token,
+    /// Its shard, if its type has shards.
+    pub shard: Option<ShardId>,
+    /// The version of its interface.
+    pub version: u32,
+    /// Makes calls under its lease.
+    pub out: Detached,
+}
+
+/// Work on a grain's stores. It returns whether it has succeeded.
+pub type Job = Box<dyn FnOnce(Holder) -> BoxFuture<'static, bool> + Send>;
+
+pub(crate) enum Task {
+    Write(StateWrite),
+    /// Its order's `told` is dropped when it begins.
+    Job(Job),
+}
+
 pub(crate) struct Order {
     pub(crate) number: u64,
-    pub(crate) write: StateWrite,
+    pub(crate) task: Task,
     pub(crate) told: oneshot::Sender<Outcome>,
 }
 
@@ -94,7 +120,7 @@ pub(crate) struct Orders {
 }
 
 impl Orders {
-    pub(crate) fn add(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten> {
+    pub(crate) fn add(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
         let mut orders = self.by_key.lock();
         if orders.contains_key(key) || orders.len() == ORDERS {
             let what = "another write to a state is under way; ask again".into();
@@ -102,7 +128,7 @@ impl Orders {
         }
         let (told, heard) = oneshot::channel();
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-        orders.insert(key.clone(), Order { number, write, told });
+        orders.insert(key.clone(), Order { number, task, told });
         self.waiting.store(orders.len(), Ordering::Release);
         Ok(Accepted { number, heard })
     }
@@ -144,9 +170,9 @@ mod tests {
         let orders = Orders::default();
         let key = Key::Int(1);
         let write = StateWrite { state: "one".into(), value: None, if_version: None, unread: false };
-        let first = orders.add(&key, write.clone()).expect("the first");
+        let first = orders.add(&key, Task::Write(write.clone())).expect("the first");
         let begun = orders.take(&key).expect("there");
-        let second = orders.add(&key, write).expect("none waits");
+        let second = orders.add(&key, Task::Write(write)).expect("none waits");
         assert!(orders.take_if(&key, |order| order.number == first.number).is_none());
         assert_eq!(orders.take(&key).expect("there still").number, second.number);
         drop(begun);

@@ -8,7 +8,7 @@ use millet_core::{
 use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
 use tokio::sync::oneshot;
 
-use super::AnyHost;
+use super::{AnyHost, data};
 use crate::{
     Grain, Hosted,
     activation::{Activation, host::Host},
@@ -108,6 +108,10 @@ fn accept<G: Grain>(
 ) -> Result<(), (ErrorKind, WireReply)> {
     if envelope.method == WHO_WAITS {
         return say_who_waits(host, &envelope.target, sent, reply);
+    }
+    if envelope.method == data::METHOD_ID {
+        data::answer(host, envelope, reply);
+        return Ok(());
     }
     let (info, charge) = match admissible(host, envelope).and_then(|info| Ok((info, heavy(host, envelope)?)))
     {

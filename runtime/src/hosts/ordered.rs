@@ -2,16 +2,17 @@
 
 use bytes::Bytes;
 use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
+use millet_table::field::Visitor;
 
 use crate::{
     Grain,
     activation::{
         host::Host,
-        orders::{Accepted, NotWritten, StateWrite},
+        orders::{Accepted, NotWritten, StateWrite, Task},
     },
     lifecycle::start,
     state::{
-        edit::{fits, named},
+        edit::{fits, named, writable},
         saving, writing,
     },
     unwind::caught_now,
@@ -34,7 +35,8 @@ pub struct StoredState {
 pub(crate) trait Ordered {
     fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>>;
     fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten>;
-    fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten>;
+    fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String>;
+    fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten>;
     /// Takes the order with this number back. False if an activation has started on it already.
     fn take_back(&self, key: &Key, number: u64) -> bool;
     /// Activates a grain without a message.
@@ -72,17 +74,17 @@ impl<G: Grain> Ordered for Host<G> {
     fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten> {
         let checked = self.sample(key, |g| {
             named(&saving::slots(g), &write.state)?;
-            if write.unread {
-                Ok(())
-            } else {
-                fits(g, &write.state, write.value.as_ref()).map_err(NotWritten::Unfit)
-            }
+            writable(g, write).map_err(NotWritten::Unfit)
         });
         checked.map_err(|why| NotWritten::Refused(ErrorKind::ActivateFailed { why }))?
     }
 
-    fn order(&self, key: &Key, write: StateWrite) -> Result<Accepted, NotWritten> {
-        self.orders.add(key, write)
+    fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String> {
+        self.sample(key, |g| saving::visit(g, see))
+    }
+
+    fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
+        self.orders.add(key, task)
     }
 
     fn take_back(&self, key: &Key, number: u64) -> bool {

@@ -10,7 +10,7 @@ use millet_core::{ErrorKind, GrainId, Key};
 
 use crate::{
     Runtime,
-    activation::orders::{Accepted, NotWritten, StateWrite, StateWritten},
+    activation::orders::{Accepted, NotWritten, StateWrite, StateWritten, Task},
     hosts::{AnyHost, ordered::StoredState},
     state::edit::GRACE,
 };
@@ -69,7 +69,7 @@ impl Runtime {
     ) -> Result<StateWritten, NotWritten> {
         let host = self.host_of(grain)?;
         let until = self.deps.clock.boottime().after(limit);
-        let Accepted { number, mut heard } = host.order(&grain.key, write)?;
+        let Accepted { number, mut heard } = host.order(&grain.key, Task::Write(write))?;
         let order = PendingOrder { host: &**host, key: &grain.key, number };
         // Every activation that starts from here on finds the order.
         let end = |guard: &_| {

@@ -1,9 +1,13 @@
-//! Carries out an operator's write to a stored state.
+//! Carries out an operator's write to a stored state, or a job on all of a grain's data.
 
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use millet_core::{ErrorKind, store::Version};
+use millet_core::{
+    BootTime, ErrorKind, Sender,
+    store::{TableHeader, Version, Write, remove_rows},
+};
+use millet_table::Owner as _;
 
 use super::{
     Stateful, loading,
@@ -11,24 +15,34 @@ use super::{
     writing,
 };
 use crate::{
+    Detached, GrainFilter,
     activation::{
-        Activation,
-        orders::{NotWritten, Order, Outcome, StateWrite, StateWritten},
+        Activation, Runnable,
+        orders::{Holder, Job, NotWritten, Order, Outcome, StateWrite, StateWritten, Task},
         slots::Slot,
     },
-    unwind::caught_now,
+    calling::origin::Fence,
+    unwind::{caught, caught_now},
 };
 
 /// The extra time for an order that has started when its time limit passes.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
+const IS_TABLE: &str = "a table cannot be set; clear it, or replace it with `milletctl data import`";
 
 /// Carries out a waiting order, before the grain loads its states.
 pub(crate) async fn carry_out<G: Stateful>(
-    act: &Activation<G>,
+    act: &Arc<Activation<G>>,
     g: &mut G,
     slots: &[Arc<Slot>],
 ) -> Result<(), ErrorKind> {
-    let Some(Order { write, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
+    let Some(Order { task, told, number: _ }) = act.host.orders.take(&act.key) else { return Ok(()) };
+    let write = match task {
+        Task::Write(write) => write,
+        Task::Job(job) => {
+            drop(told);
+            return Box::pin(run(act, job)).await;
+        }
+    };
     let outcome = Box::pin(written(act, g, slots, &write)).await;
     let lost = match &outcome {
         // A save with an unknown outcome ends the activation (R3).
@@ -37,6 +51,29 @@ pub(crate) async fn carry_out<G: Stateful>(
     };
     let _gone = told.send(outcome);
     lost.map_or(Ok(()), |why| Err(ErrorKind::Unavailable { what: why }))
+}
+
+/// The grain starts afterwards only if a message waits for it: its `activate` might store what the job has removed.
+async fn run<G: Stateful>(act: &Arc<Activation<G>>, job: Job) -> Result<(), ErrorKind> {
+    let host = &act.host;
+    if !act.may_leave(BootTime::NEVER).await || !caught(job(act.holder())).await.unwrap_or(false) {
+        host.mark_unsettled(&act.key);
+        return Err(ErrorKind::Fenced);
+    }
+    let now = host.deps.clock.boottime();
+    host.with_troubles(|troubles| troubles.release(&act.key, now));
+    act.row(&GrainFilter::default(), now).filter(|row| row.mailbox > 0).map(drop).ok_or(ErrorKind::Fenced)
+}
+
+impl<G: Runnable> Activation<G> {
+    pub(crate) fn holder(self: &Arc<Self>) -> Holder {
+        let lease = self.lease.get().expect("claimed before");
+        let (token, fence): (_, Arc<dyn Fence>) = (lease.token(), self.clone());
+        let from =
+            Some((Sender { session: token.session, epoch: Some(token.epoch) }, Arc::downgrade(&fence)));
+        let out = Detached { deps: self.host.deps.clone(), from };
+        Holder { token, shard: lease.shard, version: *self.host.options.versions.end(), out }
+    }
 }
 
 async fn written<G: Stateful>(
@@ -54,14 +91,21 @@ async fn written<G: Stateful>(
     if let Some(wanted) = write.if_version.filter(|wanted| *wanted != stored.version) {
         return Err(NotWritten::Version { stored: stored.version, wanted });
     }
-    if !write.unread {
-        caught_now(|| fits(g, &write.state, write.value.as_ref()))
-            .map_err(|panic| {
-                NotWritten::Refused(ErrorKind::ActivateFailed { why: panic.in_hook("persist") })
-            })?
-            .map_err(NotWritten::Unfit)?;
-    }
-    match writing::write(act, slot, stored.version, write.value.clone(), until).await {
+    caught_now(|| writable(g, write))
+        .map_err(|panic| NotWritten::Refused(ErrorKind::ActivateFailed { why: panic.in_hook("persist") }))?
+        .map_err(NotWritten::Unfit)?;
+    let written = match stored.value.as_deref().and_then(TableHeader::decode) {
+        None => writing::write(act, slot, stored.version, write.value.clone(), until).await,
+        Some(_) if write.value.is_some() => return Err(NotWritten::Unfit(IS_TABLE.into())),
+        Some(_) => {
+            let (token, shard) = (act.token(), act.shard());
+            let table = Write { grain: &act.id(), slot: slot.name, shard, token, version: stored.version };
+            act.host.mark_unsettled(&act.key);
+            let removed = writing::answered(remove_rows(&*slot.store, table)).await;
+            removed.map(|(version, _)| version).map_err(|e| ErrorKind::Unknown { why: e.to_string() })
+        }
+    };
+    match written {
         Ok(version) => {
             let was_bytes = stored.value.as_ref().map(Bytes::len);
             Ok(StateWritten { was: stored.version, was_bytes, version })
@@ -78,6 +122,17 @@ pub(crate) fn named<'a>(slots: &'a [Arc<Slot>], state: &str) -> Result<&'a Slot,
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         NotWritten::NoSuchState { state: state.to_owned(), known }
     })
+}
+
+/// Whether the grain's type allows the write. This overwrites the state in `g`.
+pub(crate) fn writable<G: Stateful>(g: &mut G, write: &StateWrite) -> Result<(), String> {
+    let mut is_table = write.value.as_deref().and_then(TableHeader::decode).is_some();
+    visit(g, |field| is_table |= field.slot().name == write.state && field.table().is_some());
+    match &write.value {
+        Some(_) if is_table => Err(IS_TABLE.into()),
+        _ if write.unread => Ok(()),
+        value => fits(g, &write.state, value.as_ref()),
+    }
 }
 
 /// Whether a state can load `value`. This overwrites the state in `g`.

@@ -18,6 +18,7 @@ mod repeat;
 mod schedule;
 mod search;
 mod table;
+mod untyped;
 
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub use repeat::Missed;
 pub use schedule::Schedule;
 pub use search::{Found, Search};
 pub use table::Wanted;
+#[doc(hidden)]
+pub use untyped::Untyped;
 
 /// Makes a node host the table of reminders.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {

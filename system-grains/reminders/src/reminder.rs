@@ -92,7 +92,7 @@ impl<G: Grain> RemindCtx<G> for Ctx<G> {
 
     fn reminders(&self) -> impl Future<Output = Result<Vec<ReminderInfo>, PlatformError>> + Send + 'static {
         let any = self.reminder("");
-        async move { any.list(|_| true).await }
+        async move { list(&any.out, &any.id, |_| true).await }
     }
 
     fn reminded(&self) -> Option<Reminded> {
@@ -165,7 +165,7 @@ impl<S: Service> Reminder<S> {
     ///
     /// Cancel safety: only reads.
     pub async fn get(&self) -> Result<Option<ReminderInfo>, PlatformError> {
-        let found = self.list(|key| self.id.path().any(|own| own == key)).await?;
+        let found = list(&self.out, &self.id, |key| self.id.path().any(|own| own == key)).await?;
         Ok(found.into_iter().find(|info| info.name == self.id.name))
     }
 
@@ -227,19 +227,26 @@ impl<S: Service> Reminder<S> {
     async fn store(&self, change: Change, terms: Terms) -> Result<bool, PlatformError> {
         store(&self.out, self.id.clone(), self.by, change, terms).await
     }
+}
 
-    /// The grain's reminders on the pages for which `reads` holds.
-    async fn list(&self, reads: impl Fn(u64) -> bool) -> Result<Vec<ReminderInfo>, PlatformError> {
-        let (mut keys, mut found) = (Vec::from_iter(self.id.path().next()), Vec::new());
-        while let Some(key) = keys.pop() {
-            let (rows, children) =
-                ask::<List>(&self.out, key, &ListArgs { grain: self.id.grain.clone() }).await?;
-            found.extend(rows.into_iter().map(ReminderInfo::from));
-            keys.extend(children.into_iter().filter(|child| reads(*child)));
-        }
-        found.sort_by(|a: &ReminderInfo, b| a.name.cmp(&b.name));
-        Ok(found)
+/// The reminders of the grain of `id` on the pages for which `reads` holds.
+pub(crate) async fn list(
+    out: &Detached,
+    id: &Id,
+    reads: impl Fn(u64) -> bool,
+) -> Result<Vec<ReminderInfo>, PlatformError> {
+    let (mut keys, mut found) = (Vec::from_iter(id.path().next()), Vec::new());
+    while let Some(key) = keys.pop() {
+        let (rows, children) = ask::<List>(out, key, &ListArgs { grain: id.grain.clone() }).await?;
+        found.extend(rows.into_iter().map(ReminderInfo::from));
+        keys.extend(children.into_iter().filter(|child| reads(*child)));
     }
+    found.sort_by(|a: &ReminderInfo, b| a.name.cmp(&b.name));
+    Ok(found)
+}
+
+pub(crate) fn not_kept() -> ErrorKind {
+    ErrorKind::Unavailable { what: "no node keeps reminders; build the nodes with .reminders()".into() }
 }
 
 /// False if there was no reminder to change.
@@ -274,10 +281,7 @@ pub(crate) async fn ask<M: Method<Error: Display>>(
     M::decode_result(outcome).map_err(|error| match error {
         CallError::App(why) => ErrorKind::Unknown { why: format!("storing a reminder: {why}") }.into(),
         CallError::Platform(error) if matches!(error.kind(), ErrorKind::NoSuchGrain { .. }) => {
-            ErrorKind::Unavailable {
-                what: "no node keeps reminders; build the nodes with .reminders()".into(),
-            }
-            .into()
+            not_kept().into()
         }
         CallError::Platform(error) => error,
     })

@@ -6,22 +6,24 @@
 //! - `guard`: authorization.
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes.
-//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`: one service each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `data`, `store`: one service each.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
 //! - `ask_members`: asking the metadata members.
-//! - `inspect`: answers the requests of other nodes.
+//! - `inspect`, `inspect_data`: answer the requests of other nodes.
 
 mod ask_members;
 mod check;
 mod client;
 mod cluster;
+mod data;
 mod events;
 mod evict;
 mod grain;
 mod guard;
 mod hashes;
 mod inspect;
+mod inspect_data;
 mod labels;
 mod members;
 mod moves;
@@ -33,20 +35,24 @@ mod placement;
 mod rebalance;
 mod reminder;
 mod ring;
+mod store;
 mod write;
 
 use std::sync::{Arc, OnceLock, Weak};
 
 pub use guard::{Guard, Guarded, Level};
-use millet_core::{BootTime, NodeId};
+use millet_core::{BootTime, NodeId, store::Database};
 use millet_directory::Directory;
 use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
-        grain_service_server::GrainServiceServer, node_service_server::NodeServiceServer,
-        placement_service_server::PlacementServiceServer, reminder_service_server::ReminderServiceServer,
+        data_service_server::DataServiceServer, grain_service_server::GrainServiceServer,
+        node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
+        reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
     },
-    wire::{inspect_server::InspectServer, members_server::MembersServer},
+    wire::{
+        inspect_data_server::InspectDataServer, inspect_server::InspectServer, members_server::MembersServer,
+    },
 };
 use millet_raft_meta::{Dial, Member, opaque::Opaque};
 use millet_runtime::Runtime;
@@ -80,6 +86,7 @@ pub struct Admin {
     hashes: Arc<Semaphore>,
     /// The expiry of this node's certificate, if it has one.
     expiry: Option<Expiry>,
+    database: Opaque<OnceLock<Option<Arc<dyn Database>>>>,
 }
 
 impl Admin {
@@ -107,8 +114,14 @@ impl Admin {
             watchers: Arc::new(Semaphore::new(events::WATCHERS)),
             hashes: Arc::new(Semaphore::new(1)),
             expiry,
+            database: Opaque::new(OnceLock::new()),
             world: world.clone(),
         })
+    }
+
+    /// Records the database that `node.state_store` names, during the node's assembly.
+    pub fn set_database(&self, database: Option<Arc<dyn Database>>) {
+        let _again = self.database.set(database);
     }
 
     /// Records the cluster's id once the node has joined.
@@ -118,13 +131,13 @@ impl Admin {
 
     /// Adds the `Inspect` service, for the peer listener.
     pub fn add_inspect<L>(self: &Arc<Self>, router: Router<L>) -> Router<L> {
-        router.add_service(self.inspect())
+        router.add_service(self.inspect()).add_service(InspectDataServer::new(inspect::Service(self.clone())))
     }
 
     /// Like [`Admin::add_inspect`], for `Routes`.
     #[doc(hidden)]
     pub fn inspect_routes(self: &Arc<Self>, routes: Routes) -> Routes {
-        routes.add_service(self.inspect())
+        routes.add_service(self.inspect()).add_service(InspectDataServer::new(inspect::Service(self.clone())))
     }
 
     fn inspect(self: &Arc<Self>) -> InspectServer<inspect::Service> {
@@ -145,12 +158,16 @@ impl Admin {
         };
         let grains = GrainServiceServer::new(grain::Service(self.clone()));
         let grains = grains.max_decoding_message_size(grain::MESSAGE_BYTES);
+        let data = DataServiceServer::new(data::Service(self.clone()));
+        let data = data.max_decoding_message_size(data::IMPORT_BYTES);
         let routes = routes
             .add_service(ClusterServiceServer::new(cluster::Service(self.clone())))
             .add_service(NodeServiceServer::new(node::Service(self.clone())))
             .add_service(PlacementServiceServer::new(placement::Service(self.clone())))
             .add_service(ClientServiceServer::new(client::Service(self.clone())))
             .add_service(ReminderServiceServer::new(reminder::Service(self.clone())))
+            .add_service(StoreServiceServer::new(store::Service(self.clone())))
+            .add_service(data)
             .add_service(grains);
         let sets = [millet_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
         Ok(millet_grpc::add_reflection(routes, sets)?)

@@ -165,6 +165,41 @@ impl Admin {
         self.write_boxed(asking, Box::pin(act)).await
     }
 
+    /// Runs one of the many requests of an export, an import or a move. Those of one operation id share a record,
+    /// which shows the last one's outcome. Unlike a write, it runs each time, and ends if the caller disconnects.
+    pub(super) async fn step<T>(
+        &self,
+        mut asking: WriteRequest,
+        act: BoxFuture<'_, Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let id = self.name(&mut asking);
+        self.register(&asking, 0)?;
+        let record = |shown| self.operations.lock().ended(&id, Ok(WriteResult::default()), &shown);
+        record(Ok("under way, or interrupted"));
+        let outcome = act.await;
+        let shown = outcome.as_ref().map(|_| "ok").map_err(|status| (status.code(), String::new()));
+        tracing::info!(target: "audit", operation = %id, outcome = ?shown, "ended");
+        record(shown);
+        outcome
+    }
+
+    /// Records and logs a request that has its operation id.
+    fn register(&self, asking: &WriteRequest, digest: u64) -> Result<Decision, Status> {
+        let (id, WriteRequest { method, from, request, .. }) = (&asking.options.operation_id, asking);
+        let record = OperationRecord {
+            operation_id: id.clone(),
+            method: (*method).into(),
+            time_ms: self.world.clock.wall_ms(),
+            from: from.clone(),
+            request: request.clone(),
+            outcome: String::new(),
+        };
+        let asked = self.operations.lock().ask(record, digest)?;
+        // Log only after `ask` has validated the id, which is untrusted input.
+        tracing::info!(target: "audit", operation = %id, method, from, request, "asked for");
+        Ok(asked)
+    }
+
     /// Not generic, so that it is compiled once and not for each method.
     async fn write_boxed(
         self: &Arc<Self>,
@@ -174,19 +209,7 @@ impl Admin {
         let limit = asking.limit();
         let revision = self.directory()?.view().revision().0;
         let id = self.name(&mut asking);
-        let record = OperationRecord {
-            operation_id: id.clone(),
-            method: asking.method.into(),
-            time_ms: self.world.clock.wall_ms(),
-            from: asking.from,
-            request: asking.request,
-            outcome: String::new(),
-        };
-        let (method, from, request) = (record.method.clone(), record.from.clone(), record.request.clone());
-        let asked = self.operations.lock().ask(record, asking.digest)?;
-        // Log only after `ask` has validated the id, which is untrusted input.
-        tracing::info!(target: "audit", operation = %id, method, from, request, "asked for");
-        match asked {
+        match self.register(&asking, asking.digest)? {
             Decision::Ended(result) => return Ok(result),
             Decision::Wait => {}
             Decision::Do => {

@@ -94,7 +94,8 @@ impl Hosting {
         streams: &Arc<Budget>,
     ) -> RuntimeBuilder {
         let has_clients = self.has_clients() || node.is_gateway();
-        let builder = self.steps.into_iter().fold(builder, |builder, step| step(builder));
+        let builder =
+            self.steps.into_iter().fold(millet_data::install(builder), |builder, step| step(builder));
         let only_calls = node.is_gateway() && !node.has_role("worker");
         let mailbox_bytes = match usize::try_from(node.max_mailbox_bytes).unwrap_or(usize::MAX) {
             0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),

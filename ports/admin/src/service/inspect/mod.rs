@@ -21,7 +21,7 @@ pub(super) struct Service(pub(super) Arc<Admin>);
 
 impl Service {
     /// Refuses a request from another cluster.
-    fn check(&self, cluster: &str) -> Result<(), Status> {
+    pub(super) fn check(&self, cluster: &str) -> Result<(), Status> {
         let own = self.0.cluster()?;
         if cluster == own {
             return Ok(());

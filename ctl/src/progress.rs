@@ -1,0 +1,78 @@
+//! For commands of many requests: a progress line, and patience with errors that pass.
+
+use std::{
+    io::{self, IsTerminal as _, Write as _},
+    time::{Duration, Instant},
+};
+
+use millet_core::{limits, wait::Backoff};
+use tonic::{Code, Response, Status};
+
+use crate::{exit::one_line, output::tell, text::clean};
+
+/// A log gets a line so often. A terminal gets every one, in the place of the last.
+const LOG_EVERY: Duration = Duration::from_secs(5);
+/// Longer than the failover of a store.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// A node ends a request earlier.
+const ANSWER_WITHIN: Duration = limits::MAX_DEADLINE.saturating_add(Duration::from_secs(5));
+
+/// A line on standard error. A terminal loses it when this is dropped.
+pub struct Progress {
+    logged: Instant,
+}
+
+impl Progress {
+    pub fn begin() -> Self {
+        Self { logged: Instant::now() }
+    }
+
+    pub fn show(&mut self, line: &str) {
+        if !replace_line(line) && self.logged.elapsed() >= LOG_EVERY {
+            tell(&clean(line));
+            self.logged = Instant::now();
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        replace_line("");
+    }
+}
+
+/// False if there is no terminal.
+fn replace_line(line: &str) -> bool {
+    io::stderr().is_terminal() && write!(io::stderr(), "\r\x1b[K{}", clean(line)).is_ok()
+}
+
+/// The answer to one request.
+pub async fn once<T>(answer: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
+    let answer = tokio::time::timeout(ANSWER_WITHIN, answer).await;
+    answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer"))).map(Response::into_inner)
+}
+
+/// Repeats a request while a node or store does not answer, and says each new reason.
+pub async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<Response<T>, Status>) -> Result<T, Status> {
+    let (begun, mut backoff, mut told) = (Instant::now(), Backoff::from_millis(100, 2_000), None);
+    loop {
+        let why = match once(ask()).await {
+            Err(status) if may_pass(&status) && begun.elapsed() < PATIENCE => one_line(status.message()),
+            answer => return answer,
+        };
+        if told.as_ref() != Some(&why) {
+            replace_line("");
+            tell(&format!("trying again: {why}"));
+            told = Some(why);
+        }
+        tokio::time::sleep(backoff.pause()).await;
+    }
+}
+
+fn may_pass(status: &Status) -> bool {
+    !millet_client::wants_tls(status)
+        && matches!(
+            status.code(),
+            Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown
+        )
+}

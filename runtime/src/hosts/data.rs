@@ -1,0 +1,101 @@
+//! What the crate `millet-data` needs of a grain: the calls of a reserved method, its declared states, and a job that
+//! runs between two activations.
+
+use std::{any::TypeId, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use millet_core::{
+    BoxFuture, Envelope, ErrorKind, GrainId, MethodId, PlatformError, Service as _, store::StateStore,
+};
+use millet_table::field::Visitor;
+use tokio::sync::oneshot;
+
+use super::AnyHost;
+use crate::{
+    Ctx, Detached, Grain, NotWritten, Placement, WireReply,
+    activation::{
+        host::Host,
+        orders::{Accepted, Holder, Job, Task},
+    },
+};
+
+/// A method that every grain has. Its calls go to the node's [`Handler`], and activate nothing.
+pub const METHOD: &str = "(data)";
+pub(super) const METHOD_ID: MethodId = MethodId::of(METHOD);
+
+/// The resource that answers [`METHOD`].
+pub struct Handler(pub fn(HostedGrain, Bytes) -> BoxFuture<'static, Result<Bytes, ErrorKind>>);
+
+/// A grain whose type this node hosts. It may be active here, elsewhere or nowhere.
+#[derive(Clone)]
+pub struct HostedGrain {
+    /// Its name.
+    pub id: GrainId,
+    /// The node, outside of any grain.
+    pub node: Detached,
+    host: Arc<dyn AnyHost>,
+}
+
+impl HostedGrain {
+    /// The grain of a turn, and its activation.
+    pub fn of<G: Grain>(ctx: &Ctx<G>) -> (Self, Holder) {
+        let act = ctx.activation();
+        (Self::new(act.host.clone(), act.id()), Holder { out: ctx.detached(), ..act.holder() })
+    }
+
+    fn new<G: Grain>(host: Arc<Host<G>>, id: GrainId) -> Self {
+        Self { id, node: Detached { deps: host.deps.clone(), from: None }, host }
+    }
+
+    /// Visits the states that the grain declares. An error says why the grain cannot be made.
+    pub fn visit(&self, see: Visitor<'_>) -> Result<(), String> {
+        self.host.declared(&self.id.key, see)
+    }
+
+    /// Ends the activation after its turn, and has the next one run `job` before it loads anything. The receiver gets
+    /// the reason if the job does not begin within `limit`.
+    pub fn order(&self, job: Job, limit: Duration) -> Result<oneshot::Receiver<NotWritten>, NotWritten> {
+        let (host, key) = (self.host.clone(), self.id.key.clone());
+        let Accepted { number, mut heard } = host.order(&key, Task::Job(job))?;
+        let ((guard, ended), (refuse, refused)) = (oneshot::channel(), oneshot::channel());
+        host.end_one(&key, &Arc::new(guard));
+        let watch = async move {
+            let begun = async {
+                let _dropped = ended.await;
+                if let Some(outcome) = (&mut heard).now_or_never() {
+                    return outcome;
+                }
+                host.wake(&key);
+                heard.await
+            };
+            match tokio::time::timeout(limit, begun).await {
+                Ok(Ok(Err(why))) => drop(refuse.send(why)),
+                Err(_) if host.take_back(&key, number) => drop(refuse.send(NotWritten::Late(limit))),
+                Ok(_) | Err(_) => {}
+            }
+        };
+        self.node.deps.spawner.spawn("data-order", Box::pin(watch));
+        Ok(refused)
+    }
+}
+
+/// The node's stores, by name.
+pub fn stores(node: &Detached) -> Vec<(String, Arc<dyn StateStore>)> {
+    node.deps.stores.clone().into_iter().collect()
+}
+
+#[cold]
+pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireReply) {
+    let id = envelope.target.clone();
+    let has_data = id.key.kind() == G::Service::KEYS && !matches!(host.options.placement, Placement::Pool(_));
+    let handler = host.deps.resources.get(&TypeId::of::<Handler>()).and_then(|any| any.downcast_ref());
+    let (Some(Handler(handle)), Some(me)) = (handler.filter(|_| has_data), host.me.upgrade()) else {
+        let why = format!("{id} is a pool's worker, or has the wrong kind of key");
+        return reply.send(Err(PlatformError::new(ErrorKind::BadKey { why }).into()));
+    };
+    let answer = handle(HostedGrain::new(me, id.clone()), envelope.args.clone());
+    let answer =
+        answer.map(move |answer| reply.send(answer.map_err(|e| PlatformError::new(e).at(&id).into())));
+    host.deps.spawner.spawn("data-call", Box::pin(answer));
+}

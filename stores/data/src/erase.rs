@@ -1,0 +1,71 @@
+//! Erases a grain in all stores of its node.
+
+use millet_core::store::{self, StoreError, TableHeader, remove_rows};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    expiry,
+    stores::{DEFAULT, Held, Place, Stores},
+};
+
+/// What was removed of a grain.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ErasedGrain {
+    /// States and tables.
+    pub state_count: u64,
+    /// Rows of tables.
+    pub row_count: u64,
+    /// Messages of its inbox.
+    pub message_count: u64,
+    /// Reminders.
+    pub reminder_count: u64,
+}
+
+/// A store that cannot be searched loses only the `declared` states. The expiry goes last, with the default store, so
+/// that its reminder repeats an erasure that was interrupted.
+pub(crate) async fn erase(
+    stores: &Stores,
+    held: Held<'_>,
+    declared: &[Place],
+) -> Result<ErasedGrain, StoreError> {
+    let mut erased = ErasedGrain::default();
+    for (store_name, store) in Vec::from_iter(stores.distinct().rev()) {
+        let known = if store.has_tables() { store.slots(&held.grain.ty).await? } else { Vec::new() };
+        let own = declared.iter().filter(|place| place.store == *store_name).map(|place| place.name.as_str());
+        let mut others: Vec<_> = own.chain((store_name == DEFAULT).then_some(expiry::NAME)).collect();
+        others.retain(|name| known.iter().all(|known| known != name));
+        // Opening fences an earlier activation's first write of a state, which may still be under way (R3).
+        for name in others {
+            let stored = store.open(held.grain, name, held.token).await?;
+            if stored.value.is_some() && !store.has_tables() {
+                store.clear(held.write(name, stored.version)).await?;
+                erased.state_count += 1;
+            }
+        }
+        if store.has_tables() {
+            let removed = store::erase(&**store, held.grain, held.shard, held.token).await?;
+            erased.state_count += removed.state_count;
+            erased.row_count += removed.row_count;
+            erased.message_count += removed.message_count;
+        }
+    }
+    Ok(erased)
+}
+
+/// Removes the rows that an interrupted erasure has left. They count for nothing, so a new life of the grain loses nothing.
+pub(crate) async fn remove_void_tables(
+    store: &dyn store::StateStore,
+    held: Held<'_>,
+) -> Result<(), StoreError> {
+    if !store.has_tables() {
+        return Ok(());
+    }
+    for name in store.slots(&held.grain.ty).await? {
+        let stored = store.open(held.grain, &name, held.token).await?;
+        if stored.value == Some(TableHeader::Void.encode()) {
+            remove_rows(store, held.write(&name, stored.version)).await?;
+        }
+    }
+    Ok(())
+}

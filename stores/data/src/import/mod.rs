@@ -1,0 +1,64 @@
+//! Stores lines. A `batch` of them becomes a `piece` for each grain, whose holder makes a `plan` and writes it.
+
+mod batch;
+pub(crate) mod piece;
+pub(crate) mod plan;
+
+use futures::{StreamExt as _, stream};
+use millet_core::{BoxFuture, GrainId};
+
+use crate::{error::DataError, line::KeyKinds, token};
+use batch::Batch;
+pub use piece::ImportOptions;
+use piece::{Outcome, Piece, Verdict};
+
+/// The grains that are written at a time, so that stores can group their commits. A node takes 256 orders for a type.
+const AT_ONCE: usize = 64;
+
+/// Brings a piece to its grain's holder.
+pub(crate) type Deliver<'a> =
+    &'a (dyn Fn(GrainId, Piece) -> BoxFuture<'a, Result<Outcome, DataError>> + Sync);
+
+/// One step of an import.
+#[derive(Default, Debug)]
+pub struct Imported {
+    /// So many bytes of the lines are done. The next step begins with the others.
+    pub taken_bytes: usize,
+    /// What the next step needs.
+    pub token: String,
+    /// Grains that were written.
+    pub written_count: u64,
+    /// Grains that had these values already.
+    pub unchanged_count: u64,
+    /// Grains that have other values, and keep them.
+    pub kept: Vec<GrainId>,
+}
+
+pub(crate) async fn step(
+    lines: &str,
+    is_last: bool,
+    token: &str,
+    kinds: KeyKinds<'_>,
+    deliver: Deliver<'_>,
+) -> Result<Imported, DataError> {
+    let Batch { pieces, taken_bytes, mut position, is_unfinished, .. } =
+        Batch::cut(lines, is_last, token::decode(token)?.unwrap_or_default(), kinds)?;
+    let one = |(grain, piece): (GrainId, Piece)| -> BoxFuture<'_, Result<_, DataError>> {
+        Box::pin(async move {
+            let is_decided = piece.entries.is_empty() || piece.earlier.verdict == Verdict::Kept;
+            Ok((grain.clone(), if is_decided { piece.earlier } else { deliver(grain, piece).await? }))
+        })
+    };
+    let mut outcomes =
+        stream::iter(pieces.into_iter().map(one).collect::<Vec<_>>()).buffered(AT_ONCE).boxed();
+    let mut done = Imported { taken_bytes, ..Imported::default() };
+    while let Some((grain, outcome)) = outcomes.next().await.transpose()? {
+        match outcome.verdict {
+            _ if is_unfinished => position.grain = Some((grain, outcome)),
+            Verdict::Written => done.written_count += 1,
+            Verdict::Unchanged => done.unchanged_count += 1,
+            Verdict::Kept => done.kept.push(grain),
+        }
+    }
+    Ok(Imported { token: token::encode(&position), ..done })
+}

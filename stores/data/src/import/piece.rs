@@ -1,0 +1,75 @@
+//! What an import sends to a grain's holder, and the answer.
+
+use bytes::Bytes;
+use millet_core::store::Version;
+use serde::{Deserialize, Serialize};
+
+use crate::stores::Place;
+
+/// How to import.
+#[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
+pub struct ImportOptions {
+    /// Also replaces what is stored.
+    pub overwrite: bool,
+    /// Also stores what the grain does not declare or cannot load.
+    pub unread: bool,
+    /// Only checks and counts.
+    pub dry_run: bool,
+}
+
+/// Lines of one grain that fit into one message and one commit. Only its first entry may continue a table, and only its
+/// last one may leave a table unfinished.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Piece {
+    pub(crate) entries: Vec<Entry>,
+    /// The outcome of the grain's earlier pieces.
+    pub(crate) earlier: Outcome,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Entry {
+    /// The number of its first line.
+    pub(crate) line: u64,
+    pub(crate) place: Place,
+    pub(crate) content: Content,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Content {
+    State(Bytes),
+    Table(Rows),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Rows {
+    /// The table's rows in earlier pieces. Their keys are lower.
+    pub(crate) earlier_count: u64,
+    /// Line number, key and value, in the order of the keys.
+    pub(crate) items: Vec<(u64, Bytes, Bytes)>,
+    /// The keys and values of all rows so far, also the earlier ones.
+    pub(crate) bytes: usize,
+    pub(crate) is_last: bool,
+}
+
+impl Rows {
+    pub(crate) fn count(&self) -> u64 {
+        self.earlier_count.saturating_add(self.items.len() as u64)
+    }
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Outcome {
+    pub(crate) verdict: Verdict,
+    /// The version of the void table that is being filled. An unfinished table without it is being compared.
+    pub(crate) filling: Option<Version>,
+}
+
+/// What becomes of an entry. For a grain, the highest of its entries counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    #[default]
+    Unchanged,
+    Written,
+    /// The store has another value, which stays.
+    Kept,
+}

@@ -1,0 +1,75 @@
+//! Checks a piece of an import against what its grain declares.
+
+use millet_core::store::Version;
+use millet_runtime::data::HostedGrain;
+use millet_table::{field::Field, writing::panic_as_error};
+
+use crate::{
+    error::DataError,
+    expiry::{self, Expiry},
+    import::piece::{Content, Entry, Piece},
+    stores::{DEFAULT, Place, Stores},
+};
+
+/// The states and tables that the grain declares.
+pub(super) fn declared(grain: &HostedGrain, stores: &Stores) -> Result<Vec<Place>, DataError> {
+    let mut places = Vec::new();
+    grain.visit(&mut |state| places.push(place_of(state, stores))).map_err(DataError::Refused)?;
+    Ok(places)
+}
+
+/// Whether the grain could load the piece. With `unread`, only Millet's own state is checked.
+pub(super) fn check(
+    grain: &HostedGrain,
+    stores: &Stores,
+    piece: &Piece,
+    unread: bool,
+) -> Result<(), DataError> {
+    for entry in &piece.entries {
+        if expiry_of(entry)?.is_some() || unread {
+            continue;
+        }
+        let (mut verdict, mut others) = (None, Vec::new());
+        let mut see = |state: &mut dyn Field| match place_of(state, stores) {
+            place if place == entry.place => verdict = Some(fits(state, entry)),
+            place => others.push(place.to_string()),
+        };
+        grain.visit(&mut see).map_err(DataError::Refused)?;
+        let undeclared =
+            || format!("{} declares no {}, only [{}]", grain.id.ty, entry.place, others.join(", "));
+        verdict.unwrap_or_else(|| Err((entry.line, undeclared()))).map_err(|(line, why)| {
+            DataError::in_line(line, format!("{why}; correct the line, or store it as it is with --unread"))
+        })?;
+    }
+    Ok(())
+}
+
+/// The time in an entry that is the grain's expiry.
+pub(super) fn expiry_of(entry: &Entry) -> Result<Option<Expiry>, DataError> {
+    let value = match &entry.content {
+        _ if entry.place.name != expiry::NAME || entry.place.store != DEFAULT => return Ok(None),
+        Content::State(value) => &value[..],
+        Content::Table(_) => &[],
+    };
+    Expiry::decode(value).map(Some).map_err(|why| DataError::in_line(entry.line, why))
+}
+
+fn place_of(state: &dyn Field, stores: &Stores) -> Place {
+    Place { store: stores.name_of(&state.slot().store).into(), name: state.slot().name.into() }
+}
+
+/// An error has the number of its line.
+fn fits(state: &mut dyn Field, entry: &Entry) -> Result<(), (u64, String)> {
+    let fits = match (&entry.content, state.table()) {
+        (Content::State(value), None) => panic_as_error(|| state.load(Version(0), Some(value))),
+        (Content::Table(rows), Some(table)) => {
+            for (line, key, value) in &rows.items {
+                table.fits(key, value).map_err(|why| (*line, why))?;
+            }
+            table.fits_size(rows.count(), rows.bytes)
+        }
+        (Content::State(_), Some(_)) => Err(format!("{} is a table, not a state", entry.place)),
+        (Content::Table(_), None) => Err(format!("{} is a state, not a table", entry.place)),
+    };
+    fits.map_err(|why| (entry.line, why))
+}

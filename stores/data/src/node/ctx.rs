@@ -1,0 +1,66 @@
+//! What a grain does with stored data: erases itself, now or after a time, and reads that of others.
+
+use std::time::Duration;
+
+use millet_core::{BoxFuture, PlatformError, Service};
+use millet_runtime::{Ctx, Grain, data::HostedGrain};
+
+use super::{
+    jobs::{HeldGrain, order},
+    pages::StoredGrains,
+};
+use crate::expiry::Expiry;
+
+/// Gives [`Ctx`] erasure, expiry and the stored data of other grains. Erasure and expiry need a node that keeps reminders.
+///
+/// Their errors are those of any call, and `Unavailable` for a change of the expiry once the erasure is decided.
+/// After an error or a dropped future the change may be stored or not; it is safe to repeat.
+pub trait DataCtx {
+    /// Ends the activation after this turn, and erases the grain's states, rows, messages and reminders. Once it has
+    /// returned, that happens even if the node crashes. A later call finds a new grain.
+    fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>>;
+
+    /// Has the grain erased when `time` has passed on the wall clock, active or not. Replaces an earlier expiry, and
+    /// returns when it is stored.
+    fn expire_after(&self, time: Duration) -> BoxFuture<'_, Result<(), PlatformError>>;
+
+    /// Removes the grain's expiry, if it has one.
+    fn cancel_expiry(&self) -> BoxFuture<'_, Result<(), PlatformError>>;
+
+    /// The stored grains of a type.
+    fn stored<S: Service>(&self) -> StoredGrains<S>;
+}
+
+impl<G: Grain> DataCtx for Ctx<G> {
+    fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
+        Box::pin(erase(HeldGrain::new(HostedGrain::of(self))))
+    }
+
+    fn expire_after(&self, time: Duration) -> BoxFuture<'_, Result<(), PlatformError>> {
+        Box::pin(set(HeldGrain::new(HostedGrain::of(self)), Some(time)))
+    }
+
+    fn cancel_expiry(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
+        Box::pin(set(HeldGrain::new(HostedGrain::of(self)), None))
+    }
+
+    fn stored<S: Service>(&self) -> StoredGrains<S> {
+        StoredGrains::new(self.detached())
+    }
+}
+
+async fn erase(held: HeldGrain) -> Result<(), PlatformError> {
+    held.set_expiry(Some(Expiry::FINAL)).await?;
+    // The job waits for this turn. If it is refused or fails, the reminder repeats it.
+    drop(order(&held.grain, HeldGrain::expire));
+    Ok(())
+}
+
+async fn set(held: HeldGrain, after: Option<Duration>) -> Result<(), PlatformError> {
+    let expiry = after.map(|time| {
+        // Clock and time are both rounded down, and nothing may be early.
+        let at_ms = u128::from(held.now_ms()) + time.as_millis() + 2;
+        Expiry { at_ms: u64::try_from(at_ms).unwrap_or(u64::MAX) }
+    });
+    held.set_expiry(expiry).await
+}

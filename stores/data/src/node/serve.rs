@@ -1,0 +1,62 @@
+//! Answers a request for a grain's data. It looks first, so that a request with nothing to write ends no activation.
+
+use bytes::Bytes;
+use millet_core::{ErrorKind, PlatformError};
+use millet_directory::NodeCall;
+use millet_runtime::data::{self, HostedGrain};
+
+use super::{
+    check::check,
+    jobs::{HeldGrain, due, order},
+    requests::Request,
+};
+use crate::{
+    error::DataError,
+    expiry,
+    import::{
+        piece::{ImportOptions, Outcome, Piece},
+        plan::Plan,
+    },
+    stores::{DEFAULT, Stores},
+};
+
+pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, ErrorKind> {
+    let stores = Stores::new(data::stores(&grain.node));
+    if request.is_empty() {
+        return expire(&grain, &stores).await.map(|()| Bytes::new()).map_err(|error| error.into_parts().0);
+    }
+    Ok(match NodeCall::decode(&request)? {
+        Request::Erase => NodeCall::encode(&order(&grain, HeldGrain::erase).await?),
+        Request::Import(piece, options) => {
+            let looked = outcome_without_writing(&grain, &stores, &piece, options).await;
+            NodeCall::encode(&match looked.transpose() {
+                Some(outcome) => outcome,
+                None => order(&grain, move |held| held.import(piece, options)).await?,
+            })
+        }
+    })
+}
+
+/// After an error the reminder calls again.
+async fn expire(grain: &HostedGrain, stores: &Stores) -> Result<(), PlatformError> {
+    let stored = stores.named(DEFAULT)?.look(&grain.id, expiry::NAME).await.map_err(DataError::from)?;
+    // Without a time it goes on as well: the running turn may be about to store one.
+    due(&stored, &grain.node)?;
+    Ok(order(grain, HeldGrain::expire).await??)
+}
+
+/// `None` if the piece needs the grain's token.
+async fn outcome_without_writing(
+    grain: &HostedGrain,
+    stores: &Stores,
+    piece: &Piece,
+    options: ImportOptions,
+) -> Result<Option<Outcome>, DataError> {
+    check(grain, stores, piece, options.unread)?;
+    // An active grain may have changes that the store lacks.
+    if options.overwrite && !options.dry_run {
+        return Ok(None);
+    }
+    let plan = Plan::new(stores, &grain.id, None, piece, options).await?;
+    Ok((options.dry_run || plan.entries().count() == 0).then_some(plan.outcome))
+}
