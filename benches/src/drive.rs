@@ -115,7 +115,7 @@ async fn drawing<T: Target>(target: T, caller: u64, keys: u64, asks: u64) -> Res
 }
 
 /// The next number below `below` (splitmix64).
-fn draw(state: &mut u64, below: u64) -> u64 {
+pub fn draw(state: &mut u64, below: u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut z = (*state ^ (*state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
@@ -203,7 +203,7 @@ pub struct Cpu {
 }
 
 /// Linux counts CPU time in hundredths of a second towards user space, on every architecture.
-const TICK_US: f64 = 10_000.0;
+pub const TICK_US: f64 = 10_000.0;
 
 impl Cpu {
     /// Counts from now on.

@@ -39,10 +39,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// What the child's words mean; runs until the parent ends.
 pub fn run(words: &[&str]) -> Result<()> {
     match words {
-        [NODE, dir, peer, members, first] => host(dir, peer, members, *first == "first"),
+        [NODE, dir, peer, members, first, store] => host(dir, peer, members, *first == "first", store),
         [WORKER, dir, members] => work(dir, members),
         [HOST, dir, members] => {
-            serve(joining(Path::new(dir), &list(members)).grain::<Spread>().grain::<Echoing>(), false)
+            serve(joining(Path::new(dir), &list(members), "").grain::<Spread>().grain::<Echoing>(), false)
         }
         #[cfg(target_os = "linux")]
         [LAUNCH, rest @ ..] => {
@@ -52,7 +52,7 @@ pub fn run(words: &[&str]) -> Result<()> {
         }
         _ => {
             bail!(
-                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST, {WORKER} or {HOST} FOLDER MEMBERS, {LAUNCH} …"
+                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER} or {HOST} FOLDER MEMBERS, {LAUNCH} …"
             )
         }
     }
@@ -63,9 +63,11 @@ pub fn list(members: &str) -> Vec<String> {
     members.split(',').filter(|m| !m.is_empty()).map(str::to_owned).collect()
 }
 
-fn host(dir: &str, peer: &str, members: &str, first: bool) -> Result<()> {
+fn host(dir: &str, peer: &str, members: &str, first: bool, store: &str) -> Result<()> {
     let members = list(members);
-    let builder = Node::builder().config(settings(Path::new(dir), peer, &members)).grain::<Count>();
+    let mut config = settings(Path::new(dir), peer, &members);
+    config.node.state_store = store.into();
+    let builder = Node::builder().config(config).grain::<Count>();
     serve(builder, first && !members.is_empty())
 }
 
@@ -101,7 +103,7 @@ fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
 /// many seconds that took; told `total FIRST COUNT`, it says what they hold together.
 fn work(dir: &str, members: &str) -> Result<()> {
     let told = child::end_with_parent();
-    let builder = joining(Path::new(dir), &list(members)).grain::<Leased>();
+    let builder = joining(Path::new(dir), &list(members), "").grain::<Leased>();
     drive::in_pool(async move {
         let node = Arc::new(builder.start().await?);
         let target = LeasedCounters(node);
@@ -135,9 +137,10 @@ async fn patient_total(target: &LeasedCounters, keys: Range<u64>) -> Result<u64>
 }
 
 /// A node that joins these members and only hosts grains or only calls.
-fn joining(dir: &Path, members: &[String]) -> NodeBuilder {
+fn joining(dir: &Path, members: &[String], store: &str) -> NodeBuilder {
     let mut config = settings(dir, "127.0.0.1:0", members);
     config.node.roles = vec!["worker".into()];
+    config.node.state_store = store.into();
     Node::builder().config(config)
 }
 
@@ -158,6 +161,8 @@ pub struct Members {
     children: Vec<Child>,
     addresses: Vec<String>,
     folder: TempDir,
+    /// The setting `node.state_store`.
+    store: String,
 }
 
 impl Members {
@@ -165,13 +170,18 @@ impl Members {
     pub fn one() -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let dir = folder.path().join("m0").display().to_string();
-        let child = Child::start(&["child", NODE, &dir, "127.0.0.1:0", "", "first"])?;
+        let child = Child::start(&["child", NODE, &dir, "127.0.0.1:0", "", "first", ""])?;
         let address = child.said.first().context("it says its address")?.clone();
-        Ok(Self { children: vec![child], addresses: vec![address], folder })
+        Ok(Self { children: vec![child], addresses: vec![address], folder, store: String::new() })
     }
 
     /// Three, each with a disk folder of its own.
     pub fn three() -> Result<Self> {
+        Self::three_on("")
+    }
+
+    /// Three whose cluster keeps its state at this URL; empty: in the built-in store.
+    pub fn three_on(store: &str) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let addresses = free_ports(3)?;
         let all = addresses.join(",");
@@ -179,15 +189,15 @@ impl Members {
         for (n, address) in addresses.iter().enumerate() {
             let dir = folder.path().join(format!("m{n}")).display().to_string();
             let first = if n == 0 { "first" } else { "other" };
-            children.push(Child::spawn(&["child", NODE, &dir, address, &all, first])?);
+            children.push(Child::spawn(&["child", NODE, &dir, address, &all, first, store])?);
         }
         let children = children.into_iter().map(Child::ready).collect::<Result<_>>()?;
-        Ok(Self { children, addresses, folder })
+        Ok(Self { children, addresses, folder, store: store.into() })
     }
 
     /// A node that joins them and only hosts grains or only calls.
     pub fn worker(&self, name: &str) -> NodeBuilder {
-        joining(&self.folder.path().join(name), &self.addresses)
+        joining(&self.folder.path().join(name), &self.addresses, &self.store)
     }
 
     /// The same in a process of its own, with leased counters; perhaps under a launcher.
@@ -232,7 +242,8 @@ impl Members {
             self.addresses.extend(free_ports(1)?);
         }
         let (dir, address) = (self.dir(n).display().to_string(), &self.addresses[n]);
-        let child = Child::spawn(&["child", NODE, &dir, address, &self.addresses.join(","), "other"])?;
+        let child =
+            Child::spawn(&["child", NODE, &dir, address, &self.addresses.join(","), "other", &self.store])?;
         meanwhile(address)?;
         self.children.push(child.ready()?);
         Ok(())

@@ -114,7 +114,12 @@ fn sweep(name: &str, point: &str, size: Size) -> Result<()> {
     let point = point.parse().with_context(|| format!("{point:?} is no point of {name}"))?;
     match memory::shortage((sweep.memory)(point))? {
         Some(why) => println!("{}", serde_json::json!({ MISSING: why })),
-        None => print((sweep.run)(point, size).with_context(|| format!("{name} at {point}"))?),
+        None => match (sweep.run)(point, size) {
+            Err(why) if why.is::<sweep::Missing>() => {
+                println!("{}", serde_json::json!({ MISSING: why.to_string() }))
+            }
+            figures => print(figures.with_context(|| format!("{name} at {point}"))?),
+        },
     }
     Ok(())
 }
@@ -163,7 +168,7 @@ mod tests {
         }
     }
 
-    /// The small form takes the first two.
+    /// The small form takes the first ones.
     #[test]
     fn sweeps_are_named_once_and_their_points_rise() {
         let mut names = BTreeSet::new();

@@ -28,3 +28,13 @@ pub struct Sweep {
 
 /// A point that fits into any machine that builds this.
 pub const SMALL: fn(u64) -> u64 = |_| 1 << 30;
+
+/// The error of a point that needs a program which this machine lacks. It fails nothing.
+#[derive(Debug)]
+pub struct Missing(pub &'static str);
+
+impl std::fmt::Display for Missing {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} is not installed", self.0)
+    }
+}

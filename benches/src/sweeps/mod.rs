@@ -20,5 +20,9 @@ pub const SWEEPS: &[Sweep] = &[
     shards::SWEEP,
     heartbeats::SWEEP,
     leases::SWEEP,
-    data::SWEEP,
+    data::saves::BUILT_IN,
+    data::saves::POSTGRES,
+    data::table::BUILT_IN,
+    data::table::POSTGRES,
+    data::pgbench::SWEEP,
 ];

@@ -92,7 +92,7 @@ impl<'a> SweepReport<'a> {
         self.points.iter().flat_map(|point| point.figures.keys()).collect()
     }
 
-    /// The table: what grows, then a column for each figure.
+    /// The table: what grows, then a column for each figure. Two points also get a line with their ratios.
     fn lines(&self) -> Vec<Vec<String>> {
         let figures = self.figures();
         let head = std::iter::once(self.axis.to_owned()).chain(figures.iter().map(|name| (*name).clone()));
@@ -105,6 +105,13 @@ impl<'a> SweepReport<'a> {
             };
             let cells = figures.iter().enumerate().map(cell);
             lines.push(std::iter::once(grouped(point.at)).chain(cells).collect());
+        }
+        if let [small, large] = &self.points[..] {
+            let ratio = |name: &&String| match (small.figures.get(*name), large.figures.get(*name)) {
+                (Some(small), Some(large)) if small.median > 0.0 => short(large.median / small.median),
+                _ => "–".into(),
+            };
+            lines.push(std::iter::once("growth".into()).chain(figures.iter().map(ratio)).collect());
         }
         lines
     }

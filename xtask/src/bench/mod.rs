@@ -44,7 +44,7 @@ pub const USAGE: &str =
   --mimalloc measures with mimalloc in place of the system's allocator, the peers too
   --no-peers neither builds nor runs benches/peers
   --save     overwrites the results in benches/results and the tables of the manual; takes no FILTER
-  --smoke    every row and the two smallest points of every sweep once in small form: shows that they run,
+  --smoke    every row and the smallest points of every sweep once in small form: shows that they run,
              measures nothing; and the counts";
 
 /// What the command line asks for.

@@ -42,7 +42,7 @@ struct Missing {
     missing: String,
 }
 
-/// Points of the small form.
+/// Points of the small form. It never takes the largest.
 const SMALLEST: usize = 2;
 
 /// Runs every point `runs` times; a point that does not fit is asked once.
@@ -82,7 +82,7 @@ impl Measured {
 pub fn smoke(binary: &Path, sweeps: &[Sweep]) -> bool {
     let (start, mut measured, mut points) = (Instant::now(), Measured::default(), 0);
     for sweep in sweeps {
-        for point in sweep.points.iter().take(SMALLEST) {
+        for point in sweep.points.iter().take(SMALLEST.min(sweep.points.len() - 1)) {
             points += 1;
             measured.keep(0, (sweep.name.clone(), *point), one(binary, sweep, *point, true));
         }

@@ -1,0 +1,122 @@
+//! Three member processes, a worker in this process and perhaps a PostgreSQL server; and the cost of a save on them,
+//! with the work that a store does later.
+
+use std::{ffi::OsString, fs, sync::Arc, time::Instant};
+
+use anyhow::{Context, Result};
+use millet::prelude::*;
+use millet_test_postgres::{Server, program};
+
+use super::{load::Load, usage::Usage};
+use crate::{
+    drive::Target,
+    host::Members,
+    node::with_node,
+    row::{Figures, Size},
+    sweep::Missing,
+};
+
+/// PostgreSQL's own defaults, where the test server has others.
+const SETTINGS: &[&str] = &["fsync=on", "shared_buffers=128MB", "wal_keep_size=0"];
+
+/// Where grains keep their state.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Store {
+    BuiltIn,
+    Postgres,
+}
+
+/// A running cluster.
+pub struct Rig {
+    pub node: Arc<Node>,
+    pub members: Members,
+    pub server: Option<Server>,
+    size: Size,
+}
+
+/// The result of [`Rig::measure`].
+pub struct Cost {
+    /// Saves a second.
+    pub per_s: f64,
+    cpu_us: f64,
+    written_kb: f64,
+    /// All saves that were made, measured or not.
+    pub saves: u64,
+    /// The saves between two snapshots; 0 if none were awaited.
+    pub period: u64,
+}
+
+impl Cost {
+    /// The figures of one save.
+    pub fn figures(&self) -> Figures {
+        vec![("per_s", self.per_s), ("cpu_us", self.cpu_us), ("written_kb", self.written_kb)]
+    }
+}
+
+/// Waits for a future, on the thread of [`Rig::run`].
+pub fn wait<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Handle::current().block_on(work)
+}
+
+impl Rig {
+    /// Starts a cluster whose worker hosts `G`, and runs `work` on a thread that may block.
+    pub fn run<G: Grain>(
+        store: Store,
+        size: Size,
+        work: impl FnOnce(&mut Self) -> Result<Figures> + Send + 'static,
+    ) -> Result<Figures> {
+        let start = || program("pgbench").and_then(|_| Server::start_with(SETTINGS));
+        let server =
+            (store == Store::Postgres).then(|| start().context(Missing("PostgreSQL"))).transpose()?;
+        let members = Members::three_on(&server.as_ref().map(Server::url).unwrap_or_default())?;
+        with_node(members.worker("grains").grain::<G>(), move |node| async move {
+            tokio::task::spawn_blocking(move || work(&mut Self { node, members, server, size })).await?
+        })
+    }
+
+    /// Measures at least `saves` saves. The built-in store is measured from the end of one snapshot to the end of a
+    /// later one, except in the small form. PostgreSQL's CPU time and bytes include a final vacuum and checkpoint.
+    pub fn measure(&self, target: &impl Target, callers: u64, keys: u64, saves: u64) -> Result<Cost> {
+        self.settle();
+        let has_snapshots = self.server.is_none() && !self.size.smoke;
+        let load = Load::start(target, callers, keys);
+        let first = if has_snapshots { self.next_snapshot(&load)? } else { load.until(|_| Ok(true))? };
+        let (before, start) = (Usage::now()?, Instant::now());
+        let (mut last, mut period) = (first, 0);
+        while has_snapshots && last < first + saves {
+            period = self.next_snapshot(&load)? - last;
+            last += period;
+        }
+        load.until(|done| Ok(done >= first + saves))?;
+        let (saves, took) = (load.stop().done, start.elapsed());
+        self.settle();
+        let (after, count) = (Usage::now()?, (saves - first) as f64);
+        let copies = if self.server.is_some() { 1 } else { self.members.pids().len() };
+        Ok(Cost {
+            per_s: count / took.as_secs_f64(),
+            cpu_us: (after.cpu_us - before.cpu_us) / count,
+            written_kb: (after.written_bytes - before.written_bytes) / 1e3 / count / copies as f64,
+            saves,
+            period,
+        })
+    }
+
+    /// Makes PostgreSQL do the work that it has put off.
+    pub fn settle(&self) {
+        if let Some(server) = &self.server {
+            server.admin("VACUUM ANALYZE");
+            server.admin("CHECKPOINT");
+        }
+    }
+
+    /// Waits until the first member has a new snapshot of the state, and returns the saves so far.
+    fn next_snapshot(&self, load: &Load) -> Result<u64> {
+        let newest = || -> Result<Option<OsString>> {
+            let names =
+                fs::read_dir(self.members.dir(0).join("snapshots"))?.flatten().map(|file| file.file_name());
+            Ok(names.filter(|name| name.to_string_lossy().starts_with("snapshot-1-")).max())
+        };
+        let before = newest()?;
+        load.until(|_| Ok(newest()? > before))
+    }
+}

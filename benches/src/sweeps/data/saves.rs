@@ -1,0 +1,118 @@
+//! Saves against the number of stored players. For the built-in store also memory, restarts, a backup and a new member.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use millet_proto::wire::{AddMemberRequest, BackupRequest, members_client::MembersClient};
+
+use super::{
+    load::Load,
+    player::{Player, Players},
+    rig::{Rig, Store, wait},
+    usage::{disk_bytes, peak_bytes},
+};
+use crate::{
+    drive,
+    host::Members,
+    row::{Figures, Size},
+    sweep::Sweep,
+};
+
+/// Measures three members against the number of stored players.
+pub const BUILT_IN: Sweep = Sweep {
+    name: "data-built-in",
+    work: "three member processes store so many players of 10 KB of JSON. 64 tasks change one number of random players: \
+           at least 60,000 saves, from the end of one snapshot to the end of a later one. `cpu_us`: of all processes, \
+           a save. `written_kb`: by one member, a save. Then the log fills to four fifths. `disk_mb`: one data \
+           directory. While one task goes on saving, the seconds of the third member's start after `kill -9`, its \
+           orderly stop and its start; `served`, `failed` and `slowest_s` are of those saves. Without load, the \
+           seconds of a backup and of adding a fourth member. `memory_mb`: the highest resident memory of any member \
+           in all that. Goals: `cpu_us` and `written_kb` grow at most 1.3 times; 400 MB; a stop within 45 s",
+    axis: "players",
+    points: &[10_000, 100_000],
+    memory: |players| (1 << 30) + players * 30_000,
+    run: |players, size| run(Store::BuiltIn, players, size),
+};
+
+/// Measures PostgreSQL against the number of stored players.
+pub const POSTGRES: Sweep = Sweep {
+    name: "data-postgres",
+    work: "one PostgreSQL server with its default settings stores so many players of 10 KB of JSON. 64 tasks make \
+           60,000 saves that change one number of a random player. `cpu_us` and `written_kb`: of all processes, the \
+           server's too, a save, with a final vacuum and checkpoint. `disk_mb`: the database without its log. Goal: \
+           `cpu_us` and `written_kb` grow at most 1.3 times",
+    run: |players, size| run(Store::Postgres, players, size),
+    ..BUILT_IN
+};
+
+const CALLERS: u64 = 64;
+const BYTES: u64 = 10_000;
+
+fn run(store: Store, players: u64, size: Size) -> Result<Figures> {
+    let players = size.of(players, 64);
+    Rig::run::<Player>(store, size, move |rig| {
+        let target = Players { node: rig.node.clone(), bytes: BYTES };
+        wait(drive::once_each(&target, 0..players, CALLERS))?;
+        let cost = rig.measure(&target, CALLERS, players, size.of(60_000, 64))?;
+        let (gold, earned) = (wait(drive::total(&target, 0..players))?, players + cost.saves);
+        ensure!(gold == earned, "the players hold {gold} gold, and have earned {earned}");
+        let mut figures = cost.figures();
+        if let Some(server) = &rig.server {
+            figures.push((
+                "disk_mb",
+                server.sql("SELECT pg_database_size(current_database()) / 1e6").trim().parse()?,
+            ));
+        } else {
+            // A start just after a snapshot would have no log to apply.
+            let load = Load::start(&target, CALLERS, players);
+            load.until(|done| Ok(done >= cost.period * 4 / 5))?;
+            load.stop();
+            figures.extend(operate(&mut rig.members, &target, players)?);
+        }
+        Ok(figures)
+    })
+}
+
+/// Restarts a member twice, takes a backup and adds a member.
+fn operate(members: &mut Members, target: &Players, players: u64) -> Result<Figures> {
+    let mut figures = vec![("disk_mb", disk_bytes(&members.dir(0))? as f64 / 1e6)];
+    let mut peak = peak_bytes(&members.pids())?;
+    let load = Load::start(target, 1, players);
+    members.kill_last();
+    figures.push(("crash_start_s", seconds(|| members.start_next(|_| Ok(())))?));
+    peak = peak.max(peak_bytes(&members.pids())?);
+    figures.push(("stop_s", seconds(|| members.stop_last())?));
+    figures.push(("start_s", seconds(|| members.start_next(|_| Ok(())))?));
+    let tally = load.stop();
+    figures.extend([("served", tally.done as f64), ("failed", tally.failed as f64)]);
+    figures.push(("slowest_s", tally.slowest.as_secs_f64()));
+    let (url, cluster) = (format!("http://{}", members.address()), members.cluster());
+    figures.push(("backup_s", seconds(|| wait(back_up(url.clone(), cluster.clone(), players)))?));
+    figures.push(("join_s", seconds(|| members.start_next(|addr| wait(add(url, cluster, addr.into()))))?));
+    figures.push(("memory_mb", peak.max(peak_bytes(&members.pids())?) as f64 / 1e6));
+    Ok(figures)
+}
+
+async fn back_up(url: String, cluster: String, players: u64) -> Result<()> {
+    let request = BackupRequest { cluster };
+    let (mut pieces, mut bytes) = (MembersClient::connect(url).await?.backup(request).await?.into_inner(), 0);
+    while let Some(piece) = pieces.message().await? {
+        bytes += piece.data.len() as u64;
+    }
+    // Values are compressed.
+    ensure!(bytes >= players * BYTES / 4, "a backup of {players} players has only {bytes} bytes");
+    Ok(())
+}
+
+async fn add(url: String, cluster: String, addr: String) -> Result<()> {
+    let listens = || std::net::TcpStream::connect(&addr).is_ok();
+    millet_testkit::until("the new member listens", listens, Duration::from_secs(60));
+    let request = AddMemberRequest { cluster, addr, ..Default::default() };
+    MembersClient::connect(url).await?.add(request).await?;
+    Ok(())
+}
+
+fn seconds(work: impl FnOnce() -> Result<()>) -> Result<f64> {
+    let start = Instant::now();
+    work().map(|()| start.elapsed().as_secs_f64())
+}

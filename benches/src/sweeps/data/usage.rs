@@ -1,0 +1,72 @@
+//! What the kernel counts of processes and folders.
+
+use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
+
+use anyhow::{Context, Result};
+
+use crate::drive::TICK_US;
+
+/// The CPU time and the written bytes of a process and all its descendants, also those that have ended.
+#[derive(Clone, Copy)]
+pub struct Usage {
+    pub cpu_us: f64,
+    /// Linux counts the page cache that becomes dirty, which can be more than the disk gets.
+    pub written_bytes: f64,
+}
+
+impl Usage {
+    /// The usage of this process, which has started all nodes and servers.
+    pub fn now() -> Result<Self> {
+        let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+        let all: Vec<Stat> = pids.filter_map(Stat::read).collect();
+        let (mut usage, mut next) = (Self { cpu_us: 0.0, written_bytes: 0.0 }, vec![std::process::id()]);
+        while let Some(pid) = next.pop() {
+            next.extend(all.iter().filter(|stat| stat.parent == u64::from(pid)).map(|stat| stat.pid));
+            match (figure(pid, "io", "write_bytes:"), Stat::read(pid)) {
+                (written, Some(stat)) => {
+                    usage.cpu_us += stat.ticks as f64 * TICK_US;
+                    usage.written_bytes += written? as f64;
+                }
+                // It has ended, and its parent has its figures now.
+                (_, None) => return Self::now(),
+            }
+        }
+        Ok(usage)
+    }
+}
+
+struct Stat {
+    pid: u32,
+    parent: u64,
+    ticks: u64,
+}
+
+impl Stat {
+    fn read(pid: u32) -> Option<Self> {
+        let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        // The fields of proc_pid_stat(5). The second is a name in brackets, which may hold spaces.
+        let field = |n: usize| text.rsplit_once(')')?.1.split_whitespace().nth(n - 3)?.parse::<u64>().ok();
+        Some(Self { pid, parent: field(4)?, ticks: (14..=17).map(field).sum::<Option<u64>>()? })
+    }
+}
+
+/// The highest resident memory that any of these processes has had.
+pub fn peak_bytes(pids: &[u32]) -> Result<u64> {
+    pids.iter().try_fold(0, |peak: u64, pid| Ok(peak.max(figure(*pid, "status", "VmHWM:")? * 1024)))
+}
+
+/// The number behind `name` in one of a process's files in `/proc`.
+fn figure(pid: u32, file: &str, name: &str) -> Result<u64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/{file}"))?;
+    let number = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
+    Ok(number.with_context(|| format!("{file} has no {name}"))?.parse()?)
+}
+
+/// The space that a folder takes on its disk.
+pub fn disk_bytes(path: &Path) -> Result<u64> {
+    match fs::metadata(path) {
+        Ok(found) if found.is_dir() => fs::read_dir(path)?.map(|entry| disk_bytes(&entry?.path())).sum(),
+        // The member may remove a file meanwhile.
+        found => Ok(found.map_or(0, |file| file.blocks() * 512)),
+    }
+}
