@@ -19,6 +19,9 @@ use super::{
 /// How the text of a refusal by the quota begins.
 const OVER_QUOTA: &str = "the built-in store has reached its quota";
 
+/// So many more compressed bytes never count as growth, if the plain bytes do not grow.
+const TOLERANCE_BYTES: u64 = 512;
+
 /// Whether the quota has caused this error. A full inbox is `Full` too.
 pub fn is_over_quota(error: &StoreError) -> bool {
     matches!(error, StoreError::Full(why) if why.starts_with(OVER_QUOTA))
@@ -38,12 +41,17 @@ pub(super) struct Draft<'a> {
 
 #[derive(Default)]
 struct Size {
-    /// Decides whether an operation grows. A value of the same length may compress a little worse than the last.
     plain_bytes: u64,
     stored_bytes: u64,
 }
 
 impl Size {
+    /// Whether replacing `old` by this is growth. A value of the same length may compress a little worse than the last.
+    fn exceeds(&self, old: &Self) -> bool {
+        let tolerance = (old.stored_bytes / 8).max(TOLERANCE_BYTES);
+        self.plain_bytes > old.plain_bytes || self.stored_bytes > old.stored_bytes + tolerance
+    }
+
     fn add_row(&mut self, key: &[u8], extent: Extent) {
         self.plain_bytes += key.len() as u64 + u64::from(extent.plain_bytes);
         self.stored_bytes += key.len() as u64 + 1 + u64::from(extent.stored_bytes);
@@ -106,6 +114,10 @@ impl<'a> Draft<'a> {
                 value.as_ref().and_then(|v| TableHeader::decode(&v.bytes)) == Some(TableHeader::Void);
             let after = before.filter(|_| is_void).or(has_value.then_some(extent.plain_bytes.into()));
             self.removed.add_state(&head_key, old, before);
+            if is_void && table.is_empty() {
+                // The rows are about to go, so the rest of a turn that clears a table may grow a little.
+                self.removed.plain_bytes += row_count * head_key.len() as u64;
+            }
             self.added.add_state(&head_key, new, after);
         }
         self.changes.insert(head_key, Some(new.encode()));
@@ -120,7 +132,7 @@ impl<'a> Draft<'a> {
             .stored_bytes
             .saturating_add(self.added.stored_bytes)
             .saturating_sub(self.removed.stored_bytes);
-        if self.added.plain_bytes > self.removed.plain_bytes && stored_bytes > self.quota_bytes {
+        if self.added.exceeds(&self.removed) && stored_bytes > self.quota_bytes {
             return Err(StoreError::Full(format!(
                 "{OVER_QUOTA} of {} bytes; erase data, give the members more disk, raise `node.state_quota_bytes`, or move to PostgreSQL (docs/operate/full-disk.md)",
                 self.quota_bytes

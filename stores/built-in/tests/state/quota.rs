@@ -45,6 +45,7 @@ async fn a_store_over_its_quota_refuses_growth_and_nothing_else() {
     let before = content(&mut store.group.lock());
     for growth in [
         save(1, token(5), 1, long(601)),
+        save(1, token(5), 1, Some((0..300_u16).flat_map(u16::to_be_bytes).collect())),
         save(3, token(5), 0, long(0)),
         commit([part(3, 0, Change::Save(TableHeader::Void.encode()))]),
         commit([table(1).with_rows(vec![("b".into(), long(0))])]),
@@ -55,7 +56,9 @@ async fn a_store_over_its_quota_refuses_growth_and_nothing_else() {
     assert_eq!(content(&mut store.group.lock()), before);
     let compresses_worse = Some((0..=255).cycle().take(600).collect());
     let swap = commit([table(1).with_rows(vec![("a".into(), None), ("b".into(), long(600))])]);
-    for op in [first, open(4, token(5)), save(1, token(5), 1, compresses_worse), swap] {
+    let void = part(2, 2, Change::Save(TableHeader::Void.encode()));
+    let new_season = commit([void, part(1, 2, Change::Save(long(601).unwrap()))]);
+    for op in [first, open(4, token(5)), save(1, token(5), 1, compresses_worse), swap, new_season] {
         store.carry_out(op).unwrap();
     }
     for key in [1, 2] {
