@@ -1,0 +1,103 @@
+-- What every statement begins and ends with.
+--
+-- Floors are guarded by advisory locks of the transaction, which write no row (P1, P7, P9). They are taken in rising
+-- order, before any row: 0 for the owner and the types' floors, 1 to 32 for shards, 100 for the move, 101 for the sweep.
+
+create function @.timeline() returns bigint language plpgsql as $$ begin
+    if pg_is_in_recovery() then return null; end if;
+    return ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+end $$;
+
+-- Changes with anything that a node must know of before it goes on.
+create function @.stamp(o @.owner) returns text language plpgsql as $$ begin
+    return concat_ws(' ', o.id, o.version, o.era, o.phase, o.is_spread, @.timeline(),
+        extract(epoch from pg_postmaster_start_time()));
+end $$;
+
+-- Refuses a node that knows another owner, timeline or phase (P5, P6). Returns the oldest living session.
+create function @.verify(_stamp text) returns bigint language plpgsql as $$
+declare o @.owner;
+begin
+    select * into o from @.owner where is_only;
+    if @.stamp(o) <> _stamp then
+        raise 'the owner or the server has changed' using errcode = 'MI001';
+    end if;
+    return o.oldest_session;
+end $$;
+
+-- A plan that was made for an empty table must still be an index lookup when the table is large.
+create function @.use_indexes() returns text language plpgsql as $$ begin
+    return set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true)
+        || set_config('enable_sort', 'off', true) || set_config('jit', 'off', true);
+end $$;
+
+create procedure @.begin_write() language plpgsql as $$ begin
+    -- What is read after a lock must be current.
+    if current_setting('transaction_isolation') <> 'read committed' then
+        commit;
+        set transaction isolation level read committed;
+    end if;
+    perform @.use_indexes(), set_config('lock_timeout', '2s', true), set_config('client_min_messages', 'warning', true);
+end $$;
+
+create function @.take_locks(_locks int[], _is_exclusive boolean) returns void language plpgsql as $$ begin
+    if _is_exclusive then
+        perform pg_advisory_xact_lock('@.owner'::regclass::oid::int, n) from unnest(_locks) n;
+    else
+        perform pg_advisory_xact_lock_shared('@.owner'::regclass::oid::int, n) from unnest(_locks) n;
+    end if;
+end $$;
+
+-- Takes the locks, records new names of states, and raises the types' generations. Returns the oldest living session.
+create function @.enter(_stamp text, _locks int[], _is_exclusive boolean, _types text[], _slots text[], _tokens bytea[])
+returns bigint language plpgsql as $$
+declare news int[] := '{}'; n int; oldest bigint;
+begin
+    for i in 1 .. cardinality(_types) loop
+        continue when _types[i] = _types[i - 1] and _slots[i] is not distinct from _slots[i - 1]
+            and substr(_tokens[i], 1, 8) = substr(_tokens[i - 1], 1, 8);
+        perform from @.floors where type = _types[i] and shard = -1 and floor >= substr(_tokens[i], 1, 8);
+        if found and _slots[i] is not null then
+            perform from @.slots where type = _types[i] and slot = _slots[i];
+        end if;
+        if not found then news := news || i; end if;
+    end loop;
+    perform @.take_locks('{0}', news <> '{}');
+    perform @.take_locks(_locks, _is_exclusive);
+    oldest := @.verify(_stamp);
+    foreach n in array news loop
+        insert into @.floors as f values (_types[n], -1, substr(_tokens[n], 1, 8) || int8send(0) || int4send(0))
+            on conflict (type, shard) do update set floor = greatest(f.floor, excluded.floor);
+        insert into @.slots select _types[n], _slots[n] where _slots[n] is not null on conflict do nothing;
+    end loop;
+    -- A locked row delays its group only so long. Then the node sends each operation alone.
+    perform set_config('lock_timeout', '250ms', true);
+    return oldest;
+end $$;
+
+-- For each operation, the higher of its type's and its shard's floor. Null if its session has ended.
+create function @.floors_of(_oldest bigint, _types text[], _shards bigint[], _sessions bigint[])
+returns bytea[] language plpgsql as $$
+declare floors bytea[] := '{}'; of_type bytea; of_shard bytea;
+begin
+    for i in 1 .. cardinality(_types) loop
+        if _types[i] is distinct from _types[i - 1] then
+            select floor into of_type from @.floors where type = _types[i] and shard = -1;
+        end if;
+        of_shard := '';
+        if _shards[i] >= 0 then
+            select floor into of_shard from @.floors where type = _types[i] and shard = _shards[i];
+        end if;
+        floors[i] := case when _sessions[i] >= _oldest then greatest(of_type, of_shard, '') end;
+    end loop;
+    return floors;
+end $$;
+
+-- Because of this write, a transaction that has only found its work done waits for the replica too (P10).
+create function @.mark(_id bigint) returns bigint language plpgsql as $$
+declare n bigint;
+begin
+    insert into @.marks as m values (_id, 1, now())
+        on conflict (id) do update set count = m.count + 1, at = excluded.at returning count into n;
+    return n;
+end $$;

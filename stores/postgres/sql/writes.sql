@@ -1,0 +1,207 @@
+-- Groups of operations, given as arrays (P4). An array named `_ends` says where each item's share of a longer array ends.
+--
+-- Each procedure commits before it answers, so no lock waits for a node (P2). Each statement on a grain's data names
+-- one grain: it is an index lookup, and a distributed engine sends it to one server. It names it by plain variables:
+-- Citus would pass on a whole array for one of its elements, and 13.2 crashes on that in an update.
+
+create procedure @.raise_floors(
+    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    inout marked bigint default null, inout floors bytea[] default null
+) language plpgsql as $$
+declare oldest bigint; raised bytea;
+begin
+    call @.begin_write();
+    oldest := @.enter(_stamp, _locks, true, _types, '{}', _tokens);
+    floors := @.floors_of(oldest, _types, _shards, _sessions);
+    for i in 1 .. cardinality(_types) loop
+        if _tokens[i] > floors[i] then
+            insert into @.floors as f values (_types[i], _shards[i], _tokens[i])
+                on conflict (type, shard) do update set floor = greatest(f.floor, excluded.floor)
+                returning floor into raised;
+            floors[i] := raised;
+        end if;
+    end loop;
+    marked := @.mark(_mark);
+    commit;
+end $$;
+
+-- Opens or loads states. It stops after 8 MiB of values, and the node asks again for the rest.
+create procedure @.read_states(
+    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    _slots text[], _keys bytea[], _hashes bigint[], _is_open boolean,
+    inout marked bigint default null, inout floors bytea[] default null,
+    inout versions bigint[] default '{}', inout vals bytea[] default '{}'
+) language plpgsql as $$
+declare
+    oldest bigint; bytes bigint := 0;
+    _hash bigint; _type text; _slot text; _key bytea; _floor bytea; _version bigint; _value bytea;
+begin
+    if _is_open then
+        call @.begin_write();
+        oldest := @.enter(_stamp, _locks, false, _types, _slots, _tokens);
+    else
+        perform @.use_indexes();
+        oldest := @.verify(_stamp);
+    end if;
+    floors := @.floors_of(oldest, _types, _shards, _sessions);
+    for i in 1 .. cardinality(_types) loop
+        versions[i] := 0;
+        vals[i] := null;
+        continue when (_tokens[i] >= floors[i]) is not true;
+        _hash := _hashes[i]; _type := _types[i]; _slot := _slots[i]; _key := _keys[i]; _floor := _tokens[i];
+        if _is_open then
+            insert into @.heads as h (hash, type, slot, key, floor) values (_hash, _type, _slot, _key, _floor)
+                on conflict (type, slot, key, hash) do update set floor = greatest(h.floor, excluded.floor)
+                returning floor, version, value into _floor, _version, _value;
+        else
+            select floor, version, value into _floor, _version, _value from @.heads
+                where type = _type and slot = _slot and key = _key and hash = _hash;
+        end if;
+        continue when not found;
+        floors[i] := _floor;
+        versions[i] := _version;
+        vals[i] := _value;
+        bytes := bytes + coalesce(length(_value), 0);
+        exit when bytes >= 8 * 1024 * 1024;
+    end loop;
+    if _is_open then marked := @.mark(_mark); end if;
+    commit;
+end $$;
+
+-- Locks a state, also one that does not exist.
+create function @.hold(
+    _hash bigint, _type text, _slot text, _key bytea, out _floor bytea, out _version bigint, out _writer bytea
+) language plpgsql as $$ begin
+    select floor, version, writer into _floor, _version, _writer from @.heads
+        where type = _type and slot = _slot and key = _key and hash = _hash for no key update;
+    if not found then
+        insert into @.heads as h (hash, type, slot, key, floor) values (_hash, _type, _slot, _key, '')
+            on conflict (type, slot, key, hash) do update set floor = h.floor
+            returning floor, version, writer into _floor, _version, _writer;
+    end if;
+end $$;
+
+-- Returns whether the state exists, and its floor and version have allowed the write.
+create function @.save(_hash bigint, _type text, _slot text, _key bytea, _token bytea, _version bigint, _value bytea)
+returns boolean language plpgsql as $$ begin
+    update @.heads set floor = _token, writer = _token, version = version + 1, value = _value, is_empty = _value is null
+        where type = _type and slot = _slot and key = _key and hash = _hash and version = _version and floor <= _token;
+    return found;
+end $$;
+
+create function @.inbox_size(_hash bigint, _type text, _key bytea) returns bigint language plpgsql as $$
+declare size bigint;
+begin
+    select count(*) into size from @.messages where type = _type and key = _key and hash = _hash;
+    return size;
+end $$;
+
+create function @.send(_hash bigint, _type text, _key bytea, _due bigint, _body bytea) returns void language plpgsql as $$
+declare _id bytea := int8send(_due) || int8send(nextval('@.message_numbers'));
+begin
+    insert into @.messages values (_hash, _type, _key, _id, _body);
+end $$;
+
+create function @.take(_hash bigint, _type text, _key bytea, _id bytea) returns void language plpgsql as $$ begin
+    delete from @.messages where type = _type and key = _key and hash = _hash and id = _id;
+end $$;
+
+create function @.change_rows(_hash bigint, _type text, _slot text, _key bytea, _row_keys bytea[], _values bytea[])
+returns void language plpgsql as $$
+declare n int; _row_key bytea;
+begin
+    insert into @.entries select _hash, _type, _slot, _key, k, v from unnest(_row_keys, _values) r (k, v)
+        where v is not null on conflict (hash, type, slot, key, row_key) do update set value = excluded.value;
+    -- With `= any`, the planner may choose to read all of the grain's rows.
+    foreach n in array array_positions(_values, null) loop
+        _row_key := _row_keys[n];
+        delete from @.entries where hash = _hash and type = _type and slot = _slot and key = _key and row_key = _row_key;
+    end loop;
+end $$;
+
+-- A commit's outcome is 0 if it is stored, -1 if `floors` or `versions` refuse it, or else the position of the message
+-- whose inbox is full.
+create procedure @.commit_all(
+    _stamp text, _mark bigint, _locks int[],
+    -- For each part.
+    _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[], _slots text[], _keys bytea[], _hashes bigint[],
+    _versions bigint[], _is_change boolean[], _values bytea[], _row_ends int[], _taken_ends int[],
+    -- For each commit.
+    _part_ends int[], _sent_ends int[],
+    -- The parts in the order of their locks. Empty if they come in that order.
+    _lock_order int[],
+    _row_keys bytea[], _row_values bytea[], _taken bytea[],
+    -- For each message. `_rooms` is the size at which its inbox refuses it, or null.
+    _to_types text[], _to_keys bytea[], _to_hashes bigint[], _dues bigint[], _bodies bytea[], _rooms bigint[],
+    inout marked bigint default null, inout floors bytea[] default null,
+    inout versions bigint[] default null, inout outcomes int[] default '{}'
+) language plpgsql as $$
+declare
+    oldest bigint; p int; first_part int; first_sent int; first_row int; head record;
+    is_written boolean; is_admitted boolean; is_new boolean; is_repeat boolean;
+begin
+    call @.begin_write();
+    oldest := @.enter(_stamp, _locks, false, _types, _slots, _tokens);
+    floors := @.floors_of(oldest, _types, _shards, _sessions);
+    versions := _versions;
+    foreach p in array _lock_order loop
+        head := @.hold(_hashes[p], _types[p], _slots[p], _keys[p]);
+    end loop;
+    <<commits>> for c in 1 .. cardinality(_part_ends) loop
+        first_part := coalesce(_part_ends[c - 1], 0) + 1;
+        first_sent := coalesce(_sent_ends[c - 1], 0) + 1;
+        outcomes[c] := 0;
+
+        -- Most commits change one state that exists. One statement checks and writes it.
+        p := first_part;
+        is_written := false;
+        if p = _part_ends[c] and first_sent > _sent_ends[c] and _is_change[p] and _tokens[p] >= floors[p] then
+            is_written := @.save(_hashes[p], _types[p], _slots[p], _keys[p], _tokens[p], _versions[p], _values[p]);
+        end if;
+
+        if not is_written then
+            is_admitted := true; is_new := true; is_repeat := null;
+            for i in first_part .. _part_ends[c] loop
+                head := @.hold(_hashes[i], _types[i], _slots[i], _keys[i]);
+                if head._floor > floors[i] then floors[i] := head._floor; end if;
+                versions[i] := head._version;
+                is_admitted := is_admitted and (_tokens[i] >= floors[i]) is true;
+                is_new := is_new and head._version = _versions[i];
+                if _is_change[i] then
+                    is_repeat := is_repeat is not false and head._version - 1 = _versions[i] and head._writer = _tokens[i];
+                end if;
+            end loop;
+            if not (is_admitted and is_new) then
+                outcomes[c] := case when is_admitted and is_repeat then 0 else -1 end;
+                continue;
+            end if;
+            for m in first_sent .. _sent_ends[c] loop
+                continue when _rooms[m] is null;
+                if @.inbox_size(_to_hashes[m], _to_types[m], _to_keys[m]) >= _rooms[m] then
+                    outcomes[c] := m;
+                    continue commits;
+                end if;
+            end loop;
+        end if;
+
+        for i in first_part .. _part_ends[c] loop
+            if _is_change[i] and not is_written then
+                perform @.save(_hashes[i], _types[i], _slots[i], _keys[i], _tokens[i], _versions[i], _values[i]);
+            end if;
+            first_row := coalesce(_row_ends[i - 1], 0) + 1;
+            if first_row <= _row_ends[i] then
+                perform @.change_rows(_hashes[i], _types[i], _slots[i], _keys[i],
+                    array(select _row_keys[r] from generate_series(first_row, _row_ends[i]) r),
+                    array(select _row_values[r] from generate_series(first_row, _row_ends[i]) r));
+            end if;
+            for m in coalesce(_taken_ends[i - 1], 0) + 1 .. _taken_ends[i] loop
+                perform @.take(_hashes[i], _types[i], _keys[i], _taken[m]);
+            end loop;
+        end loop;
+        for m in first_sent .. _sent_ends[c] loop
+            perform @.send(_to_hashes[m], _to_types[m], _to_keys[m], _dues[m], _bodies[m]);
+        end loop;
+    end loop;
+    marked := @.mark(_mark);
+    commit;
+end $$;

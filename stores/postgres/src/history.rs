@@ -1,0 +1,111 @@
+//! What this node believes of the database, and what ends when the database turns out otherwise (P6). Pure.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use millet_core::{
+    BootTime, Epoch, GrainType, Grant, ShardId, sabotage,
+    store::{MovePhase, StoreError, Token},
+};
+
+use crate::{error::Error, schema::Facts, stats::Stats};
+
+/// A server loses the end of its log, so the latest marks are enough.
+const MARKS: usize = 256;
+/// The sweep removes a mark after seven days.
+const MARK_LIFE: Duration = Duration::from_secs(6 * 24 * 3600);
+
+#[derive(Default)]
+pub(crate) struct History {
+    pub(crate) stats: Stats,
+    /// What the database said last.
+    pub(crate) facts: Option<Facts>,
+    /// The floors that this node has raised. The cluster's limit of shards bounds them.
+    pub(crate) shards: BTreeMap<(GrainType, ShardId), Grant>,
+    /// The highest activation number of each type that was served. A node counts them up for each type (R3).
+    served: BTreeMap<GrainType, u32>,
+    /// `served` at the last reset.
+    ended: BTreeMap<GrainType, u32>,
+    marks: VecDeque<Mark>,
+}
+
+/// The server has acknowledged so many write transactions of a connection.
+pub(crate) struct Mark {
+    pub(crate) connection: i64,
+    pub(crate) count: i64,
+    pub(crate) at: BootTime,
+}
+
+impl History {
+    /// Takes what the database says now. Returns whether all activations must end.
+    pub(crate) fn observe(&mut self, now: &Facts) -> Result<bool, Error> {
+        let must_reset = match &self.facts {
+            None => false,
+            // Without a move, the floors that activations have raised in the built-in store stay behind.
+            Some(last) if last.progress.phase == MovePhase::Waiting => {
+                now.progress.phase == MovePhase::Done && !now.has_moved && self.served != self.ended
+            }
+            Some(last) if last.id != now.id => return Err(Error::OtherDatabase(last.target())),
+            Some(last) if now.timeline < last.timeline => {
+                return Err(Error::Down(format!(
+                    "the server is on timeline {}, which {} has replaced; stop it, or, if it is the right one, restart the nodes",
+                    now.timeline, last.timeline
+                )));
+            }
+            Some(last) => (last.timeline, last.era) != (now.timeline, now.era),
+        };
+        self.stats.phase = now.progress.phase;
+        self.facts = Some(now.clone());
+        Ok(must_reset)
+    }
+
+    /// Refuses all activations that were served so far.
+    pub(crate) fn reset(&mut self) {
+        self.stats.resets += 1;
+        sabotage!(P6, self.shards.clear());
+        sabotage!(P6, return);
+        self.ended.clone_from(&self.served);
+    }
+
+    pub(crate) fn admit(&self, ty: &GrainType, token: Token) -> Result<(), StoreError> {
+        let given = token.epoch;
+        match self.ended.get(ty) {
+            Some(last) if given.activation <= *last => Err(StoreError::Fenced {
+                given,
+                floor: Epoch { activation: last.saturating_add(1), ..given },
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn note_served(&mut self, ty: &GrainType, token: Token) {
+        let highest = self.served.entry(ty.clone()).or_default();
+        *highest = token.epoch.activation.max(*highest);
+    }
+
+    pub(crate) fn note_shard(&mut self, ty: &GrainType, shard: ShardId, grant: Grant) {
+        let highest = self.shards.entry((ty.clone(), shard)).or_default();
+        *highest = grant.max(*highest);
+    }
+
+    pub(crate) fn note_mark(&mut self, mark: Mark) {
+        if let Some(at) = self.marks.iter().position(|old| old.connection == mark.connection) {
+            self.marks.remove(at);
+        }
+        self.marks.push_front(mark);
+        self.marks.truncate(MARKS);
+    }
+
+    /// The connections and counts that the database must have.
+    pub(crate) fn marks(&self, now: BootTime) -> (Vec<i64>, Vec<i64>) {
+        let recent = self.marks.iter().filter(|mark| now.since(mark.at) < MARK_LIFE);
+        recent.map(|mark| (mark.connection, mark.count)).unzip()
+    }
+
+    pub(crate) fn note_loss(&mut self) {
+        self.stats.losses += 1;
+        self.marks.clear();
+    }
+}

@@ -1,0 +1,81 @@
+//! The database as long as its server, owner and phase stay the same. The server refuses the statements of an outdated
+//! link, so what a link remembers is never used wrongly.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures::future::join_all;
+use millet_core::{
+    GrainId, GrainType, ShardId, limits,
+    store::{Commit, MovePhase, MoveSource, StoreError, Stored, Token},
+};
+use parking_lot::Mutex;
+
+use crate::{
+    groups::{CopyPage, Queue, Raise, Read},
+    pool::Pool,
+};
+
+pub(crate) struct Link {
+    pub(crate) pool: Arc<Pool>,
+    pub(crate) source: Arc<dyn MoveSource>,
+    pub(crate) raises: Queue<Raise>,
+    pub(crate) commits: Queue<Commit>,
+    pub(crate) copies: Queue<CopyPage>,
+    opens: Queue<Read<true>>,
+    loads: Queue<Read<false>>,
+    /// States, and inboxes without a name, that need no copy any more.
+    pub(crate) copied: Mutex<BTreeSet<(GrainId, Option<String>)>>,
+    /// Types whose floors are copied. It is locked during such a copy, so that only one caller makes it.
+    pub(crate) copied_types: tokio::sync::Mutex<BTreeSet<GrainType>>,
+}
+
+impl Link {
+    pub(crate) fn start(pool: Pool, source: Arc<dyn MoveSource>) -> Self {
+        let pool = Arc::new(pool);
+        Self {
+            raises: Queue::start(&pool),
+            commits: Queue::start(&pool),
+            copies: Queue::start(&pool),
+            opens: Queue::start(&pool),
+            loads: Queue::start(&pool),
+            copied: Mutex::default(),
+            copied_types: tokio::sync::Mutex::default(),
+            pool,
+            source,
+        }
+    }
+
+    pub(crate) fn phase(&self) -> MovePhase {
+        self.pool.facts.progress.phase
+    }
+
+    /// Loads a state under a shard's floor, or opens it if there is no shard.
+    pub(crate) async fn read(
+        &self,
+        grain: &GrainId,
+        slot: &str,
+        shard: Option<ShardId>,
+        token: Token,
+    ) -> Result<Stored, StoreError> {
+        let (grain, slot) = (grain.clone(), slot.to_owned());
+        // After a crash, a worker of Citus may finish a commit whose locks on the coordinator are gone. Only a write of
+        // the same row waits for that (P1).
+        match shard.is_none() || (self.pool.facts.is_spread && token != Token::ABOVE_ALL) {
+            true => self.opens.submit(Read { grain, slot, shard, token }).await,
+            false => self.loads.submit(Read { grain, slot, shard, token }).await,
+        }
+    }
+
+    /// Raises those of the floors that are not higher already.
+    pub(crate) async fn raise_all(&self, mut floors: Vec<Raise>) -> Result<(), StoreError> {
+        while !floors.is_empty() {
+            let some = floors.split_off(floors.len().saturating_sub(limits::BATCH_OPS));
+            let answers = join_all(some.into_iter().map(|floor| self.raises.submit(floor))).await;
+            answers
+                .into_iter()
+                .filter(|it| !matches!(it, Err(StoreError::Fenced { .. })))
+                .collect::<Result<(), _>>()?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! Finds the primary among the URL's servers, makes the schema there, and reads what it says of itself.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use millet_core::store::{MovePhase, MoveProgress};
+
+use crate::{
+    codec::Era,
+    connection::{Connection, Endpoint, column, only},
+    deps::Deps,
+    error::{Error, Failure},
+    settings::{Host, Settings},
+};
+
+/// The version that `sql/tables.sql` writes. Any change of the folder `sql` after a release needs a new one.
+const VERSION: i32 = 1;
+/// How long the other servers may take once a primary has answered. One of them may have replaced it.
+const OTHERS_TIME: Duration = Duration::from_millis(250);
+
+/// `if not exists` would need the right to create schemas even where an administrator has made this one.
+const CREATE: &str = concat!(
+    "select pg_advisory_xact_lock(hashtext('millet @'));",
+    "do $$ begin if to_regnamespace('@') is null then create schema @; end if; end $$;",
+    include_str!("../sql/tables.sql"),
+    include_str!("../sql/guards.sql"),
+    include_str!("../sql/writes.sql"),
+    include_str!("../sql/reads.sql"),
+    include_str!("../sql/upkeep.sql"),
+    include_str!("../sql/views.sql"),
+);
+
+/// Logs in to the primary, and makes or checks the schema. It does not claim it for a cluster.
+///
+/// # Errors
+/// See [`Error::is_fatal`].
+pub async fn check(settings: &Settings, deps: &Deps) -> Result<(), Error> {
+    Facts::read(&mut find_primary(settings, deps).await?, true).await.map(drop)
+}
+
+/// Drops the URL's schema with everything in it. For demos and tests.
+///
+/// # Errors
+/// [`Error::Schema`] if it is not a schema of Millet.
+pub async fn drop_schema(settings: &Settings, deps: &Deps) -> Result<(), Error> {
+    let mut connection = find_primary(settings, deps).await?;
+    Facts::read(&mut connection, false).await?;
+    Ok(connection.script("drop schema @ cascade").await?)
+}
+
+/// What a schema and its server say of themselves.
+#[derive(Clone)]
+pub(crate) struct Facts {
+    pub(crate) id: String,
+    pub(crate) cluster: Option<String>,
+    pub(crate) era: Era,
+    pub(crate) timeline: i64,
+    pub(crate) is_spread: bool,
+    /// Whether a move has ever begun.
+    pub(crate) has_moved: bool,
+    pub(crate) progress: MoveProgress,
+    /// Every statement brings this along, and is refused if it has changed.
+    pub(crate) stamp: String,
+}
+
+impl Facts {
+    pub(crate) async fn read(connection: &mut Connection, may_create: bool) -> Result<Self, Error> {
+        const READ: &str = "select o.*, @.stamp(o), @.timeline() from @.owner o";
+        let mut answer = connection.query(READ, &[]).await;
+        if may_create && answer.as_ref().is_err_and(|failure| failure.code() == "42P01") {
+            let spread = if connection.endpoint.settings.is_spread { "select @.spread()" } else { "" };
+            // It also fails if another node was first.
+            let made = connection.script(&[CREATE, spread].concat()).await;
+            answer = connection.query(READ, &[]).await.map_err(|failure| made.err().unwrap_or(failure));
+        }
+        let row = &only(answer?)?;
+        let version: i32 = column(row, "version")?;
+        if version != VERSION {
+            let why = format!(
+                "it has version {version}, and this build knows {VERSION}; run the Millet that wrote it"
+            );
+            return Err(Error::Schema(why));
+        }
+        let timeline: Option<i64> = column(row, "timeline")?;
+        let count = |name| column(row, name).map(i64::cast_unsigned);
+        let phase = match column(row, "phase")? {
+            "waiting" => MovePhase::Waiting,
+            "moving" => MovePhase::Moving,
+            _ => MovePhase::Done,
+        };
+        let (state_count, row_count) = (count("moved_states")?, count("moved_rows")?);
+        Ok(Self {
+            id: column(row, "id")?,
+            cluster: column(row, "cluster")?,
+            era: Era(column(row, "era")?),
+            timeline: timeline.ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?,
+            is_spread: column(row, "is_spread")?,
+            has_moved: column(row, "has_moved")?,
+            progress: MoveProgress { phase, state_count, row_count, bytes: count("moved_bytes")? },
+            stamp: column(row, "stamp")?,
+        })
+    }
+
+    /// What the built-in store is sealed for.
+    pub(crate) fn target(&self) -> String {
+        format!("the PostgreSQL schema with the id {}", self.id)
+    }
+}
+
+/// Asks all servers at once. Of several primaries, the one with the highest timeline wins.
+pub(crate) async fn find_primary(settings: &Settings, deps: &Deps) -> Result<Connection, Error> {
+    let mut probes: FuturesUnordered<_> =
+        settings.hosts.iter().map(|host| probe(settings, deps, host)).collect();
+    let mut errors = Vec::new();
+    while let Some(answer) = probes.next().await {
+        let Ok(mut best) = answer.map_err(|error| errors.push(error)) else { continue };
+        while let Ok(Some(other)) = tokio::time::timeout(OTHERS_TIME, probes.next()).await {
+            best = other.ok().filter(|other| other.0 > best.0).unwrap_or(best);
+        }
+        return Ok(best.1);
+    }
+    // A replica is no mistake while another server is down.
+    let worst =
+        errors.into_iter().max_by_key(|error| (!matches!(error, Error::Replica(_)), error.is_fatal()));
+    Err(worst.expect("a URL has a host"))
+}
+
+/// Returns a primary's timeline, in hexadecimal digits.
+async fn probe(settings: &Settings, deps: &Deps, host: &Host) -> Result<(String, Connection), Error> {
+    const ASK: &str = "select current_setting('server_version_num')::int >= 140000 \
+            and current_setting('server_encoding') = 'UTF8' as fits, \
+        exists (select from pg_extension where extname = 'citus') as has_citus, \
+        case when not current_setting('transaction_read_only')::bool \
+            then left(pg_walfile_name(pg_current_wal_lsn()), 8) end as timeline";
+    let endpoint = Endpoint { settings: settings.clone(), deps: deps.clone(), host: host.clone() };
+    let mut connection = Connection::open(Arc::new(endpoint)).await?;
+    let row = &only(connection.query(ASK, &[]).await?)?;
+    if !column::<bool>(row, "fits")? {
+        return Err(Error::Schema(
+            "use PostgreSQL 14 or later, and a database with the encoding UTF8".into(),
+        ));
+    }
+    if settings.is_spread && !column::<bool>(row, "has_citus")? {
+        return Err(Error::Url("`spread=citus` needs `create extension citus` in the database".into()));
+    }
+    let timeline: Result<Option<String>, Failure> = column(row, "timeline");
+    Ok((timeline?.ok_or_else(|| Error::Replica(host.to_string()))?, connection))
+}

@@ -1,0 +1,303 @@
+//! The store of a node that has a database. The built-in store serves until it is sealed, and then the database.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::future::try_join;
+use millet_core::{
+    BoxFuture, GrainId, GrainType, Grant, SessionId, ShardId,
+    store::{
+        Change, Commit, Incoming, MessageId, MovePhase, MoveSource, Page, Part, RowPage, RowRange, Scan,
+        Scanned, StateStore, StoreError, Stored, Token, Version, Write,
+    },
+};
+
+use crate::{
+    codec,
+    connection::{column, only},
+    deps::Deps,
+    error::Error,
+    groups::Raise,
+    link::Link,
+    moving::{copy, lists, source},
+    reads,
+    settings::Settings,
+    stats::Stats,
+    watch::Watch,
+};
+
+/// How soon an idle node notices a failover, and any node the end of an outage.
+const LOOK_PERIOD: Duration = Duration::from_millis(500);
+/// How often an operation follows a change of phase or server before it is `Unavailable`.
+const ROUTES: usize = 6;
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+/// Grain state in PostgreSQL. While the database cannot be used, operations are `Unavailable` with the reason.
+pub struct PostgresStore {
+    pub(crate) watch: Watch,
+}
+
+/// Who relies on an operation's answer, and so must be remembered until the next reset (P6).
+#[derive(Clone, Copy)]
+enum Asker<'a> {
+    Nobody,
+    Activation(&'a GrainType, Token),
+    Parts(&'a [Part]),
+    Shard(&'a GrainType, ShardId, Grant),
+}
+
+impl PostgresStore {
+    /// A store that connects once it [knows its cluster](Self::set_cluster). Its tasks end when it is dropped.
+    pub fn new(settings: Settings, deps: Deps, built_in: Arc<dyn MoveSource>) -> Arc<Self> {
+        let spawner = deps.spawner.clone();
+        let store = Arc::new(Self { watch: Watch::new(settings, deps, built_in) });
+        spawner.spawn("postgres-watch", Box::pin(keep_looking(Arc::downgrade(&store))));
+        store
+    }
+
+    /// Names this node's cluster, with a text that no other cluster has. The first call counts.
+    pub fn set_cluster(&self, cluster: &str) {
+        self.watch.cluster.get_or_init(|| cluster.to_owned());
+    }
+
+    /// Connects now: claims an unused schema, and seals an empty built-in store.
+    ///
+    /// # Errors
+    /// Why the database cannot be used. The store goes on trying.
+    pub async fn connect(&self) -> Result<MovePhase, Error> {
+        Ok(self.watch.look().await?.phase())
+    }
+
+    /// Rises when all activations of this store must end: after a failover, a loss, or an adoption (P5, P6).
+    /// The store refuses them from then on, and raises the floors of its shards again before it serves others.
+    pub fn resets(&self) -> tokio::sync::watch::Receiver<u64> {
+        self.watch.resets.subscribe()
+    }
+
+    /// Refuses sessions below `oldest`, and removes some states without a value that they have left (R2).
+    /// Returns their number: call again unless it is 0. It removes none before the move has ended.
+    ///
+    /// # Errors
+    /// `Unavailable`.
+    pub async fn sweep(&self, oldest: SessionId) -> Result<u64, StoreError> {
+        let link = self.watch.look().await?;
+        match link.pool.query("call @.sweep(..)", &[&codec::session(oldest)]).await {
+            Err(StoreError::Moved(_)) => Err(changing()),
+            rows => Ok(column::<i64>(&only(rows?)?, "removed")?.cast_unsigned()),
+        }
+    }
+
+    /// Its figures now.
+    pub fn stats(&self) -> Stats {
+        let link = self.watch.route.lock().link.clone().and_then(Result::ok);
+        let connections = link.as_ref().map_or(0, |link| link.pool.size() as u64);
+        Stats { is_up: link.is_some(), connections, ..self.watch.history.lock().stats }
+    }
+
+    /// Runs an operation on the store that serves.
+    async fn route<'a, T, F: Future<Output = Result<T, StoreError>>>(
+        &'a self,
+        asker: Asker<'a>,
+        built_in: impl Fn(&'a dyn MoveSource) -> Answer<'a, T>,
+        database: impl Fn(Arc<Link>) -> F,
+    ) -> Result<T, StoreError> {
+        let (watch, source) = (&self.watch, &*self.watch.source);
+        for _ in 0..ROUTES {
+            // A link of before a reset sends nothing after it, so the route is read first.
+            let route = watch.route.lock().clone();
+            let resets = self.admit(asker)?;
+            let answer = match (route.is_built_in, route.link) {
+                (true, _) if matches!(asker, Asker::Nobody) => {
+                    try_join(built_in(source), source::check_unsealed(source)).await.map(|both| both.0)
+                }
+                (true, _) => built_in(source).await,
+                (false, Some(link)) => database(link?).await,
+                (false, None) => Err(crate::error::outdated()),
+            };
+            match answer {
+                Err(StoreError::Moved(_)) if route.is_built_in => watch.leave_built_in(),
+                Err(StoreError::Moved(_)) => {}
+                answer => return answer.and_then(|value| self.note(asker, resets).map(|()| value)),
+            }
+            watch.look().await?;
+        }
+        Err(changing())
+    }
+
+    /// Returns the count of resets.
+    fn admit(&self, asker: Asker<'_>) -> Result<u64, StoreError> {
+        let history = self.watch.history.lock();
+        asker.tokens().try_for_each(|(ty, token)| history.admit(ty, token))?;
+        Ok(history.stats.resets)
+    }
+
+    fn note(&self, asker: Asker<'_>, resets: u64) -> Result<(), StoreError> {
+        let mut history = self.watch.history.lock();
+        if history.stats.resets != resets {
+            let why = "the database has changed its server or owner since it answered".into();
+            return Err(if matches!(asker, Asker::Nobody) { changing() } else { StoreError::Unknown(why) });
+        }
+        asker.tokens().for_each(|(ty, token)| history.note_served(ty, token));
+        if let Asker::Shard(ty, shard, grant) = asker {
+            history.note_shard(ty, shard, grant);
+        }
+        Ok(())
+    }
+
+    fn read<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        slot: &'a str,
+        shard: Option<ShardId>,
+        token: Token,
+    ) -> Answer<'a, Stored> {
+        Box::pin(self.route(
+            if token == Token::ABOVE_ALL { Asker::Nobody } else { Asker::Activation(&grain.ty, token) },
+            move |source| match shard {
+                Some(shard) => source.load(grain, slot, shard, token),
+                None => source.open(grain, slot, token),
+            },
+            move |link| async move {
+                copy::before_use(&link, grain, Some(slot)).await?;
+                link.read(grain, slot, shard, token).await
+            },
+        ))
+    }
+
+    async fn write(&self, write: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
+        let value = &value;
+        let answer = self.route(
+            Asker::Activation(&write.grain.ty, write.token),
+            |source| match value {
+                Some(value) => source.save(write, value.clone()),
+                None => source.clear(write),
+            },
+            |link| async move {
+                let part = Part::new(write, value.clone().map_or(Change::Clear, Change::Save));
+                commit(link, Commit::new(vec![part])?).await.map(|()| write.version.next())
+            },
+        );
+        answer.await
+    }
+}
+
+impl StateStore for PostgresStore {
+    fn open<'a>(&'a self, grain: &'a GrainId, slot: &'a str, token: Token) -> Answer<'a, Stored> {
+        self.read(grain, slot, None, token)
+    }
+
+    fn open_shard<'a>(
+        &'a self,
+        ty: &'a GrainType,
+        shard: ShardId,
+        grant: Grant,
+        session: SessionId,
+    ) -> Answer<'a, ()> {
+        Box::pin(self.route(
+            Asker::Shard(ty, shard, grant),
+            move |source| source.open_shard(ty, shard, grant, session),
+            move |link| async move {
+                copy::before_type(&link, ty).await?;
+                link.raises.submit(Raise::new(ty, Some(shard), grant, session)).await
+            },
+        ))
+    }
+
+    fn load<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        slot: &'a str,
+        shard: ShardId,
+        token: Token,
+    ) -> Answer<'a, Stored> {
+        self.read(grain, slot, Some(shard), token)
+    }
+
+    fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> Answer<'a, Version> {
+        Box::pin(self.write(write, Some(value)))
+    }
+
+    fn clear<'a>(&'a self, write: Write<'a>) -> Answer<'a, Version> {
+        Box::pin(self.write(write, None))
+    }
+
+    fn commit(&self, all: Commit) -> Answer<'_, ()> {
+        Box::pin(async move {
+            let asker = Asker::Parts(all.parts());
+            self.route(asker, |source| source.commit(all.clone()), |link| commit(link, all.clone())).await
+        })
+    }
+
+    fn has_tables(&self) -> bool {
+        true
+    }
+
+    fn rows(&self, range: RowRange) -> Answer<'_, RowPage> {
+        Box::pin(async move {
+            let range = &range;
+            let read = |link: Arc<Link>| async move {
+                copy::before_use(&link, &range.grain, Some(&range.slot)).await?;
+                reads::rows(&link.pool, range).await
+            };
+            self.route(Asker::Nobody, |source| source.rows(range.clone()), read).await
+        })
+    }
+
+    fn inbox<'a>(&'a self, grain: &'a GrainId, from: MessageId, limit: usize) -> Answer<'a, Page<Incoming>> {
+        let read = move |link: Arc<Link>| async move {
+            copy::before_use(&link, grain, None).await?;
+            reads::inbox(&link.pool, grain, from, limit).await
+        };
+        Box::pin(self.route(Asker::Nobody, move |source| source.inbox(grain, from, limit), read))
+    }
+
+    fn due<'a>(&'a self, now_ms: u64, after: Option<&'a GrainId>, limit: usize) -> Answer<'a, Page<GrainId>> {
+        let read = move |link: Arc<Link>| async move { lists::due(&link, now_ms, after, limit).await };
+        Box::pin(self.route(Asker::Nobody, move |source| source.due(now_ms, after, limit), read))
+    }
+
+    fn slots<'a>(&'a self, ty: &'a GrainType) -> Answer<'a, Vec<String>> {
+        let read = move |link: Arc<Link>| async move { lists::slots(&link, ty).await };
+        Box::pin(self.route(Asker::Nobody, move |source| source.slots(ty), read))
+    }
+
+    fn scan(&self, scan: Scan) -> Answer<'_, Page<Scanned>> {
+        Box::pin(async move {
+            let scan = &scan;
+            let read = |link: Arc<Link>| async move { lists::scan(&link, scan).await };
+            self.route(Asker::Nobody, |source| source.scan(scan.clone()), read).await
+        })
+    }
+}
+
+impl<'a> Asker<'a> {
+    fn tokens(self) -> impl Iterator<Item = (&'a GrainType, Token)> {
+        let (one, parts) = match self {
+            Self::Activation(ty, token) => (Some((ty, token)), &[][..]),
+            Self::Parts(parts) => (None, parts),
+            Self::Nobody | Self::Shard(..) => (None, &[][..]),
+        };
+        parts.iter().map(Part::write).map(|write| (&write.grain.ty, write.token)).chain(one)
+    }
+}
+
+async fn commit(link: Arc<Link>, commit: Commit) -> Result<(), StoreError> {
+    copy::before_commit(&link, &commit).await?;
+    link.commits.submit(commit).await
+}
+
+async fn keep_looking(store: Weak<PostgresStore>) {
+    while let Some(store) = store.upgrade() {
+        let _logged_there = store.watch.look().await.is_ok();
+        drop(store);
+        tokio::time::sleep(LOOK_PERIOD).await;
+    }
+}
+
+fn changing() -> StoreError {
+    Error::Down("its server, owner or phase has just changed".into()).into()
+}

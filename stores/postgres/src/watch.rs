@@ -1,0 +1,239 @@
+//! Looks at the database over a connection of its own, and decides where operations go. It looks twice a second, and
+//! whenever an operation is refused as outdated.
+
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicU64, Ordering},
+};
+
+use millet_core::{
+    sabotage,
+    store::{MovePhase, MoveSource, Severity, StoreError},
+};
+use parking_lot::Mutex;
+
+use crate::{
+    connection::{Connection, column, only},
+    deps::Deps,
+    error::{Error, Failure, Verdict},
+    findings,
+    groups::Raise,
+    history::History,
+    link::Link,
+    moving::source,
+    pool::Pool,
+    schema::{self, Facts},
+    settings::Settings,
+};
+
+/// A new schema takes three steps: the claim, the phase, the link. Other nodes may get in between.
+const STEPS: usize = 8;
+
+pub(crate) struct Watch {
+    pub(crate) settings: Settings,
+    deps: Deps,
+    pub(crate) source: Arc<dyn MoveSource>,
+    pub(crate) cluster: OnceLock<String>,
+    pub(crate) history: Arc<Mutex<History>>,
+    pub(crate) resets: tokio::sync::watch::Sender<u64>,
+    pub(crate) route: Mutex<Route>,
+    /// Locked for the whole of a look.
+    pub(crate) connection: tokio::sync::Mutex<Option<Connection>>,
+    looks: AtomicU64,
+    /// The target that the built-in store is known to be sealed for.
+    sealed_for: OnceLock<String>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Route {
+    /// Whether the built-in store serves. It does so until it is sealed, also while the database is down.
+    pub(crate) is_built_in: bool,
+    /// `None` if a look must come first.
+    pub(crate) link: Option<Result<Arc<Link>, Error>>,
+}
+
+impl Watch {
+    pub(crate) fn new(settings: Settings, deps: Deps, source: Arc<dyn MoveSource>) -> Self {
+        let (cluster, history, resets, route, connection, looks, sealed_for) = Default::default();
+        Self { settings, deps, source, cluster, history, resets, route, connection, looks, sealed_for }
+    }
+
+    pub(crate) fn cluster(&self) -> Result<&str, Error> {
+        let name = self.cluster.get().map(String::as_str);
+        name.ok_or_else(|| Error::Down("this node has not joined its cluster yet".into()))
+    }
+
+    /// The built-in store has turned out to be sealed.
+    pub(crate) fn leave_built_in(&self) {
+        let mut route = self.route.lock();
+        if route.is_built_in {
+            *route = Route::default();
+        }
+    }
+
+    /// Returns what a look has found that began after this call. Callers that wait together share one.
+    pub(crate) async fn look(&self) -> Result<Arc<Link>, Error> {
+        self.cluster()?;
+        let before = self.looks.load(Ordering::SeqCst);
+        let mut connection = self.connection.lock().await;
+        let last = self.route.lock().link.clone();
+        if let Some(found) = last.clone().filter(|_| self.looks.load(Ordering::SeqCst) != before) {
+            return found;
+        }
+        self.looks.fetch_add(1, Ordering::SeqCst);
+        let found = Box::pin(self.find_link(&mut connection)).await;
+        if let Err(error) = &found {
+            connection.take_if(|_| matches!(error, Error::Down(_) | Error::Replica(_)));
+            if last.and_then(Result::err).as_ref() != Some(error) {
+                tracing::warn!(database = self.settings.name(), %error, "the database cannot be used");
+            }
+        }
+        let mut route = self.route.lock();
+        route.is_built_in =
+            found.as_ref().map_or(route.is_built_in, |link| link.phase() == MovePhase::Waiting);
+        route.link = Some(found.clone());
+        found
+    }
+
+    pub(crate) async fn connected<'a>(
+        &self,
+        place: &'a mut Option<Connection>,
+    ) -> Result<&'a mut Connection, Error> {
+        let connection = match place.take_if(Connection::is_open) {
+            Some(open) => open,
+            None => schema::find_primary(&self.settings, &self.deps).await?,
+        };
+        Ok(place.insert(connection))
+    }
+
+    async fn find_link(&self, place: &mut Option<Connection>) -> Result<Arc<Link>, Error> {
+        let connection = self.connected(place).await?;
+        for _ in 0..STEPS {
+            match self.step(connection).await {
+                Ok(Some(link)) => return Ok(link),
+                Err(failure) if failure.verdict() != Verdict::Outdated => return Err(failure.into()),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Err(Error::Down("its owner or its server keeps changing".into()))
+    }
+
+    /// Returns `None` if the facts have changed.
+    async fn step(&self, connection: &mut Connection) -> Result<Option<Arc<Link>>, Failure> {
+        // A schema that vanishes with the cluster's state in it is not made again: somebody may be restoring it.
+        let facts = Facts::read(connection, self.sealed_for.get().is_none()).await?;
+        self.compare(connection, &facts).await?;
+        let (stamp, cluster, owner) = (facts.stamp.as_str(), self.cluster()?, facts.cluster.as_deref());
+        sabotage!(P5, let owner = owner.and(Some(cluster)));
+        match owner {
+            None => return connection.query("call @.adopt(..)", &[&stamp, &cluster]).await.map(|_| None),
+            Some(owner) if owner != cluster => return Err(Error::OtherCluster(owner.into()).into()),
+            Some(_) => {}
+        }
+        if let Some(Ok(link)) = &self.route.lock().link
+            && link.pool.facts.stamp == stamp
+            && link.pool.endpoint.host == connection.endpoint.host
+        {
+            return Ok(Some(link.clone()));
+        }
+        match (self.seal(&facts, true).await?, facts.progress.phase) {
+            (true, MovePhase::Waiting) => {
+                let is_empty = source::is_empty(&*self.source).await.map_err(of_built_in)?;
+                let phase = if is_empty { "done" } else { "moving" };
+                connection.query("call @.set_phase(..)", &[&stamp, &phase]).await.map(|_| None)
+            }
+            (false, MovePhase::Moving | MovePhase::Done) => Err(both_in_use().into()),
+            _ => self.start_link(connection, facts).await,
+        }
+    }
+
+    /// Returns whether the built-in store is sealed for this database.
+    pub(crate) async fn seal(&self, facts: &Facts, only_if_empty: bool) -> Result<bool, Error> {
+        let target = facts.target();
+        if self.sealed_for.get().is_none()
+            && let Some(sealed) = self.source.seal(&target, only_if_empty).await.map_err(of_built_in)?
+        {
+            self.sealed_for.get_or_init(|| sealed);
+        }
+        match self.sealed_for.get() {
+            Some(other) if *other != target => Err(Error::OtherDatabase(other.clone())),
+            sealed => Ok(sealed.is_some()),
+        }
+    }
+
+    /// Ends the activations if the database is not the one that they know, and tells of lost writes (P6).
+    async fn compare(&self, connection: &mut Connection, facts: &Facts) -> Result<(), Failure> {
+        let has_changed = self.history.lock().observe(facts)?;
+        if has_changed {
+            tracing::warn!(
+                timeline = facts.timeline,
+                "the database has a new timeline or owner; its activations end"
+            );
+            self.reset();
+        }
+        let (ids, counts) = self.history.lock().marks(self.deps.clock.boottime());
+        let rows =
+            connection.query("select @.count_lost(..)", &[&facts.stamp.as_str(), &ids, &counts]).await?;
+        let transactions: i64 = column(&only(rows)?, "count_lost")?;
+        if transactions > 0 {
+            tracing::error!(
+                transactions,
+                "PostgreSQL has lost acknowledged writes; grains go on from older states; use a synchronous replica"
+            );
+            if !has_changed {
+                self.reset();
+            }
+            self.history.lock().note_loss();
+        }
+        Ok(())
+    }
+
+    fn reset(&self) {
+        *self.route.lock() = Route::default();
+        self.history.lock().reset();
+        self.resets.send_modify(|count| *count += 1);
+    }
+
+    async fn start_link(
+        &self,
+        connection: &mut Connection,
+        facts: Facts,
+    ) -> Result<Option<Arc<Link>>, Failure> {
+        let pool = Pool::new(connection.endpoint.clone(), facts, self.history.clone());
+        let (link, database) = (Link::start(pool, self.source.clone()), self.settings.name());
+        if link.phase() == MovePhase::Waiting {
+            tracing::warn!(
+                database,
+                "the built-in store has data and goes on serving; run `milletctl store move`"
+            );
+            return Ok(Some(Arc::new(link)));
+        }
+        let shards = self.history.lock().shards.clone();
+        let floors =
+            shards.iter().map(|((ty, shard), grant)| Raise::again(ty, Some(*shard), *grant)).collect();
+        match link.raise_all(floors).await {
+            Ok(()) => {}
+            Err(StoreError::Moved(_)) => return Ok(None),
+            Err(error) => return Err(Error::Down(format!("the floors are not raised again: {error}")).into()),
+        }
+        for finding in findings::read(connection).await? {
+            match finding.severity {
+                Severity::Good => tracing::info!(database, "{}", finding.text),
+                Severity::Warning | Severity::Error => tracing::warn!(database, "{}", finding.text),
+            }
+        }
+        tracing::info!(database, phase = ?link.phase(), "grain state is in PostgreSQL");
+        Ok(Some(Arc::new(link)))
+    }
+}
+
+pub(crate) fn both_in_use() -> Error {
+    Error::Mixed(
+        "both have data, which Millet does not merge; choose another `schema`, or start on empty disks"
+            .into(),
+    )
+}
+
+fn of_built_in(error: StoreError) -> Error {
+    Error::Down(format!("the built-in store must agree first, and says: {error}"))
+}

@@ -1,0 +1,83 @@
+//! Servers that crash, and replicas that take over.
+
+use millet_core::store::{Database as _, Severity, StateStore as _, StoreError};
+use millet_postgres::{PostgresStore, check};
+use millet_test_postgres::{Replication, Server, url_of};
+use millet_testkit::{until, until_ok};
+
+use crate::rig::*;
+
+async fn verdict(store: &PostgresStore, subject: &str) -> Option<Severity> {
+    store.status().await.findings.iter().find(|it| it.subject == subject).map(|it| it.severity)
+}
+
+/// Waits until the store serves. Returns its counts of resets and losses.
+async fn recovered(store: &PostgresStore) -> (u64, u64) {
+    until_ok("the store serves", async || store.connect().await, PATIENCE).await;
+    (*store.resets().borrow(), store.stats().losses)
+}
+
+/// Shows G2d.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn p10_only_what_the_replica_has_is_acknowledged_and_a_failover_keeps_it() {
+    let Some(mut primary) = Server::start_with(&["client_min_messages=error"]) else { return };
+    let mut replica = primary.replica(Replication::Synchronous);
+    let store = store(&url_of(&[&replica, &primary]));
+    commit(&store, part(1, 5, 0, "a")).await.unwrap();
+    assert_eq!(verdict(&store, "replication").await, Some(Severity::Good));
+
+    replica.kill();
+    // The repeat finds its row, which no replica has.
+    for _ in 0..2 {
+        let store = store.clone();
+        let save = tokio::spawn(async move { commit(&store, part(1, 5, 1, "b")).await });
+        primary.until("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep' and usename = 'millet'");
+        assert!(matches!(save.await.unwrap(), Err(StoreError::Unknown(_))), "P10 is broken");
+    }
+    assert_eq!(verdict(&store, "replication").await, Some(Severity::Error));
+    replica.restart();
+    commit(&store, part(1, 5, 1, "b")).await.unwrap();
+
+    primary.kill();
+    assert!(!store.connect().await.unwrap_err().is_fatal());
+    refused(commit(&store, part(1, 5, 2, "c")).await, "Unavailable");
+    primary.restart();
+    assert_eq!(recovered(&store).await, (0, 0), "a restart ends nothing");
+    commit(&store, part(1, 5, 2, "c")).await.unwrap();
+
+    primary.kill();
+    replica.promote();
+    assert_eq!(recovered(&store).await, (1, 0));
+    assert_eq!((&*value(&store, 1).await, verdict(&store, "loss").await), ("c", None));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn p6_an_asynchronous_failover_is_told_and_ends_what_was_open() {
+    let Some(mut primary) = Server::start() else { return };
+    commit(&store(&primary.url()), part(1, 5, 0, "kept")).await.unwrap();
+    let mut replica = primary.replica(Replication::Asynchronous);
+    refused(check(&settings(&replica.url()), &deps()).await, "Replica");
+    let url = url_of(&[&primary, &replica]);
+    let owner = store(&url);
+    assert_eq!(verdict(&owner, "replication").await, Some(Severity::Warning));
+    assert_eq!(verdict(&owner, "fsync").await, Some(Severity::Error));
+    replica.stop_following();
+    open_shard(&owner, 9).await.unwrap();
+    commit(&owner, part(1, 9, 1, "lost")).await.unwrap();
+
+    primary.kill();
+    replica.promote();
+    until("an idle node notices", || *owner.resets().borrow() > 0, PATIENCE);
+    assert_eq!(recovered(&owner).await, (1, 1));
+    assert_eq!(verdict(&owner, "loss").await, Some(Severity::Error));
+    // An activation of before, and the shard's last owner, whose fence the replica never got.
+    for answer in [commit(&owner, part(2, 9, 0, "x")).await, commit(&store(&url), part(1, 5, 1, "x")).await] {
+        assert!(matches!(answer, Err(StoreError::Fenced { .. })), "P6 is broken: {answer:?}");
+    }
+    assert_eq!(owner.load(&grain(1), "wallet", SHARD, token(10)).await.unwrap().value.unwrap(), "kept");
+    commit(&owner, part(1, 10, 1, "new")).await.unwrap();
+
+    replica.kill();
+    primary.restart();
+    refused(owner.connect().await, "which 2 has replaced");
+}

@@ -1,0 +1,156 @@
+//! Statements that meet each other: the race for a floor, paused nodes, and groups with a bad member.
+
+use std::{process::Stdio, sync::Arc};
+
+use futures::future::join_all;
+use millet_core::{
+    limits,
+    store::{Commit, Scan, StateStore as _, StoreError},
+};
+use millet_test_postgres::Server;
+use millet_testkit::{
+    process::{Process, piped},
+    until, until_async, until_ok,
+};
+
+use crate::{rig::*, tap::Tap};
+
+/// A session that keeps the locks of a query until it is dropped.
+fn hold(server: &Server, query: &str) -> Process {
+    let mut session = Process::start(piped(&mut server.psql()).stdin(Stdio::piped())).expect("psql runs");
+    session.write(&format!("begin; {query};\n")).expect("it reads");
+    session.line_within(PATIENCE).expect("it answers");
+    session
+}
+
+/// Runs `body` in the server before each change of a value.
+fn before_save(server: &Server, body: &str) {
+    server.sql(&format!(
+        "create function hook() returns trigger language plpgsql set lock_timeout = 0 as $$ begin {body}; return new; end $$;
+         create trigger hook before update of value on millet.heads for each row execute function hook()"
+    ));
+}
+
+/// Shows G1a.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn p1_a_new_owner_waits_for_a_commit_that_has_passed_the_floor() {
+    let Some(server) = Server::start_with(&["default_transaction_isolation='repeatable read'"]) else {
+        return;
+    };
+    let (old, new) = (store(&server.url()), store(&server.url()));
+    commit(&old, part(1, 5, 0, "first")).await.unwrap();
+    new.connect().await.unwrap();
+    before_save(&server, "perform pg_advisory_xact_lock(7)");
+    let waiting = || server.sql("select count(*) from pg_locks where not granted");
+    let save = |key, version| {
+        let old = old.clone();
+        tokio::spawn(async move { commit(&old, part(key, 5, version, "late")).await })
+    };
+
+    let gate = hold(&server, "select pg_advisory_xact_lock(7)");
+    let passed = save(1, 1);
+    until("the commit has passed the floor", || waiting() == "1", PATIENCE);
+    let takeover = tokio::spawn(async move {
+        while let Err(StoreError::Unavailable(_)) = open_shard(&new, 9).await {}
+        new.load(&grain(1), "wallet", SHARD, token(9)).await.unwrap()
+    });
+    until("the new owner waits", || takeover.is_finished() || waiting() == "2", PATIENCE);
+    // This one begins before the floor is raised, and must see it all the same.
+    let behind = save(2, 0);
+    until(
+        "another commit waits",
+        || takeover.is_finished() || behind.is_finished() || waiting() == "3",
+        PATIENCE,
+    );
+    drop(gate);
+    assert_eq!(passed.await.unwrap(), Ok(()));
+    assert_eq!(takeover.await.unwrap().value.unwrap(), "late", "P1 is broken");
+    let answer = behind.await.unwrap();
+    // On a slow machine, the new owner's wait may have timed out and begun again behind it.
+    if server
+        .admin("select pg_read_file(current_setting('data_directory') || '/../log') like '%lock timeout%'")
+        == "f"
+    {
+        refused(answer, "Fenced");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn p2_a_node_that_neither_ends_its_request_nor_reads_the_answer_holds_no_lock() {
+    const SYNC_BYTES: usize = 5;
+    let Some(server) = Server::start() else { return };
+    let other = store(&server.url());
+    for key in 1..=3 {
+        commit(&other, part(key, 4, 0, vec![b'x'; limits::STATE_BYTES])).await.unwrap();
+    }
+    // One statement returns two of them.
+    let values = join_all((1..=3).map(|key| value(&other, key))).await;
+    assert!(values.iter().all(|value| value.len() == limits::STATE_BYTES));
+
+    for (procedure, owner) in [("read_states", 5), ("commit_all", 7)] {
+        let (tap, deps) = Tap::new(procedure, SYNC_BYTES);
+        let paused = node(&server.url(), "one", &Arc::default(), deps);
+        let request = tokio::spawn(async move {
+            match owner {
+                5 => paused.open(&grain(1), "wallet", token(owner)).await.map(drop),
+                _ => commit(&paused, part(1, owner, 1, "paused")).await,
+            }
+        });
+        let scan = Scan { wants_values: false, ..Scan::all(&ty(), "wallet") };
+        let is_done = async || other.scan(scan.clone()).await.unwrap().items[0].floor == token(owner).epoch;
+        until_async("the server has committed", is_done, PATIENCE).await;
+        open_shard(&other, owner + 1).await.unwrap();
+        other.open(&grain(1), "wallet", token(owner + 1)).await.unwrap();
+        tap.pass(1);
+        assert_eq!(request.await.unwrap(), Ok(()));
+    }
+}
+
+#[tokio::test]
+async fn p4_commits_share_statements_and_each_has_its_own_outcome() {
+    let Some(server) = Server::start() else { return };
+    let (store, second) = (&store(&server.url()), &store(&server.url()));
+    store.connect().await.unwrap();
+    assert_eq!(join_all((0..40).map(|key| commit(store, part(key, 5, 0, "a")))).await, vec![Ok(()); 40]);
+    assert!(store.stats().statements < 5, "{:?}", store.stats());
+
+    // A value of five letters is the SQLSTATE to fail with. The first `40P01` is the only one.
+    server.sql("create sequence deadlocks");
+    before_save(
+        &server,
+        "if new.value = 'cut' then perform pg_terminate_backend(pg_backend_pid()), pg_sleep(9); end if;
+         if length(new.value) = 5 and (new.value <> '40P01' or nextval('deadlocks') = 1) then
+             raise 'no' using errcode = encode(new.value, 'escape');
+         end if",
+    );
+    let row = hold(&server, "select 1 from millet.heads order by key limit 1 for update");
+    let others = async {
+        let odd = [part(1, 5, 1, "22P02"), part(2, 4, 1, "b"), part(3, 5, 7, "b"), part(4, 5, 1, "40P01")];
+        let parts = odd.into_iter().chain((5..40).map(|key| part(key, 5, 1, "b")));
+        let answers = join_all(parts.map(|part| commit(store, part))).await;
+        drop(row);
+        answers
+    };
+    let blocked = until_ok("the row is free", async || commit(store, part(0, 5, 1, "b")).await, PATIENCE);
+    let ((), mut answers) = tokio::join!(blocked, others);
+    assert_eq!(answers.split_off(3), vec![Ok(()); 36]);
+    answers
+        .into_iter()
+        .zip(["Invalid", "Fenced", "Version"])
+        .for_each(|(answer, kind)| refused(answer, kind));
+    for (value, kind) in
+        [("53100", "Full(\"the disk"), ("42501", "rights"), ("57014", "Unknown"), ("cut", "Unknown")]
+    {
+        refused(commit(store, part(1, 5, 1, value)).await, kind);
+    }
+
+    // Two nodes send the same commits, with their grains in opposite orders.
+    for version in 0..10 {
+        let pairs = (0..20).flat_map(|n| [(store, [100 + n, 199 - n]), (second, [199 - n, 100 + n])]);
+        let all = pairs.map(|(node, keys)| {
+            node.commit(Commit::new(keys.map(|key| part(key, 5, version, "c")).into()).unwrap())
+        });
+        assert_eq!(join_all(all).await, vec![Ok(()); 40]);
+    }
+    assert_eq!(server.sql("select sum(version) from millet.heads where value = 'c'"), "400");
+}
