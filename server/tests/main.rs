@@ -21,6 +21,7 @@ mod peer;
 mod places;
 #[path = "cluster/player.rs"]
 mod player;
+mod postgres;
 mod refusals;
 mod reminder_faults;
 mod reminders;

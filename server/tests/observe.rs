@@ -71,7 +71,7 @@ async fn fresh(addr: SocketAddr) -> String {
 }
 
 /// The lines of a scrape: what is measured, with its labels, and the number.
-async fn scrape(node: &Node) -> BTreeMap<String, f64> {
+pub async fn scrape(node: &Node) -> BTreeMap<String, f64> {
     let text = fresh(addr(node)).await;
     let line = |line: &str| {
         let (name, number) = line.rsplit_once(' ')?;

@@ -87,7 +87,7 @@ async fn a_call_to_a_sharded_grain_from_any_node_reaches_the_one_activation() {
 }
 
 /// Sharded, with its state in a store of its own.
-struct Ledger {
+pub struct Ledger {
     sum: Persistent<u64>,
 }
 

@@ -14,12 +14,16 @@ use crate::{
     service::{Guard, Level},
 };
 
+/// Writes the metrics of a part that this crate does not know.
+type Show = Box<dyn Fn(&mut Exposition) + Send + Sync>;
+
 /// Serves the probes and the metrics.
 pub struct Pages {
     signs: Arc<Signs>,
     clock: Arc<dyn Clock>,
     sources: Sources,
     clients: Option<ClientSources>,
+    database: Option<Show>,
     guard: Guard,
     scrapes: Mutex<ScrapeCache>,
 }
@@ -41,13 +45,19 @@ const PLAIN: &str = "text/plain; charset=utf-8";
 impl Pages {
     /// `guard` protects the metrics only. The probes are open, because kubelets and load balancers have no tokens.
     pub fn new(signs: Arc<Signs>, clock: Arc<dyn Clock>, sources: Sources, guard: Guard) -> Self {
-        Self { signs, clock, sources, clients: None, guard, scrapes: Mutex::default() }
+        Self { signs, clock, sources, clients: None, database: None, guard, scrapes: Mutex::default() }
     }
 
     /// Adds the metrics of the client edge.
     #[doc(hidden)]
     pub fn with_clients(self, clients: ClientSources) -> Self {
         Self { clients: Some(clients), ..self }
+    }
+
+    /// Adds the metrics of the node's database.
+    #[doc(hidden)]
+    pub fn with_database(self, show: impl Fn(&mut Exposition) + Send + Sync + 'static) -> Self {
+        Self { database: Some(Box::new(show)), ..self }
     }
 
     /// The response to a request for `path`.
@@ -90,6 +100,7 @@ impl Pages {
         let text = scrapes.get(self.clock.monotonic(), || {
             let mut out = Exposition::default();
             self.clients.iter().for_each(|clients| clients.show(&mut out));
+            self.database.iter().for_each(|show| show(&mut out));
             self.sources.scrape_onto(out, self.signs.is_ready())
         });
         match text {

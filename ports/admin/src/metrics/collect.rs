@@ -202,9 +202,19 @@ fn raft(out: &mut Exposition, member: &Member) {
         out.labelled(Metric::RaftApplied, &name, group.applied);
         out.labelled(Metric::RaftLag, &name, group.last_log.saturating_sub(group.applied));
     }
+    for size in member.sizes() {
+        let name = [group_name(size.group)];
+        out.labelled(Metric::RaftLogBytes, &name, size.log_bytes);
+        out.labelled(Metric::RaftSnapshotBytes, &name, size.snapshot_bytes);
+        out.labelled(Metric::RaftSnapshots, &name, size.snapshots);
+    }
     if let Some(syncs) = member.log_syncs() {
         out.distribution(Metric::RaftSync, &[], &syncs);
     }
+    let usage = member.state_usage();
+    out.number(Metric::StoreBytes, usage.stored_bytes);
+    out.number(Metric::StoreQuota, usage.quota_bytes);
+    out.number(Metric::StoreRefusals, usage.refusal_count);
     if let Some((rows, _)) = member.leases() {
         out.number(Metric::LeaseRows, rows);
     }

@@ -135,6 +135,27 @@ metrics! {
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
 
+    DatabaseUp = Gauge "millet_database_up" []
+        "1 while this node can use the database of node.state_store; absent without that setting.";
+    DatabasePhase = Gauge "millet_database_phase" ["phase"]
+        "1 for the current phase of the move into the database: waiting, moving or done.";
+    DatabaseConnections = Gauge "millet_database_connections" []
+        "Connections in this node's pool; one more watches the server.";
+    DatabaseStatements = Counter "millet_database_statements_total" []
+        "Statements sent to the database; one carries the operations of many grains.";
+    DatabaseOperations = Counter "millet_database_operations_total" []
+        "Loads, commits and other operations sent to the database.";
+    DatabaseRepeats = Counter "millet_database_repeats_total" []
+        "Operations that were sent again alone, after a lock or an error had stopped their statement.";
+    DatabaseFailures = Counter "millet_database_failures_total" []
+        "Statements to the database that have failed.";
+    DatabaseUnknown = Counter "millet_database_unknown_outcomes_total" []
+        "Failed statements that may have taken effect.";
+    DatabaseResets = Counter "millet_database_resets_total" []
+        "How often this node has dropped all activations of the database, as after its failover.";
+    DatabaseLosses = Counter "millet_database_losses_total" []
+        "How often the database lacked commits that it had acknowledged to this node.";
+
     ActivationsDeclined = Counter "millet_activations_declined_total" []
         "Activations refused because the node was full.";
     ActivationsShed = Counter "millet_activations_shed_total" []
@@ -175,8 +196,20 @@ metrics! {
         "The last entry that this member has applied.";
     RaftLag = Gauge "millet_raft_apply_lag_entries" ["group"]
         "Entries in this member's log that it has not applied.";
+    RaftLogBytes = Gauge "millet_raft_log_bytes" ["group"]
+        "Bytes of the entries in this member's log.";
+    RaftSnapshotBytes = Gauge "millet_raft_snapshot_bytes" ["group"]
+        "Bytes of this member's current snapshot.";
+    RaftSnapshots = Counter "millet_raft_snapshots_total" ["group"]
+        "Snapshots that this member has written or received.";
     RaftSync = Histogram "millet_raft_log_sync_seconds" []
         "From the write of a batch to the log until it is durable (write and fdatasync).";
+    StoreBytes = Gauge "millet_store_bytes" []
+        "Values, table rows and messages in this member's built-in store, with their keys and after compression.";
+    StoreQuota = Gauge "millet_store_quota_bytes" []
+        "The size beyond which the built-in store refuses growth while this member leads.";
+    StoreRefusals = Counter "millet_store_quota_refusals_total" []
+        "Writes that the built-in store's quota has refused while this member led.";
     LeaseRows = Gauge "millet_lease_rows" []
         "Leases in the metadata store, as this member has applied it.";
 

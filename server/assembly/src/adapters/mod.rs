@@ -6,6 +6,7 @@ pub mod identity;
 pub mod json;
 pub mod keeper;
 pub mod launcher;
+pub(crate) mod lazy_floors;
 pub mod local_meta;
 #[cfg(feature = "cluster")]
 pub mod meta;

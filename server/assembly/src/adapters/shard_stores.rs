@@ -1,14 +1,38 @@
-//! The state stores of a node as its directory sees them: a shard is open once its floor is raised in every
-//! one of them (R25). A grain may keep a state in any; a store that was left out would take the late writes
-//! of the shard's last owner.
+//! The state stores of a node as its directory sees them: a shard is opened in every one of them (R25). A store that
+//! was left out would take the late writes of the shard's last owner. A node waits only for the built-in store: it
+//! wraps the others in `LazyFloors`.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, GrainId, GrainType, Grant, SessionId, ShardId,
-    store::{Commit, StateStore, StoreError, Stored, Token, Version, Write},
+    store::{
+        Commit, Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored,
+        Token, Version, Write,
+    },
 };
+
+/// The methods of `StateStore` that need no floor, each handed to the store in this field.
+macro_rules! forward_reads {
+    ($field:ident) => {
+        fn has_tables(&self) -> bool {
+            self.$field.has_tables()
+        }
+        forward_reads!($field.look<'a>(grain: &'a GrainId, slot: &'a str) -> Stored);
+        forward_reads!($field.rows<'a>(range: RowRange) -> RowPage);
+        forward_reads!($field.inbox<'a>(grain: &'a GrainId, from: MessageId, limit: usize) -> Page<Incoming>);
+        forward_reads!($field.due<'a>(now_ms: u64, after: Option<&'a GrainId>, limit: usize) -> Page<GrainId>);
+        forward_reads!($field.slots<'a>(ty: &'a GrainType) -> Vec<String>);
+        forward_reads!($field.scan<'a>(scan: Scan) -> Page<Scanned>);
+    };
+    ($field:ident.$method:ident<$a:lifetime>($($name:ident: $ty:ty),*) -> $answer:ty) => {
+        fn $method<$a>(&$a self, $($name: $ty),*) -> BoxFuture<$a, Result<$answer, StoreError>> {
+            self.$field.$method($($name),*)
+        }
+    };
+}
+pub(super) use forward_reads;
 
 /// All stores of a node; what concerns a single grain goes to the first.
 pub struct ShardStores {
@@ -31,6 +55,7 @@ impl ShardStores {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl StateStore for ShardStores {
     fn open<'a>(
         &'a self,
@@ -51,7 +76,13 @@ impl StateStore for ShardStores {
     ) -> BoxFuture<'a, Result<(), StoreError>> {
         let all =
             self.others.iter().chain([&self.first]).map(move |s| s.open_shard(ty, shard, grant, session));
-        let all = futures::future::try_join_all(all);
+        let all = futures::future::try_join_all(all.map(|opening| async {
+            match opening.await {
+                // A sealed store takes no write of any owner. Grains that use it get this error.
+                Err(StoreError::Moved(_)) => Ok(()),
+                opened => opened,
+            }
+        }));
         Box::pin(async move { all.await.map(|_| ()) })
     }
 
@@ -76,4 +107,6 @@ impl StateStore for ShardStores {
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         self.first.commit(commit)
     }
+
+    forward_reads!(first);
 }

@@ -18,7 +18,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::{
-    Node, Outside, Plan, StartError, health,
+    Node, Outside, Plan, StartError,
+    database::{Checked, Postgres},
+    health,
     listeners::Listeners,
     parts::{ApiListener, Assembly, Parts, advertised},
     rebalance, reminders,
@@ -72,6 +74,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     };
     let outside = serve(&assembly, &mut ports, leaving.clone())?;
     security.keep_up(&world, stop.clone());
+    parts.start_store_tasks(&world, &stores, &stop);
 
     let finish = Finish {
         world: world.clone(),
@@ -84,6 +87,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         launcher: launcher.clone().map(|launcher| (launcher, stores.members().to_vec())),
         security: config.security.clone(),
         outside,
+        database: stores.database.clone(),
     };
     finish.after_joining(&stores, &config, stop.clone()).await?;
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
@@ -122,6 +126,11 @@ struct Opened {
 impl Opened {
     async fn in_memory(world: World, config: &Config, memory: Option<Memory>) -> Result<Self, StartError> {
         config.check_in_memory()?;
+        if !config.node.state_store.is_empty() {
+            let why = "a node in memory cannot use a database, because its fencing tokens begin again at each start; \
+                       remove `in_memory()`, or leave this setting empty";
+            return Err(StartError::Database(why.into()));
+        }
         let security = Security::default().with_clients(&world, config)?;
         let ports = Listeners::bind(&world, &security, &config.node, true).await?;
         let world = dialing_peers(world, &security, AddressBook::default());
@@ -131,12 +140,13 @@ impl Opened {
     async fn replicated(world: World, config: &Config) -> Result<Self, StartError> {
         config.check()?;
         let security = Security::open(&world, config)?;
+        let database = Checked::new(&world, config).await?;
         let ports = Listeners::bind(&world, &security, &config.node, false).await?;
         let bound = ports.address(PortId::Peer);
         let book = AddressBook::new(config.reached_at(bound)?, &config.node.members);
         let world = dialing_peers(world, &security, book);
         let own = advertised(&config.node.peer_advertise, bound);
-        Ok(Self { stores: Replicated::open(&world, config, &own).await?, world, security, ports })
+        Ok(Self { stores: Replicated::open(&world, config, &own, database).await?, world, security, ports })
     }
 }
 
@@ -182,6 +192,7 @@ struct Finish {
     /// For the launcher, which dials members in this node's place.
     security: SecuritySettings,
     outside: Outside,
+    database: Option<Postgres>,
 }
 
 impl Finish {
@@ -212,6 +223,7 @@ impl Finish {
         let reports =
             self.launcher.map(|(l, members)| Reports::new(l, cluster.clone(), &members, own, &self.security));
         let begins = move |session: &SessionLease| reports.iter().for_each(|r| r.begins(session));
+        self.database.iter().for_each(|database| database.joined(&cluster));
         self.outside.joined(cluster.clone());
         let identity = Arc::new(DirectoryIdentity(Arc::downgrade(&self.directory)));
         self.transport.attach(cluster, identity, Arc::downgrade(&self.residents));

@@ -27,6 +27,9 @@ pub enum StartError {
     #[cfg(feature = "cluster")]
     #[error("{0} (node.data_dir)")]
     Member(millet_raft_meta::MemberError),
+    /// The database of `node.state_store` cannot be used as it is set up. One that is only down is no error.
+    #[error("{0} (node.state_store)")]
+    Database(String),
     /// The grains' interfaces cannot be offered to callers.
     #[error(transparent)]
     Interfaces(#[from] millet_gateway::InterfaceError),

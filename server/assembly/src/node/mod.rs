@@ -4,7 +4,8 @@
 //! - `assemble`: how the `parts` are put together, on any World.
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports. `proxied`: the PROXY protocol.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
-//! - `stores`: where its metadata and state live. `trim`: gives freed memory back.
+//! - `stores`: where its metadata and state live. `database`: PostgreSQL. `named_stores`: all stores, as grains see them.
+//! - `trim`: gives freed memory back.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready. `blocked`: logs the turns that block its threads.
 //! - `leave`: the graceful way out.
@@ -15,11 +16,13 @@ mod assemble;
 mod blocked;
 mod builder;
 mod clients;
+mod database;
 mod error;
 mod health;
 mod hosting;
 mod leave;
 mod listeners;
+mod named_stores;
 #[cfg(feature = "cluster")]
 mod outside;
 mod parts;
@@ -37,11 +40,14 @@ use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 use absent::Outside;
 pub use assemble::assemble;
 pub use builder::NodeBuilder;
+pub use database::DatabaseFigures;
+#[cfg(feature = "postgres")]
+pub use database::drop_schema;
 pub use error::StartError;
 pub use health::waits_for;
 pub use leave::Departure;
 use millet_config::Config;
-use millet_core::{CallError, Caller, Key, NodeId};
+use millet_core::{CallError, Caller, Key, NodeId, store::Database};
 use millet_directory::Directory;
 use millet_edge_grains::{RoomHandle, UserHandle};
 pub use millet_listen::{Addresses, Signs};
@@ -146,7 +152,16 @@ impl Node {
 
     /// The node's figures.
     pub fn stats(&self) -> Stats {
-        Stats { runtime: self.runtime.clone(), member: self.stores.member().cloned() }
+        Stats {
+            runtime: self.runtime.clone(),
+            member: self.stores.member().cloned(),
+            database: self.stores.database.clone(),
+        }
+    }
+
+    /// The database of `node.state_store`, as `milletctl store` sees it.
+    pub fn database(&self) -> Option<Arc<dyn Database>> {
+        self.stores.database.as_ref().map(database::Postgres::database)
     }
 
     /// This node's id, kept in its data directory.

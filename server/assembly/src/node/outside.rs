@@ -16,7 +16,10 @@ use millet_world::Listener;
 use tonic::service::Routes;
 use tower::Layer as _;
 
-use super::{StartError, assemble::LISTENER_GRACE, health::Reporter, listeners::Listeners, parts::Assembly};
+use super::{
+    StartError, assemble::LISTENER_GRACE, database::Postgres, health::Reporter, listeners::Listeners,
+    parts::Assembly,
+};
 
 /// Calls that are under way when the port closes get their default deadline. Longer ones end as `Unknown`.
 const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
@@ -29,7 +32,7 @@ pub(super) struct Outside(Arc<Admin>);
 
 impl Outside {
     pub(super) fn new(&Assembly { world, security, stores, parts, .. }: &Assembly<'_>) -> Self {
-        Self(Admin::new(
+        let admin = Admin::new(
             world,
             stores.node,
             &parts.directory,
@@ -37,7 +40,9 @@ impl Outside {
             stores.member().cloned(),
             stores.members().to_vec(),
             security.expiry(&world.clock),
-        ))
+        );
+        admin.set_database(stores.database.as_ref().map(Postgres::database));
+        Self(admin)
     }
 
     /// Adds the service `Inspect`, which other nodes' admin services call.
@@ -81,6 +86,8 @@ impl Outside {
         let guard = Guard { level: node.config.admin_level(ports.address(PortId::Admin))?, access };
         let pages = Pages::new(signs.clone(), world.clock.clone(), sources(node, ports), guard.clone());
         let pages = pages.with_clients(client_sources(node, ports));
+        let database = node.stores.database.clone();
+        let pages = pages.with_database(move |out| database.iter().for_each(|database| database.show(out)));
         let routes = self.0.routes(Routes::new(service)).map_err(StartError::Reflection)?;
         let service = millet_admin::serving::admin(&pages.layer(), &guard, routes);
         let (name, stop) = (port.name(), node.stop.clone().cancelled_owned());

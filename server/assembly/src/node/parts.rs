@@ -2,8 +2,9 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use futures::FutureExt as _;
 use millet_config::Config;
-use millet_core::{Caller, model::NodeInfo};
+use millet_core::{BoxFuture, Caller, model::NodeInfo};
 use millet_directory::{Deps, Directory, DirectoryConfig, Owners, Residents, TypeConfig};
 use millet_edge::budget::Budget;
 use millet_gateway::Interfaces;
@@ -19,9 +20,10 @@ use super::{
     clients::{self, Clients},
     health,
     hosting::Hosting,
+    named_stores::{DEFAULT, NamedStores},
     stores::Stores,
 };
-use crate::adapters::{caller::NodeCaller, json::JsonCaller, shard_stores::ShardStores};
+use crate::adapters::{caller::NodeCaller, json::JsonCaller};
 
 /// The listener for callers outside: it closes before the node's session does, and calls that are under
 /// way may end.
@@ -63,6 +65,7 @@ pub(super) struct Parts {
     pub(super) interfaces: Arc<Interfaces>,
     pub(super) json: JsonCaller,
     pub(super) info: NodeInfo,
+    named: NamedStores,
 }
 
 impl Parts {
@@ -80,12 +83,12 @@ impl Parts {
             spawner: world.spawner.clone(),
             entropy: world.entropy.clone(),
         };
-        let builder = RuntimeBuilder::new(deps).store("default", stores.store.clone());
+        let builder = RuntimeBuilder::new(deps).store(DEFAULT, stores.store.clone());
         let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
         let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
         let called = hosting.known();
         let builder = hosting.install(builder, &config.node, &world.threads, &streams);
-        let named = builder.stores().into_iter().map(|(_, store)| store);
+        let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
         let name = &config.node.name;
@@ -100,7 +103,7 @@ impl Parts {
             Deps {
                 meta: stores.meta.clone(),
                 peers: transport.clone(),
-                shard_store: Arc::new(ShardStores::new(stores.store.clone(), named)),
+                shard_store: named.all.clone(),
                 clock: world.clock.clone(),
                 spawner: world.spawner.clone(),
                 entropy: world.entropy.clone(),
@@ -121,7 +124,20 @@ impl Parts {
             None => runtime.clone(),
         };
         directory.attach(residents.clone());
-        Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info })
+        Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info, named })
+    }
+
+    /// Starts the tasks that the stores need. They run on the grains' threads, because they call users' code.
+    pub(super) fn start_store_tasks(&self, world: &World, stores: &Stores, stop: &CancellationToken) {
+        let spawn = |name, task: BoxFuture<'static, ()>| {
+            world.spawner.spawn(name, Box::pin(stop.clone().run_until_cancelled_owned(task).map(drop)));
+        };
+        for store in &self.named.lazy {
+            spawn("shard floors", Box::pin(store.clone().keep_raising()));
+        }
+        if let Some(database) = &stores.database {
+            spawn("database", database.follow(&self.directory, &self.runtime, self.named.default.clone()));
+        }
     }
 
     /// What readiness depends on.

@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use millet_runtime::Runtime;
 
-use super::stores::Member;
+use super::{
+    database::{DatabaseFigures, Postgres},
+    stores::Member,
+};
 
 /// Reads a node's figures; may be kept and handed around. Does not keep grains running.
 #[derive(Clone)]
 pub struct Stats {
     pub(super) runtime: Arc<Runtime>,
     pub(super) member: Option<Arc<Member>>,
+    pub(super) database: Option<Postgres>,
 }
 
 /// A node's figures at one moment.
@@ -32,6 +36,11 @@ pub struct Figures {
 }
 
 impl Stats {
+    /// The figures of the node's database. `None` without `node.state_store`.
+    pub fn database(&self) -> Option<DatabaseFigures> {
+        self.database.as_ref().map(Postgres::figures)
+    }
+
     /// The figures now.
     pub fn now(&self) -> Figures {
         let runtime = self.runtime.stats();

@@ -20,7 +20,7 @@ use tonic::service::Routes;
 #[cfg(feature = "cluster")]
 pub(super) use {millet_raft_meta::Member, replicated::Replicated};
 
-use super::StartError;
+use super::{StartError, database::Postgres};
 use crate::adapters::local_meta::LocalMeta;
 
 /// The cluster id of nodes in memory.
@@ -53,7 +53,9 @@ pub(crate) enum Backend {
 pub(crate) struct Stores {
     pub(super) node: NodeId,
     pub(super) meta: Arc<dyn Meta>,
+    /// The database if there is one, else the built-in store.
     pub(super) store: Arc<dyn StateStore>,
+    pub(super) database: Option<Postgres>,
     pub(super) backend: Backend,
 }
 
@@ -71,6 +73,7 @@ impl Stores {
             node: NodeId(world.entropy.next_u64().max(1)),
             meta: memory.meta.clone(),
             store: memory.store.clone(),
+            database: None,
             backend: Backend::Memory(memory),
         }
     }

@@ -7,7 +7,7 @@ use millet_world::World;
 use tonic::service::Routes;
 
 use super::{Joining, Stores};
-use crate::node::StartError;
+use crate::node::{StartError, database::Checked};
 
 /// This build has no metadata members.
 pub enum Member {}
@@ -27,7 +27,12 @@ impl Member {
 pub(crate) enum Replicated {}
 
 impl Replicated {
-    pub(crate) async fn open(_: &World, _: &Config, _: &str) -> Result<Stores, StartError> {
+    pub(crate) async fn open(
+        _: &World,
+        _: &Config,
+        _: &str,
+        _: Option<Checked>,
+    ) -> Result<Stores, StartError> {
         Err(StartError::NoCluster)
     }
 

@@ -4,7 +4,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use millet_config::{Config, Role};
-use millet_core::BoxFuture;
+use millet_core::{BoxFuture, store::StateStore};
 use millet_raft_meta::{
     EngineKind, Member, MemberError, MemberOptions,
     client::{ClientOptions, KeeperClient, MetaClient},
@@ -16,7 +16,10 @@ use tonic::service::Routes;
 use super::{Backend, Joining, MakeLink, Stores};
 use crate::{
     adapters::meta::{Clients, ClusterKeeper, ClusterMeta, ClusterStore},
-    node::StartError,
+    node::{
+        StartError,
+        database::{Checked, Postgres},
+    },
 };
 
 /// Between two attempts to make the cluster: founders that start together are up within a moment.
@@ -44,7 +47,12 @@ pub(crate) struct Replicated {
 
 impl Replicated {
     /// Opens what the settings name. `own`: how others reach this node.
-    pub(crate) async fn open(world: &World, config: &Config, own: &str) -> Result<Stores, StartError> {
+    pub(crate) async fn open(
+        world: &World,
+        config: &Config,
+        own: &str,
+        database: Option<Checked>,
+    ) -> Result<Stores, StartError> {
         let cluster = (!config.cluster.id.is_empty()).then(|| config.cluster.id.clone());
         let dir = Path::new(&config.node.data_dir);
         let members = if config.is_alone() { vec![own.to_owned()] } else { config.node.members.clone() };
@@ -59,12 +67,12 @@ impl Replicated {
         };
         let clients = Arc::<Clients>::default();
         let (meta, store) = (Arc::new(ClusterMeta(clients.clone())), Arc::new(ClusterStore(clients.clone())));
-        Ok(Stores {
-            node,
-            meta,
-            store,
-            backend: Backend::Replicated(Self { member, _data_dir, clients, members }),
-        })
+        let is_member = member.as_ref().is_some_and(|member| member.membership().is_some());
+        let replicated = Self { member, _data_dir, clients, members };
+        let database = database.map(|checked| checked.open(store.clone(), is_member)).transpose();
+        let database = database.inspect_err(|_| replicated.abandon(world))?;
+        let store = database.as_ref().map_or(store as Arc<dyn StateStore>, Postgres::store);
+        Ok(Stores { node, meta, store, database, backend: Backend::Replicated(replicated) })
     }
 
     /// Adds what a member serves to other nodes.
@@ -188,6 +196,7 @@ async fn start_member(
         engine: if config.node.state_engine == "redb" { EngineKind::Redb } else { EngineKind::Sled },
         snapshot_every: config.node.snapshot_every,
         log_segment_bytes: config.node.log_segment_bytes,
+        state_quota_bytes: config.node.state_quota_bytes,
         timing: config.timing(),
         generation: first_generation(world),
     };
