@@ -5,6 +5,7 @@ mod demo;
 mod game;
 mod gm;
 mod node;
+mod noticed;
 mod org;
 mod pb;
 mod player;

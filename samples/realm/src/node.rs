@@ -9,10 +9,10 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use millet::{Directory, Node, Stats, config::Config};
+use millet::{Directory, Node, Stats, config::Config, node::DatabaseFigures};
 use serde::{Deserialize, Serialize};
 
-use crate::{game, gm::GameMaster, org::Guild, player::Hero, rank::Rank};
+use crate::{game, gm::GameMaster, noticed::Noticed, org::Guild, player::Hero, rank::Rank};
 
 /// A node's settings: those of Millet, from a file and the environment as `millet run` reads them. With
 /// `--name`, as the demo starts nodes, from these flags alone.
@@ -60,6 +60,9 @@ pub struct Options {
     /// The setting `node.client_grace_ms`.
     #[arg(long, requires = "name")]
     grace_ms: Option<u64>,
+    /// Takes `node.state_store` and its files from the environment.
+    #[arg(long, requires = "name")]
+    store_from_env: bool,
     /// Hosts the grains of connected players too. REALM_PLAYERS=true and the role `gateway` say the same.
     #[arg(long)]
     players: bool,
@@ -99,6 +102,12 @@ impl Options {
         }
         config.node.client_listen = self.client.clone().unwrap_or(config.node.client_listen);
         config.node.client_grace_ms = self.grace_ms.unwrap_or(config.node.client_grace_ms);
+        if self.store_from_env {
+            let given = Config::from_env()?.node;
+            config.node.state_store = given.state_store;
+            config.node.state_store_password_file = given.state_store_password_file;
+            config.node.state_store_ca_file = given.state_store_ca_file;
+        }
         Ok(config)
     }
 
@@ -128,6 +137,8 @@ pub enum Line {
         /// The `api` address of the node that leads the metadata, if this node leads.
         leader_api: Option<String>,
     },
+    /// Its database has failed.
+    Database(Noticed),
     /// It has learned that a session ended, at this instant of the machine's boot clock.
     Ended { session: u64, boot_ns: u64 },
 }
@@ -165,7 +176,13 @@ pub(crate) async fn run(o: Options) -> Result<()> {
 
 async fn report(stats: Stats, directory: Arc<Directory>, api: String) {
     let mut known = BTreeSet::new();
+    let mut database = DatabaseFigures::default();
     for look in 0u64.. {
+        let before = std::mem::replace(&mut database, stats.database().unwrap_or_default());
+        let noticed = Noticed::between(before, database);
+        if noticed.has_failed() {
+            say(&Line::Database(noticed));
+        }
         let living: BTreeSet<u64> = directory.view().sessions().map(|s| s.id.0).collect();
         for session in known.difference(&living) {
             say(&Line::Ended { session: *session, boot_ns: crate::boot_ns() });

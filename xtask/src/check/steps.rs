@@ -71,6 +71,7 @@ const DEMO: &[Step] = &[
     step("no-kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --no-kill"#),
     step("kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4"#),
     step("leave", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4 --graceful"#),
+    step("postgres", "cargo test --package realm --test postgres killed_and_started"),
 ];
 
 const CLIENTS: &[Step] = &[
@@ -130,6 +131,7 @@ const LONG: &[Step] = &[
         "all-storage",
         "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test storage -- --nocapture",
     ),
+    step("all-postgres", "cargo test --package realm --test postgres -- --test-threads 1"),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
     step("kubernetes", "cargo xtask kubernetes --quick"),
     step("bench", "cargo xtask bench --smoke"),

@@ -12,6 +12,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use millet::config::DatabaseUrl;
 use parking_lot::Mutex;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::{
@@ -19,8 +20,8 @@ use tokio::{
     process::{Child, Command},
 };
 
-use super::Options;
-use crate::node::Line;
+use super::{Options, database::URL_VARIABLE};
+use crate::{node::Line, noticed::Noticed};
 
 /// How long a node may take to be ready.
 const READY: Duration = Duration::from_secs(30);
@@ -44,6 +45,7 @@ pub struct Heard {
     pub leader: Option<usize>,
     /// Ends of sessions as nodes applied them: session, boot-clock nanoseconds.
     pub ended: Vec<(u64, u64)>,
+    pub database: Noticed,
 }
 
 impl Heard {
@@ -72,6 +74,7 @@ pub struct Cluster {
     launcher: bool,
     /// The folder of the authority that signs the nodes' certificates, if they speak TLS.
     authority: Option<PathBuf>,
+    store: Option<DatabaseUrl>,
     /// Launchers of nodes that were killed: each closes its node's session, then ends.
     bereft: Vec<Child>,
     pub heard: Arc<Mutex<Heard>>,
@@ -80,9 +83,10 @@ pub struct Cluster {
 
 impl Cluster {
     /// Picks free ports and starts the nodes, which form a new cluster.
-    pub fn start(dir: &Path, o: &Options) -> Result<Self> {
+    pub fn start(dir: &Path, o: &Options, store: Option<DatabaseUrl>) -> Result<Self> {
         let program = o.upgrade_from.clone().map_or_else(this_program, Ok)?;
         let mut cluster = Self::plan(dir, o.nodes as usize, program, o.launcher)?;
+        cluster.store = store;
         cluster.authority = o.tls.then(|| dir.join("authority"));
         (0..o.nodes as usize).try_for_each(|i| cluster.spawn(i))?;
         Ok(cluster)
@@ -115,6 +119,7 @@ impl Cluster {
             children: Vec::new(),
             launcher,
             authority: None,
+            store: None,
             bereft: Vec::new(),
             heard: Arc::new(Mutex::new(Heard {
                 sessions: vec![HashSet::new(); count],
@@ -152,6 +157,8 @@ impl Cluster {
             .args(&self.flags[i])
             .args((i == 0).then_some("--init"))
             .args(self.authority.iter().flat_map(|dir| ["--dev-ca".as_ref(), dir.as_os_str()]))
+            .args(self.store.is_some().then_some("--store-from-env"))
+            .envs(self.store.iter().map(|url| (URL_VARIABLE, url.expose())))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(log)
@@ -239,6 +246,27 @@ impl Cluster {
         Ok(())
     }
 
+    /// Kills all nodes and starts them again.
+    pub(crate) async fn restart_all(&mut self) -> Result<()> {
+        self.until_all_ready().await?;
+        for i in 0..self.children.len() {
+            self.kill(i).await?;
+        }
+        // A node's folder is free when its launcher has ended.
+        for mut launcher in self.bereft.drain(..) {
+            launcher.wait().await?;
+        }
+        (0..self.children.len()).try_for_each(|i| self.spawn(i))?;
+        self.until_all_ready().await
+    }
+
+    async fn until_all_ready(&mut self) -> Result<()> {
+        for i in 0..self.children.len() {
+            self.until_ready(i).await?;
+        }
+        Ok(())
+    }
+
     /// A signal to the node itself, not to its launcher.
     pub fn signal(&self, i: usize, signal: Signal) -> Result<()> {
         let heard = self.heard.lock();
@@ -288,7 +316,8 @@ impl Cluster {
         self.heard.lock().ready[i] = false;
     }
 
-    fn log_tail(&self, i: usize) -> String {
+    /// The last lines of a node's log.
+    pub fn log_tail(&self, i: usize) -> String {
         let text = std::fs::read_to_string(self.dir.join(format!("node{}.log", i + 1))).unwrap_or_default();
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(15)..].join("\n")
@@ -338,6 +367,7 @@ async fn listen(i: usize, out: tokio::process::ChildStdout, heard: Arc<Mutex<Hea
                     h.leader = Some(leader);
                 }
             }
+            Line::Database(noticed) => h.database.add(noticed),
             Line::Ended { session, boot_ns } => h.ended.push((session, boot_ns)),
         }
     }

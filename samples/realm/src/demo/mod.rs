@@ -5,6 +5,7 @@ mod accounts;
 mod bots;
 mod calls;
 pub mod cluster;
+mod database;
 mod readback;
 mod report;
 mod upgrade;
@@ -13,10 +14,12 @@ pub mod visit;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
+use millet::config::DatabaseUrl;
 
 use accounts::Target;
 use bots::Bots;
 use cluster::Cluster;
+use database::Schema;
 use report::{Report, Table};
 
 /// Which node is taken away.
@@ -61,13 +64,17 @@ pub struct Options {
     /// Nodes and players speak TLS.
     #[arg(long, conflicts_with = "upgrade_from")]
     tls: bool,
+    /// Keep the state in this PostgreSQL database, in a new schema that is removed at the end. With `?schema=NAME`, in
+    /// that schema, which stays, and which no cluster may have used.
+    #[arg(long, value_name = "URL", conflicts_with = "upgrade_from")]
+    store: Option<DatabaseUrl>,
     /// Take no node away.
     #[arg(long)]
     no_kill: bool,
     /// The load's seed.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Keep the nodes' folders and logs.
+    /// Keep the nodes' folders and logs, and the schema of `--store`.
     #[arg(long)]
     keep: bool,
     /// Calls a second; without it, 60 % of what a short measurement at the start finds.
@@ -90,18 +97,23 @@ const SETTLE: Duration = Duration::from_secs(12);
 /// Runs the demo. The process's exit code: 0 if nothing was lost, doubled or a survivor's fault.
 pub(crate) async fn run(o: Options) -> Result<i32> {
     let dir = tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
-    let mut cluster = Cluster::start(dir.path(), &o)?;
+    let schema = o.store.as_ref().map(Schema::choose);
+    let mut cluster = Cluster::start(dir.path(), &o, schema.as_ref().map(|schema| schema.url.clone()))?;
     let result = play(&o, &mut cluster).await;
     cluster.stop().await;
     if o.keep {
         println!("kept: {}", dir.keep().display());
+    } else if let Some(schema) = &schema {
+        schema.remove().await;
     }
-    let report = result?;
+    let (mut report, noticed) = (result?, cluster.heard.lock().database);
+    report.database = schema.map(|_| noticed);
     report.print();
     if o.json {
         println!("{}", serde_json::to_string(&report)?);
     }
-    Ok(i32::from(report.lost + report.doubled + report.survivor_errors != 0))
+    let errors = if noticed.has_failed() { noticed.losses } else { report.survivor_errors };
+    Ok(i32::from(report.lost + report.doubled + errors != 0))
 }
 
 async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
@@ -112,7 +124,8 @@ async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
     let bots = Bots::new(calls, o.players);
     for i in 0..o.nodes as usize {
         cluster.until_ready(i).await?;
-        bots.calls.until_serving(i, o.players + i as u64).await?;
+        let serving = bots.calls.until_serving(i, o.players + i as u64).await;
+        serving.with_context(|| format!("the log of node {}:\n{}", i + 1, cluster.log_tail(i)))?;
     }
     let ready_ms = cluster.started.elapsed().as_millis() as u64;
     println!("{} nodes ready in {ready_ms} ms; {} players log in", o.nodes, o.players);
@@ -159,8 +172,12 @@ async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
     while bots.in_flight.load(std::sync::atomic::Ordering::Relaxed) > 0 && bots.now() < settled {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    let read = readback::read_back(&bots).await;
     let expiry = loss.as_ref().and_then(|l| l.expiry_ms(&cluster.heard.lock().ended));
+    if o.store.is_some() {
+        println!("all nodes are killed and started, so that everything is read back from the database");
+        cluster.restart_all().await?;
+    }
+    let read = readback::read_back(&bots).await;
     Ok(Report::new(
         o.nodes,
         o.players,

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::{bots::Bots, cluster::Heard, readback::Read};
+use crate::noticed::Noticed;
 
 /// The live table.
 pub struct Table {
@@ -95,12 +96,16 @@ impl Table {
         }
         let (whole, broken) =
             (self.checked.whole.load(Ordering::Relaxed), self.checked.broken.load(Ordering::Relaxed));
-        let guarantee = if broken == 0 && errors == 0 {
+        let h = self.heard.lock();
+        let guarantee = if h.database.losses > 0 {
+            "BROKEN: the database has lost commits".into()
+        } else if broken == 0 && h.database.has_failed() {
+            format!("holds: {whole} ledgers whole; the database has had a fault")
+        } else if broken == 0 && errors == 0 {
             format!("holds: {whole} ledgers whole, no error on a survivor")
         } else {
             format!("BROKEN: {broken} ledgers, {errors} errors on survivors")
         };
-        let h = self.heard.lock();
         let grains: Vec<String> = (0..h.ready.len())
             .map(|i| if h.ready[i] { h.activations[i].to_string() } else { "down".into() })
             .collect();
@@ -153,6 +158,9 @@ pub struct Report {
     /// The longest wait for an answer.
     pub slowest_ms: u64,
     pub ready_ms: u64,
+    /// With `--store`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database: Option<Noticed>,
     #[serde(skip)]
     remarks: Vec<String>,
 }
@@ -227,6 +235,7 @@ impl Report {
             p99_us,
             slowest_ms: slowest.as_millis() as u64,
             ready_ms,
+            database: None,
             remarks,
         }
     }
@@ -256,6 +265,7 @@ impl Report {
                 self.survivor_p99_ms
             );
         }
+        self.database.unwrap_or_default().print();
         println!("lost {}, doubled {}", self.lost, self.doubled);
     }
 }
