@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet::{
     core::{
         BoxFuture, Epoch, GrainType, Grant, MemoryStore, SessionId, ShardId,
-        store::{Change, Commit, Part, StateStore, StoreError, Stored, Token, Version, Write},
+        store::{Change, Commit, Part, RowRange, StateStore, StoreError, Stored, Token, Version, Write},
     },
     prelude::*,
     rt::Bytes,
@@ -38,10 +38,15 @@ impl Chest {
     async fn put(&mut self, _: &Ctx<Self>, item: String) -> Result<u64, PlatformError> {
         **self.count += 1;
         self.whole.insert(**self.count, item.clone());
-        self.paged.insert_all((0..1).map(|_| (**self.count, item.clone()))).await?;
+        self.paged.insert(**self.count, item.clone()).await?;
         assert!(item != "bomb", "this test panics on purpose");
         self.turns += 1;
         Ok(self.turns)
+    }
+
+    async fn refill(&mut self, _: &Ctx<Self>, rows: u64) -> Result<(), PlatformError> {
+        self.paged.clear().await?;
+        self.paged.insert_all((0..rows).map(|key| (key, String::new()))).await
     }
 
     async fn counts(&self, _: &Ctx<Self>) -> Result<(u64, usize, usize), PlatformError> {
@@ -168,4 +173,17 @@ async fn stores_that_cannot_commit_the_rows_are_refused() {
         assert!(said.contains(words), "{said}");
     }
     assert_eq!(split.counts().await, Ok((0, 0, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_rows_of_a_cleared_table_are_removed_after_the_reply() {
+    let ((cluster, store), grain) = (start(1).await, &grain("own own"));
+    let chest = cluster.get::<ChestService>(grain.key.clone());
+    let has_rows = async || !store.rows(RowRange::all(grain, "paged")).await.unwrap().rows.items.is_empty();
+    chest.refill(2500).await.unwrap();
+    chest.refill(0).await.unwrap();
+    assert_eq!((chest.counts().await, has_rows().await), (Ok((0, 0, 0)), true));
+    eventually(async || (!has_rows().await).then_some(())).await;
+    chest.refill(2).await.unwrap();
+    assert_eq!(chest.counts().await, Ok((0, 0, 2)));
 }

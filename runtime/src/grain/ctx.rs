@@ -21,8 +21,8 @@ use millet_core::{
 use millet_directory::NoId;
 use millet_table::{
     field::Field as _,
-    saving::{failed, save_now},
-    writing::write,
+    saving::save_now,
+    writing::{failed, write},
 };
 
 use super::{create::find_resource, timer::TimerHandle};

@@ -6,11 +6,15 @@ use millet_core::{BootTime, ErrorKind, limits};
 pub(crate) use millet_table::loading::load_into;
 use millet_table::{
     field::{Field, Mode, Visitor},
+    purging::purge_some,
     saving::save_where,
 };
 
 use super::{Stateful, persistent::Persist};
 use crate::activation::{Activation, slots::Slot};
+
+/// Between two pages of the removal of a cleared table's rows. Calls run meanwhile.
+const PURGE_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) fn visit<G: Stateful>(g: &mut G, mut see: impl FnMut(&mut dyn Field)) {
     g.visit_states(&mut Persist(&mut see));
@@ -57,7 +61,11 @@ pub(crate) async fn settle<G: Stateful>(
     if let Some(ms) = behind {
         act.arm_flush(Duration::from_millis(u64::from(ms)));
     }
-    save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await
+    let needs_purge = save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;
+    if needs_purge {
+        act.arm_flush(PURGE_PAUSE);
+    }
+    Ok(())
 }
 
 /// Saves changed write-behind and write-through states.
@@ -65,5 +73,17 @@ pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> R
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     // Apart, so that a write-behind state cannot keep the others from their commit (G8).
     save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;
-    save_where(&**act, &mut fields(g), |m| matches!(m, Mode::Behind(_)), until).await
+    save_where(&**act, &mut fields(g), |m| matches!(m, Mode::Behind(_)), until).await.map(drop)
+}
+
+/// The work of the flush timer: [`flush`], and a page of a cleared table's rows.
+pub(crate) async fn flush_and_purge<G: Stateful>(
+    act: &Arc<Activation<G>>,
+    g: &mut G,
+) -> Result<(), ErrorKind> {
+    flush(act, g).await?;
+    if purge_some(&**act, &mut fields(g)).await? {
+        act.arm_flush(PURGE_PAUSE);
+    }
+    Ok(())
 }

@@ -79,7 +79,7 @@ async fn system_item<G: Grain>(
         System::Flush => {
             act.flush_fired();
             may_start(act).await?;
-            Box::pin(save_caught(act, saving::flush(act, g))).await
+            Box::pin(save_caught(act, saving::flush_and_purge(act, g))).await
         }
         System::WorkPanicked(panic) => {
             answer_panic(act, panic, "(spawned work)");

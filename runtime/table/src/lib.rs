@@ -2,6 +2,7 @@
 //!
 //! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s. A paged one has a `cache`.
 //! - `loading`, `saving`: all of a grain's stored fields, at its activation and at the end of a turn.
+//! - `purging`: removes the rows of a large table after it was cleared.
 //! - `reading`, `writing`: requests to a store, their retries, and what a failure means.
 //! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
 
@@ -11,6 +12,7 @@ mod key;
 pub mod loading;
 mod owner;
 mod paged;
+pub mod purging;
 mod reading;
 mod rows;
 pub mod saving;

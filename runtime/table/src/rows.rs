@@ -1,7 +1,7 @@
 //! A table without its types: the rows in memory, what the turn has changed, and what its commit must hold. Pure.
 //!
-//! `before` has the stored JSON of every row that the turn has touched. So a commit costs what was touched, leaves out
-//! what is the same, and keeps the fields that this build does not know.
+//! `before` has the stored JSON of every row that the turn has touched. So a commit costs what was touched, and leaves
+//! out what is the same.
 
 use std::{
     any::Any,
@@ -53,6 +53,8 @@ pub struct Rows {
     is_cleared: bool,
     /// A change has failed, so the turn must not be stored.
     pub(crate) failure: Option<String>,
+    /// The key from which the rows of a table that this activation has made void are still stored.
+    pub(crate) purge_from: Option<Bytes>,
     pub(crate) paging: Option<Box<Paging>>,
 }
 
@@ -65,7 +67,7 @@ pub(crate) struct Paging {
 
 pub(crate) struct Row {
     pub(crate) pair: Box<dyn Pair>,
-    /// As it was last loaded or encoded.
+    /// As it was last loaded or encoded, with the fields that this build does not know. Empty for a new row.
     json: Bytes,
 }
 
@@ -137,9 +139,22 @@ impl Rows {
     }
 
     fn empty(slot: Arc<Slot>, decode: Decode) -> Self {
-        let (version, header, len, held, held_bytes, before, is_cleared, failure, paging) =
+        let (version, header, len, held, held_bytes, before, is_cleared, failure, purge_from, paging) =
             Default::default();
-        Self { slot, decode, version, header, len, held, held_bytes, before, is_cleared, failure, paging }
+        Self {
+            slot,
+            decode,
+            version,
+            header,
+            len,
+            held,
+            held_bytes,
+            before,
+            is_cleared,
+            failure,
+            purge_from,
+            paging,
+        }
     }
 
     /// Takes over the stored header, and forgets all rows.
@@ -194,7 +209,8 @@ impl Rows {
     }
 
     pub(crate) fn insert(&mut self, key: Bytes, pair: Box<dyn Pair>) -> Option<Box<dyn Pair>> {
-        let old = self.held.insert(key.clone(), Row { pair, json: Bytes::new() });
+        let json = self.held.get(&key).map(|row| row.json.clone()).unwrap_or_default();
+        let old = self.held.insert(key.clone(), Row { pair, json });
         let (old, json) = old.map(|row| (row.pair, row.json)).unzip();
         self.before.entry(key).or_insert(json);
         self.len += usize::from(old.is_none());
@@ -242,7 +258,7 @@ impl Rows {
         for (key, was) in &self.before {
             let mut json = None;
             if let Some(row) = self.held.get_mut(key) {
-                let stored = was.as_deref().filter(|json| !json.is_empty());
+                let stored = Some(&row.json[..]).filter(|json| !json.is_empty());
                 row.json = panic_as_error(|| row.pair.encode(&self.slot, key, stored))
                     .map_err(|why| in_row(key, &why))?;
                 let json = json.insert(row.json.clone());
@@ -259,9 +275,12 @@ impl Rows {
         })
     }
 
-    /// The store has accepted [`changes`](Self::changes). If they made the table void, its rows and header are gone.
+    /// The store has accepted [`changes`](Self::changes).
     pub(crate) fn mark_saved(&mut self, version: Version) {
-        self.header = (!self.becomes_void()).then_some(TableHeader::Rows(self.len as u64));
+        (self.header, self.purge_from) = match self.becomes_void() {
+            true => (Some(TableHeader::Void), Some(Bytes::new())),
+            false => (Some(TableHeader::Rows(self.len as u64)), None),
+        };
         (self.version, self.held_bytes, self.is_cleared) = (version, self.bytes_when_saved(), false);
         let touched = std::mem::take(&mut self.before);
         let Some(paging) = &mut self.paging else { return };
@@ -270,6 +289,12 @@ impl Rows {
             0 => cache.clear(),
             _ => touched.keys().for_each(|key| cache.put(key, held.get(key).map(|row| &row.json[..]))),
         }
+    }
+
+    /// A page of a void table's rows is gone. Without a `rest`, so is its header.
+    pub(crate) fn mark_purged(&mut self, version: Version, rest: Option<Bytes>) {
+        self.header = self.header.filter(|_| rest.is_some());
+        (self.version, self.purge_from) = (version, rest);
     }
 
     /// JSON for operators, of at most `limit` bytes: the number of rows, and the first of those in memory.

@@ -13,16 +13,18 @@ use millet_core::{
 use crate::{
     field::{Digest, Field, Fields, Mode},
     owner::Owner,
+    purging::purge_all,
     rows::RowChanges,
     slots::Slot,
     stored::panic_as_error,
-    writing::{Tries, answered, failure, lease_ended, purge, write},
+    writing::{Tries, answered, failed, failure, lease_ended, write},
 };
 
 /// What errors call several changes.
 const TURN: &str = "the turn's commit";
 
-/// Saves the changed fields that have one of these modes.
+/// Saves the changed fields that have one of these modes. Returns whether that has left work for
+/// [`purge_some`](crate::purging::purge_some).
 ///
 /// # Errors
 /// `TooLarge`, or `Unknown`, whose text says if nothing was stored.
@@ -33,7 +35,7 @@ pub async fn save_where(
     fields: Fields<'_>,
     which: fn(Mode) -> bool,
     until: BootTime,
-) -> Result<(), ErrorKind> {
+) -> Result<bool, ErrorKind> {
     let mut changed = Vec::new();
     fields(&mut |field| {
         if field.dirty() && which(field.mode()) {
@@ -50,9 +52,9 @@ pub async fn save_where(
             one.version = save(owner, one, until).await.map_err(|kind| failed(owner, &one.slot, kind))?;
             one.mark_saved(fields);
         }
-        _ => save_differing(owner, fields, changed, until).await?,
+        _ => return save_differing(owner, fields, changed, until).await,
     }
-    Ok(())
+    Ok(false)
 }
 
 /// Saves one plain state, even if it has not changed. Errors and cancel safety as [`save_where`].
@@ -65,15 +67,6 @@ pub async fn save_now(
     let version = save(owner, &changed, until).await.map_err(|kind| failed(owner, &changed.slot, kind))?;
     state.saved(version, changed.digest);
     Ok(())
-}
-
-/// Ends the activation after a failed save. The turn has run, so the error must not invite a repeat (R13).
-pub fn failed(owner: &dyn Owner, slot: &Slot, kind: ErrorKind) -> ErrorKind {
-    let kind =
-        if let ErrorKind::Unavailable { what } = kind { ErrorKind::Unknown { why: what } } else { kind };
-    owner.fail(&kind);
-    tracing::warn!(grain = %owner.grain(), state = slot.name, error = %kind, "save failed; the activation ends");
-    kind
 }
 
 /// A changed field, ready to be saved.
@@ -122,6 +115,10 @@ impl Changed {
         }
     }
 
+    fn becomes_void(&self) -> bool {
+        self.table.as_ref().is_some_and(|table| table.header == TableHeader::Void)
+    }
+
     fn mark_saved(&self, fields: Fields<'_>) {
         fields(&mut |field| {
             if Arc::ptr_eq(field.slot(), &self.slot) {
@@ -143,7 +140,7 @@ fn save_differing<'a>(
     fields: Fields<'a>,
     changed: Vec<Changed>,
     until: BootTime,
-) -> BoxFuture<'a, Result<(), ErrorKind>> {
+) -> BoxFuture<'a, Result<bool, ErrorKind>> {
     Box::pin(async move {
         let mut differing = Vec::new();
         for state in changed {
@@ -164,29 +161,24 @@ fn save_differing<'a>(
             saved.map_err(|kind| failed(owner, &group[0].slot, kind))?;
         }
         differing.iter().for_each(|state| state.mark_saved(fields));
-        Ok(())
+        Ok(differing.iter().any(Changed::becomes_void))
     })
 }
 
-/// A void table's rows do not count, so their removal needs no place in the commit. It follows the commit that makes the
-/// table void. If it was interrupted, it ends before the table's next commit.
+/// The old rows of a void table must be gone before a commit makes its rows count again.
 async fn purge_and_save(
     owner: &dyn Owner,
     changed: &mut [Changed],
     until: BootTime,
 ) -> Result<(), ErrorKind> {
     for state in &mut *changed {
-        if state.table.as_ref().is_some_and(|table| table.was == Some(TableHeader::Void)) {
-            state.version = purge(owner, &state.slot, state.version).await?;
+        if state.table.as_ref().is_some_and(|table| table.was == Some(TableHeader::Void))
+            && !state.becomes_void()
+        {
+            state.version = purge_all(owner, &state.slot, state.version).await?;
         }
     }
-    save_together(owner, changed, until).await?;
-    for state in changed {
-        if state.table.as_ref().is_some_and(|table| table.header == TableHeader::Void) {
-            state.version = purge(owner, &state.slot, state.version).await?;
-        }
-    }
-    Ok(())
+    save_together(owner, changed, until).await
 }
 
 /// Saves in one commit. Where that cannot be, plain states are saved one by one, which is logged once. Tables never are.

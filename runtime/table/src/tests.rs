@@ -141,9 +141,19 @@ async fn a_large_table_is_cleared_at_one_instant_and_its_rows_never_come_back() 
     let mut table = bench.paged::<u32, u32>().await;
     assert_eq!(table.len(), 3500);
     table.clear().await.unwrap();
-    // The turn's commit passes, and so do the read and the removal of one page.
-    bench.fail_after(3, 1, StoreError::Unknown("lost".into()));
-    assert_says(bench.save(&mut table).await, "removal of the old rows");
+    // The turn's commit passes, and so does the first read of the removal.
+    bench.fail_after(2, 1, StoreError::Full("quota".into()));
+    assert_eq!(bench.save(&mut table).await, Ok(()));
+    assert_says(bench.purge(&mut table).await, "quota");
+
+    let mut table = bench.paged::<u32, u32>().await;
+    assert_eq!(bench.purge(&mut table).await, Ok(false), "an import may be under way");
+    table.insert(1, 1).await.unwrap();
+    bench.take_counts();
+    *bench.lease_commits.lock() = Some(1);
+    assert_says(bench.save(&mut table).await, "the lease has ended");
+    assert_eq!(bench.take_counts(), [2, 1, 1024]);
+    *bench.lease_commits.lock() = None;
     assert!(bench.whole::<u32, u32>().await.unwrap().is_empty());
 
     let mut table = bench.paged::<u32, u32>().await;
@@ -191,6 +201,10 @@ async fn rows_get_the_care_of_states() {
     let mut shown = |limit| old.as_state_or_table().show(limit).unwrap();
     assert_eq!(shown(99), r#"{"millet.rows":1,"[300]":{"weight":"NaN","worth":2.0}}"#);
     assert_eq!(shown(30), r#"{"millet.rows":1}"#);
+    let removed = old.remove(&300).unwrap();
+    old.insert(300, removed);
+    bench.save(&mut old).await.unwrap();
+    assert!(!old.as_state_or_table().show(99).unwrap().contains("worth"), "a new row inherits nothing");
 
     assert_says(bench.whole::<u8, Old>().await, "row [300]: the key in table \"items\" cannot be read as u8");
     assert_says(bench.paged::<u32, bool>().await.insert(300, true).await, "row [300]: stored state");
@@ -233,6 +247,7 @@ async fn a_sharded_table_goes_on_when_its_empty_head_is_swept() {
     let mut whole = bench.whole::<u32, u32>().await.unwrap();
     whole.clear();
     bench.save(&mut whole).await.unwrap();
+    assert_eq!([bench.purge(&mut whole).await, bench.purge(&mut whole).await], [Ok(true), Ok(false)]);
     let mut table = bench.paged::<u32, u32>().await;
     assert_eq!(bench.sweep(), 0);
     assert_eq!(table.insert(1, 1).await, Ok(None));

@@ -10,8 +10,7 @@ use futures::FutureExt as _;
 use millet_core::{
     BootTime, BoxFuture, ErrorKind,
     control::{Point, reached},
-    limits,
-    store::{Commit, Part, StateStore, StoreError, TableHeader, Version, remove_rows},
+    store::{Commit, Part, StateStore, StoreError, Version},
     wait::Backoff,
 };
 
@@ -80,39 +79,13 @@ pub fn commit_parts<'a>(
     })
 }
 
-/// Removes the stored rows of a void table, and then its header. It goes on as long as it makes progress.
-pub(crate) async fn purge(
-    owner: &dyn Owner,
-    slot: &Slot,
-    mut version: Version,
-) -> Result<Version, ErrorKind> {
-    let patience = || owner.now().after(limits::DEFAULT_DEADLINE);
-    let (grain, mut tries) = (owner.grain(), Tries::new(owner, patience()));
-    let what = format!("the removal of the old rows of table {:?}", slot.name);
-    while tries.begin().await {
-        let error = match tries
-            .end(answered(remove_rows(&*slot.store, owner.write(&grain, slot.name, version))).await)
-        {
-            Ok((version, _)) => return Ok(version),
-            Err(error @ StoreError::Unavailable(_)) => error,
-            Err(error) => return Err(failure(&what, error)),
-        };
-        // Some pages may be gone, each with a version of its own. Another writer would have raised the floor.
-        loop {
-            match answered(async { slot.store.open(&grain, slot.name, owner.token()).await }).await {
-                Ok(stored)
-                    if stored.version > version && stored.value == Some(TableHeader::Void.encode()) =>
-                {
-                    (version, tries.until) = (stored.version, patience());
-                    break;
-                }
-                Ok(_) => break,
-                Err(error) => tries.pause(error).await.map_err(|error| failure(&what, error))?,
-            }
-        }
-        tries.pause(error).await.map_err(|error| failure(&what, error))?;
-    }
-    Err(lease_ended(&what))
+/// Ends the activation after a failed save. The turn has run, so the error must not invite a repeat (R13).
+pub fn failed(owner: &dyn Owner, slot: &Slot, kind: ErrorKind) -> ErrorKind {
+    let kind =
+        if let ErrorKind::Unavailable { what } = kind { ErrorKind::Unknown { why: what } } else { kind };
+    owner.fail(&kind);
+    tracing::warn!(grain = %owner.grain(), state = slot.name, error = %kind, "save failed; the activation ends");
+    kind
 }
 
 /// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::{
     Owner, PagedTable, RowKey, Table,
     field::{Fields, StateOrTable},
-    loading, saving,
+    loading, purging, saving,
     slots::Slot,
     stored::RowValue,
     writing,
@@ -37,12 +37,22 @@ pub(super) struct Bench {
     /// What becomes of the next reads of rows and commits.
     script: Mutex<VecDeque<Result<(), StoreError>>>,
     pub(super) is_unsettled: AtomicBool,
+    /// The lease ends when so many commits were counted.
+    pub(super) lease_commits: Mutex<Option<usize>>,
 }
 
 impl Bench {
     pub(super) fn with_pages_of(page_rows: usize) -> Arc<Self> {
-        let (store, counts, script, is_unsettled) = Default::default();
-        Arc::new(Self { store, page_rows, start: Instant::now(), counts, script, is_unsettled })
+        let (store, counts, script, is_unsettled, lease_commits) = Default::default();
+        Arc::new(Self {
+            store,
+            page_rows,
+            start: Instant::now(),
+            counts,
+            script,
+            is_unsettled,
+            lease_commits,
+        })
     }
 
     /// With the keys below `count`, each with the value 0.
@@ -69,7 +79,11 @@ impl Bench {
 
     pub(super) async fn save(&self, table: &mut (dyn StateOrTable + Send)) -> Result<(), ErrorKind> {
         let until = self.now().after(limits::DEFAULT_DEADLINE);
-        saving::save_where(self, &mut |see| see(table.as_state_or_table()), |_| true, until).await
+        saving::save_where(self, &mut |see| see(table.as_state_or_table()), |_| true, until).await.map(drop)
+    }
+
+    pub(super) async fn purge(&self, table: &mut (dyn StateOrTable + Send)) -> Result<bool, ErrorKind> {
+        purging::purge_some(self, &mut |see| see(table.as_state_or_table())).await
     }
 
     /// Replaces the table's header.
@@ -126,10 +140,11 @@ impl Owner for Bench {
         false
     }
     fn may_write_now(&self) -> bool {
-        true
+        let commits = self.counts.lock()[1];
+        *self.lease_commits.lock() != Some(commits)
     }
     fn may_write(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async { true })
+        Box::pin(async { false })
     }
     fn count_saves(&self, _: u64) {}
     fn unsettle(&self) {
