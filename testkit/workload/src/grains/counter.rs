@@ -15,14 +15,23 @@ pub struct Counter {
     ledger: Ledger,
     /// The ledger's length, in a second state.
     length: Persistent<u64>,
+    /// For even keys, the length again, as the key of the only row. Odd keys commit without a table.
+    last: Table<u64, OpId>,
 }
 
 impl Counter {
-    /// If a turn has saved the ledger without its length (G8), the next entry repeats a version, which breaks I1.
+    /// If a turn has saved the ledger without its length or its row (G8), the next entry repeats a version, which breaks I1.
     fn push(&mut self, ctx: &Ctx<Self>, op: OpId) -> Appended {
         let mut appended = self.ledger.append(ctx, op);
         *self.length += 1;
-        appended.version = (appended.version + *self.length).saturating_sub(appended.position);
+        let mut length = *self.length;
+        if ctx.int_key().is_multiple_of(2) {
+            let next = self.last.iter().next().map_or(1, |(key, _)| key + 1);
+            self.last.clear();
+            self.last.insert(next, op);
+            length = if next == appended.position { length } else { next };
+        }
+        appended.version = (appended.version + length).saturating_sub(appended.position);
         self.ledger.entries.last_mut().expect("just appended").version = appended.version;
         appended
     }
@@ -32,12 +41,13 @@ impl Grain for Counter {
     type Service = CounterService;
 
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { ledger: Ledger::create(c), length: c.state("length") }
+        Self { ledger: Ledger::create(c), length: c.state("length"), last: c.table("last") }
     }
 
     fn persist(&mut self, p: &mut Persist<'_>) {
         p.visit(&mut self.ledger.entries);
         p.visit(&mut self.length);
+        p.visit_table(&mut self.last);
     }
 }
 
