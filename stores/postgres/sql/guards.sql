@@ -1,7 +1,8 @@
 -- What every statement begins and ends with.
 --
 -- Floors are guarded by advisory locks of the transaction, which write no row (P1, P7, P9). They are taken in rising
--- order, before any row: 0 for the owner and the types' floors, 1 to 32 for shards, 100 for the move, 101 for the sweep.
+-- order, before any row: 0 for the owner and the types' floors, 1 to 32 for shards, 100 for the move.
+-- The sweep has 101, for which nobody waits.
 
 create function @.timeline() returns bigint language plpgsql as $$ begin
     if pg_is_in_recovery() then return null; end if;

@@ -33,9 +33,20 @@ returns table (_id bytea, _body bytea) language plpgsql as $$ begin
         window w as (order by id rows unbounded preceding) order by id limit _limit;
 end $$;
 
+-- A few due messages are found by their time, and sorted. Of many, the primary key fills a page sooner.
 create function @.read_due(_stamp text, _last_id bytea, _after_type text, _after_key bytea, _limit bigint)
-returns table (_type text, _key bytea) language plpgsql as $$ begin
+returns table (_type text, _key bytea) language plpgsql as $$
+declare _now bytea := substr(_last_id, 1, 8);
+begin
     perform @.use_indexes(), @.verify(_stamp);
+    perform id from @.messages where substr(id, 1, 8) <= _now order by substr(id, 1, 8) offset 4096 limit 1;
+    if not found then
+        return query with due as materialized (
+            select type, key from @.messages where substr(id, 1, 8) <= _now order by substr(id, 1, 8)
+        ) select distinct type collate "C", key from due where (type collate "C", key) > (_after_type, _after_key)
+            order by 1, 2 limit _limit;
+        return;
+    end if;
     return query select type, key from @.messages where (type, key) > (_after_type, _after_key) and id <= _last_id
         group by type, key, hash order by type, key, hash limit _limit;
 end $$;

@@ -10,7 +10,9 @@ create table @.owner (
     -- Rises with each adoption, so that a new cluster's tokens are above all stored ones (P5).
     era int not null default 1,
     oldest_session bigint not null default 0,
+    -- The oldest session when the last sweep began, and the hash where it goes on. Null once it has ended.
     swept_session bigint not null default 0,
+    sweep_from bigint,
     is_spread boolean not null default false,
     phase text not null default 'waiting' check (phase in ('waiting', 'moving', 'done')),
     has_moved boolean not null default false,
@@ -63,6 +65,8 @@ create table @.messages (
     body bytea not null,
     primary key (type, key, hash, id)
 );
+-- An index of the plain `id` could be chosen to read one inbox.
+create index messages_due on @.messages (substr(id, 1, 8));
 -- Starts above the numbers of messages that come from the built-in store.
 create sequence @.message_numbers start 4611686018427387904;
 

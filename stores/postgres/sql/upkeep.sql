@@ -7,21 +7,28 @@ create procedure @.begin_alone(_stamp text) language plpgsql as $$ begin
     perform @.verify(_stamp);
 end $$;
 
+create function @.highest_generation() returns bigint language plpgsql as $$ begin
+    return (select max(('x' || encode(substr(floor, 5, 4), 'hex'))::bit(32)::bigint) from @.floors where shard = -1);
+end $$;
+
 create procedure @.adopt(_stamp text, _cluster text) language plpgsql as $$ begin
     call @.begin_alone(_stamp);
     update @.owner set cluster = _cluster, era = era + 1, oldest_session = 0, swept_session = 0;
     commit;
 end $$;
 
-create procedure @.set_phase(_stamp text, _phase text) language plpgsql as $$ begin
+create procedure @.set_phase(_stamp text, _phase text, _oldest bigint default 0) language plpgsql as $$ begin
     call @.begin_alone(_stamp);
-    update @.owner set phase = _phase, has_moved = has_moved or _phase = 'moving';
+    update @.owner set phase = _phase, has_moved = has_moved or _phase = 'moving',
+        oldest_session = greatest(oldest_session, _oldest);
     commit;
 end $$;
 
--- Refuses older sessions, and then removes some heads without a value that only those could have written (R2).
-create procedure @.sweep(_stamp text, _oldest bigint, inout removed bigint default 0) language plpgsql as $$
-declare o @.owner; head record; _era bytea; _index bytea;
+-- Refuses older sessions. Then visits the next 1,000 heads without a value, and removes those that only such sessions
+-- could have written (R2).
+create procedure @.sweep(_stamp text, _oldest bigint, inout removed bigint default 0, inout has_more boolean default false)
+language plpgsql as $$
+declare o @.owner; head record; _era bytea; _index bytea; _from bigint; _to bigint; last_hash bigint := 9223372036854775807;
 begin
     if @.verify(_stamp) < _oldest then
         call @.begin_alone(_stamp);
@@ -29,25 +36,29 @@ begin
         commit;
     end if;
     call @.begin_write();
-    perform @.enter(_stamp, '{101}', true, '{}', '{}', '{}');
+    -- Another node sweeps, and goes on to the end.
+    if not pg_try_advisory_xact_lock('@.owner'::regclass::oid::int, 101) then return; end if;
+    perform @.enter(_stamp, '{}', false, '{}', '{}', '{}');
     delete from @.marks where at < now() - interval '7 days';
-    select * into o from @.owner;
     -- During a move, a head without a value says that the state must not be copied again.
-    if o.phase = 'done' and o.swept_session < o.oldest_session then
-        _era := int4send(o.era);
-        _index := int8send(o.oldest_session);
+    update @.owner set swept_session = oldest_session, sweep_from = -last_hash - 1
+        where phase = 'done' and sweep_from is null and swept_session < oldest_session;
+    select * into o from @.owner;
+    if o.sweep_from is not null then
+        _era := int4send(o.era); _index := int8send(o.oldest_session); _from := o.sweep_from;
+        select hash into _to from @.heads where is_empty and hash >= _from order by hash offset 999 limit 1;
+        _to := coalesce(_to, last_hash);
         for head in
             select hash, type, slot, key, floor from @.heads
-            where is_empty and (floor < _era or substr(floor, 9, 8) < _index) limit 1000
+            where is_empty and hash between _from and _to and (floor < _era or substr(floor, 9, 8) < _index) order by hash
         loop
             delete from @.heads where type = head.type and slot = head.slot and key = head.key and hash = head.hash
                 and floor = head.floor and value is null;
             removed := removed + 1;
         end loop;
-        if removed = 0 then
-            delete from @.moved_inboxes;
-            update @.owner set swept_session = o.oldest_session;
-        end if;
+        update @.owner set sweep_from = nullif(_to, last_hash) + 1;
+        if _to = last_hash then delete from @.moved_inboxes; end if;
+        has_more := _to < last_hash or o.swept_session < o.oldest_session;
     end if;
     commit;
 end $$;

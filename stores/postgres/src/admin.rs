@@ -6,6 +6,7 @@ use millet_core::{
 };
 
 use crate::{
+    connection::{Connection, column, only},
     error::Error,
     findings::{self, finding},
     moving::{copy, source, walk},
@@ -27,7 +28,7 @@ impl Database for PostgresStore {
     }
 
     fn move_some<'a>(&'a self, types: &'a [GrainType]) -> BoxFuture<'a, Result<MoveProgress, StoreError>> {
-        Box::pin(move_some(&self.watch, types))
+        Box::pin(move_some(self, types))
     }
 }
 
@@ -68,13 +69,14 @@ async fn adopt(watch: &Watch, named: &str) -> Result<(), StoreError> {
     let cluster = watch.cluster()?;
     let mut place = watch.connection.lock().await;
     let connection = watch.connected(&mut place).await.map_err(refusal)?;
-    let facts = Facts::read(connection, false).await.map_err(refusal)?;
+    let facts = Facts::read(connection).await.map_err(refusal)?;
     let Some(owner) = facts.cluster.as_deref().filter(|owner| *owner != cluster) else { return Ok(()) };
     if owner != named {
         return Err(StoreError::Invalid(format!(
             "the database belongs to the cluster {owner}, not to {named:?}"
         )));
     }
+    check_generation(watch, connection).await?;
     settle_built_in(watch, &facts).await?;
     let answer = connection.query("call @.adopt(..)", &[&facts.stamp.as_str(), &cluster]).await;
     answer.map_err(Error::from)?;
@@ -82,11 +84,26 @@ async fn adopt(watch: &Watch, named: &str) -> Result<(), StoreError> {
     Ok(())
 }
 
+/// The era lifts only the store's tokens. Epochs within values, as in reminders, would fence an older cluster (P5).
+async fn check_generation(watch: &Watch, connection: &mut Connection) -> Result<(), StoreError> {
+    let rows = connection.query("select @.highest_generation()", &[]).await.map_err(Error::from)?;
+    let stored: Option<i64> = column(&only(rows)?, "highest_generation")?;
+    match (stored, watch.generation.get().and_then(|lowest| lowest())) {
+        (Some(_), None) => Err(StoreError::Unavailable(
+            "this node knows no type of grain yet; start a node that hosts grains, and repeat".into(),
+        )),
+        (Some(stored), Some(own)) if i64::from(own) <= stored => Err(StoreError::Invalid(format!(
+            "this cluster's generation {own} is not above {stored}, that of the data; a generation is the Unix time \
+             when a cluster was formed; start a new cluster on empty disks, which can adopt the database"
+        ))),
+        _ => Ok(()),
+    }
+}
+
 /// Refuses an adoption after which the two stores would not fit, before the last owner is fenced.
 async fn settle_built_in(watch: &Watch, facts: &Facts) -> Result<(), StoreError> {
-    match source::check_unsealed(&*watch.source).await {
-        Err(StoreError::Moved(_)) => return watch.seal(facts, true).await.map(drop).map_err(refusal),
-        answer => answer?,
+    if watch.is_sealed_for(facts).await.map_err(refusal)? {
+        return Ok(());
     }
     match facts.progress.phase {
         MovePhase::Waiting => Ok(()),
@@ -94,21 +111,19 @@ async fn settle_built_in(watch: &Watch, facts: &Facts) -> Result<(), StoreError>
             "the move into it has not ended; restore a backup that was taken after the move began".into(),
         ))),
         MovePhase::Done if watch.seal(facts, true).await.map_err(refusal)? => Ok(()),
-        // A cluster that was restored from a backup of before the move.
-        MovePhase::Done if facts.has_moved => {
-            tracing::warn!(
-                "the database replaces the data of the built-in store, which is not used any more"
-            );
-            watch.seal(facts, false).await.map(drop).map_err(refusal)
-        }
         MovePhase::Done => Err(refusal(both_in_use())),
     }
 }
 
-async fn move_some(watch: &Watch, types: &[GrainType]) -> Result<MoveProgress, StoreError> {
+async fn move_some(store: &PostgresStore, types: &[GrainType]) -> Result<MoveProgress, StoreError> {
+    let watch = &store.watch;
     let link = watch.look().await.map_err(refusal)?;
     match link.phase() {
         MovePhase::Waiting => {
+            // The search is repeated after the seal, while grains wait. From here, it takes one step.
+            store
+                .sweep(source::oldest_session(&*watch.source, link.pool.facts.oldest_session).await?)
+                .await?;
             watch.seal(&link.pool.facts, false).await.map_err(refusal)?;
             watch.leave_built_in();
         }

@@ -13,7 +13,9 @@ pub enum Error {
     #[error("cannot log in to PostgreSQL: {0}; check the user, the password and the server's pg_hba.conf")]
     Login(String),
     /// TLS cannot be had as the URL demands.
-    #[error("no TLS with PostgreSQL: {0}; check `sslmode`, `sslrootcert` and the server's certificate")]
+    #[error(
+        "no TLS with PostgreSQL: {0}; check `sslmode`, `sslrootcert` and the server's certificate, which must be X.509 version 3"
+    )]
     Certificate(String),
     /// The user lacks a privilege.
     #[error("missing rights in PostgreSQL: {0}; make the user the owner of the database or of the schema")]

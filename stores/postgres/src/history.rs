@@ -22,6 +22,10 @@ pub(crate) struct History {
     pub(crate) stats: Stats,
     /// What the database said last.
     pub(crate) facts: Option<Facts>,
+    /// What was last said by the database that a link was started to. A wrong database never gets here.
+    pub(crate) linked: Option<Facts>,
+    /// Lost transactions that a write has found, and that the next look must act on.
+    pub(crate) lost_count: i64,
     /// The floors that this node has raised. The cluster's limit of shards bounds them.
     pub(crate) shards: BTreeMap<(GrainType, ShardId), Grant>,
     /// The highest activation number of each type that was served. A node counts them up for each type (R3).
@@ -41,11 +45,12 @@ pub(crate) struct Mark {
 impl History {
     /// Takes what the database says now. Returns whether all activations must end.
     pub(crate) fn observe(&mut self, now: &Facts) -> Result<bool, Error> {
-        let must_reset = match &self.facts {
+        let must_reset = match &mut self.linked {
             None => false,
             // Without a move, the floors that activations have raised in the built-in store stay behind.
             Some(last) if last.progress.phase == MovePhase::Waiting => {
-                now.progress.phase == MovePhase::Done && !now.has_moved && self.served != self.ended
+                let is_sealed_empty = now.progress.phase == MovePhase::Done && !now.has_moved;
+                is_sealed_empty && now.cluster == last.cluster && self.served != self.ended
             }
             Some(last) if last.id != now.id => return Err(Error::OtherDatabase(last.target())),
             Some(last) if now.timeline < last.timeline => {
@@ -54,7 +59,10 @@ impl History {
                     now.timeline, last.timeline
                 )));
             }
-            Some(last) => (last.timeline, last.era) != (now.timeline, now.era),
+            Some(last) => {
+                let last = std::mem::replace(last, now.clone());
+                (last.timeline, last.era) != (now.timeline, now.era)
+            }
         };
         self.stats.phase = now.progress.phase;
         self.facts = Some(now.clone());
@@ -90,9 +98,11 @@ impl History {
         *highest = grant.max(*highest);
     }
 
+    /// A count that has not risen proves a loss. Behind a pooler, a connection outlives the server's crash.
     pub(crate) fn note_mark(&mut self, mark: Mark) {
-        if let Some(at) = self.marks.iter().position(|old| old.connection == mark.connection) {
-            self.marks.remove(at);
+        let at = self.marks.iter().position(|old| old.connection == mark.connection);
+        if let Some(old) = at.and_then(|at| self.marks.remove(at)) {
+            self.lost_count += (old.count + 1 - mark.count).max(0);
         }
         self.marks.push_front(mark);
         self.marks.truncate(MARKS);
@@ -106,6 +116,7 @@ impl History {
 
     pub(crate) fn note_loss(&mut self) {
         self.stats.losses += 1;
+        self.lost_count = 0;
         self.marks.clear();
     }
 }

@@ -65,6 +65,9 @@ impl Pool {
             {
                 history.note_mark(Mark { connection: id, count, at: self.now() });
             }
+            if history.lost_count > 0 {
+                return Err(Failure::Broken("the server has lost earlier writes".into()));
+            }
             Ok(row)
         };
         self.counted(answer.await)
@@ -74,13 +77,16 @@ impl Pool {
         let limit = self.endpoint.settings.connect_timeout;
         let taken = tokio::time::timeout(limit, self.connections.get()).await;
         Err(Failure::Unsent(match taken {
-            _ if self.history.lock().stats.resets != self.resets => {
-                Error::Down("the server has changed".into())
-            }
+            _ if self.is_outdated() => Error::Down("the server has changed".into()),
             Ok(Ok(connection)) => return Ok(connection),
             Ok(Err(PoolError::Backend(error))) => error,
             Ok(Err(_)) | Err(_) => Error::Down(format!("no connection was free within {limit:?}")),
         }))
+    }
+
+    fn is_outdated(&self) -> bool {
+        let history = self.history.lock();
+        history.stats.resets != self.resets || history.lost_count > 0
     }
 
     fn counted<T>(&self, answer: Result<T, Failure>) -> Result<T, Failure> {

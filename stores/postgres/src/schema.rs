@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use millet_core::store::{MovePhase, MoveProgress};
+use millet_core::{
+    SessionId,
+    store::{MovePhase, MoveProgress},
+};
 
 use crate::{
     codec::Era,
@@ -30,12 +33,19 @@ const CREATE: &str = concat!(
     include_str!("../sql/views.sql"),
 );
 
-/// Logs in to the primary, and makes or checks the schema. It does not claim it for a cluster.
+/// Logs in to the primary, and checks the schema or the right to make it. It writes nothing.
 ///
 /// # Errors
 /// See [`Error::is_fatal`].
 pub async fn check(settings: &Settings, deps: &Deps) -> Result<(), Error> {
-    Facts::read(&mut find_primary(settings, deps).await?, true).await.map(drop)
+    const ASK: &str = "select coalesce(has_schema_privilege(to_regnamespace('@')::oid, 'create'), \
+        has_database_privilege(current_database(), 'create')) as may_create";
+    let connection = &mut find_primary(settings, deps).await?;
+    if Facts::find(connection).await?.is_some() {
+        return Ok(());
+    }
+    let may_create: bool = column(&only(connection.query(ASK, &[]).await?)?, "may_create")?;
+    may_create.then_some(()).ok_or_else(|| Error::Rights("the user may not make the schema".into()))
 }
 
 /// Drops the URL's schema with everything in it. For demos and tests.
@@ -44,7 +54,7 @@ pub async fn check(settings: &Settings, deps: &Deps) -> Result<(), Error> {
 /// [`Error::Schema`] if it is not a schema of Millet.
 pub async fn drop_schema(settings: &Settings, deps: &Deps) -> Result<(), Error> {
     let mut connection = find_primary(settings, deps).await?;
-    Facts::read(&mut connection, false).await?;
+    Facts::read(&mut connection).await?;
     Ok(connection.script("drop schema @ cascade").await?)
 }
 
@@ -55,6 +65,7 @@ pub(crate) struct Facts {
     pub(crate) cluster: Option<String>,
     pub(crate) era: Era,
     pub(crate) timeline: i64,
+    pub(crate) oldest_session: SessionId,
     pub(crate) is_spread: bool,
     /// Whether a move has ever begun.
     pub(crate) has_moved: bool,
@@ -64,14 +75,23 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    pub(crate) async fn read(connection: &mut Connection, may_create: bool) -> Result<Self, Error> {
-        const READ: &str = "select o.*, @.stamp(o), @.timeline() from @.owner o";
-        let mut answer = connection.query(READ, &[]).await;
-        if may_create && answer.as_ref().is_err_and(|failure| failure.code() == "42P01") {
-            let spread = if connection.endpoint.settings.is_spread { "select @.spread()" } else { "" };
-            // It also fails if another node was first.
-            let made = connection.script(&[CREATE, spread].concat()).await;
-            answer = connection.query(READ, &[]).await.map_err(|failure| made.err().unwrap_or(failure));
+    pub(crate) async fn read(connection: &mut Connection) -> Result<Self, Error> {
+        let missing = || Error::Schema("it has no tables of Millet; check `schema` in the URL".into());
+        Self::find(connection).await?.ok_or_else(missing)
+    }
+
+    /// Makes the schema, unless another node is first.
+    pub(crate) async fn create(connection: &mut Connection) -> Result<Self, Error> {
+        let spread = if connection.endpoint.settings.is_spread { "select @.spread()" } else { "" };
+        let made = connection.script(&[CREATE, spread].concat()).await;
+        Self::read(connection).await.map_err(|error| made.err().map_or(error, Error::from))
+    }
+
+    /// `None` if the schema is not made.
+    pub(crate) async fn find(connection: &mut Connection) -> Result<Option<Self>, Error> {
+        let answer = connection.query("select o.*, @.stamp(o), @.timeline() from @.owner o", &[]).await;
+        if answer.as_ref().is_err_and(|failure| failure.code() == "42P01") {
+            return Ok(None);
         }
         let row = &only(answer?)?;
         let version: i32 = column(row, "version")?;
@@ -89,16 +109,17 @@ impl Facts {
             _ => MovePhase::Done,
         };
         let (state_count, row_count) = (count("moved_states")?, count("moved_rows")?);
-        Ok(Self {
+        Ok(Some(Self {
             id: column(row, "id")?,
             cluster: column(row, "cluster")?,
             era: Era(column(row, "era")?),
             timeline: timeline.ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?,
+            oldest_session: SessionId(count("oldest_session")?),
             is_spread: column(row, "is_spread")?,
             has_moved: column(row, "has_moved")?,
             progress: MoveProgress { phase, state_count, row_count, bytes: count("moved_bytes")? },
             stamp: column(row, "stamp")?,
-        })
+        }))
     }
 
     /// What the built-in store is sealed for.

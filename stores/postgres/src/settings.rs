@@ -97,6 +97,11 @@ impl Settings {
         format!("postgres://{}@{}/{}?schema={}", self.user, hosts.join(","), self.database, self.schema)
     }
 
+    /// Whether plain text is tried after TLS has failed. It is not if the settings name a certificate.
+    pub(crate) fn may_fall_back(&self) -> bool {
+        self.ssl_mode == SslMode::Prefer && self.ssl_root.is_none() && self.ssl_cert.is_none()
+    }
+
     fn set(&mut self, position: usize, name: &str, value: String) -> Result<(), Error> {
         let must_be = |what: &str| Error::Url(format!("`{name}` must be {what}"));
         let number =
@@ -148,9 +153,7 @@ impl Settings {
         if self.database.is_empty() {
             self.database.clone_from(&self.user);
         }
-        // Public authorities sign for anybody, so with them only the name proves something.
-        let is_system = self.ssl_root.take_if(|path| path.as_os_str() == "system").is_some();
-        if is_system || (self.ssl_mode == SslMode::VerifyCa && self.ssl_root.is_none()) {
+        if self.ssl_root.take_if(|path| path.as_os_str() == "system").is_some() {
             self.ssl_mode = SslMode::VerifyFull;
         }
         Ok(self)

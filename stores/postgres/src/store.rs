@@ -64,7 +64,12 @@ impl PostgresStore {
         self.watch.cluster.get_or_init(|| cluster.to_owned());
     }
 
-    /// Connects now: claims an unused schema, and seals an empty built-in store.
+    /// Says how to get the lowest generation of the cluster's types, which an adoption needs (P5). The first call counts.
+    pub fn set_generation(&self, lowest: impl Fn() -> Option<u32> + Send + Sync + 'static) {
+        self.watch.generation.get_or_init(|| Box::new(lowest));
+    }
+
+    /// Connects now: makes and claims an unused schema, and seals an empty built-in store.
     ///
     /// # Errors
     /// Why the database cannot be used. The store goes on trying.
@@ -85,9 +90,15 @@ impl PostgresStore {
     /// `Unavailable`.
     pub async fn sweep(&self, oldest: SessionId) -> Result<u64, StoreError> {
         let link = self.watch.look().await?;
-        match link.pool.query("call @.sweep(..)", &[&codec::session(oldest)]).await {
-            Err(StoreError::Moved(_)) => Err(changing()),
-            rows => Ok(column::<i64>(&only(rows?)?, "removed")?.cast_unsigned()),
+        loop {
+            let row = match link.pool.query("call @.sweep(..)", &[&codec::session(oldest)]).await {
+                Err(StoreError::Moved(_)) => return Err(changing()),
+                rows => only(rows?)?,
+            };
+            let removed = column::<i64>(&row, "removed")?.cast_unsigned();
+            if removed > 0 || !column::<bool>(&row, "has_more")? {
+                return Ok(removed);
+            }
         }
     }
 

@@ -13,6 +13,7 @@ use millet_core::{
 use parking_lot::Mutex;
 
 use crate::{
+    codec,
     connection::{Connection, column, only},
     deps::Deps,
     error::{Error, Failure, Verdict},
@@ -34,6 +35,7 @@ pub(crate) struct Watch {
     deps: Deps,
     pub(crate) source: Arc<dyn MoveSource>,
     pub(crate) cluster: OnceLock<String>,
+    pub(crate) generation: OnceLock<Box<dyn Fn() -> Option<u32> + Send + Sync>>,
     pub(crate) history: Arc<Mutex<History>>,
     pub(crate) resets: tokio::sync::watch::Sender<u64>,
     pub(crate) route: Mutex<Route>,
@@ -54,8 +56,20 @@ pub(crate) struct Route {
 
 impl Watch {
     pub(crate) fn new(settings: Settings, deps: Deps, source: Arc<dyn MoveSource>) -> Self {
-        let (cluster, history, resets, route, connection, looks, sealed_for) = Default::default();
-        Self { settings, deps, source, cluster, history, resets, route, connection, looks, sealed_for }
+        let (cluster, generation, history, resets, route, connection, looks, sealed_for) = Default::default();
+        Self {
+            settings,
+            deps,
+            source,
+            cluster,
+            generation,
+            history,
+            resets,
+            route,
+            connection,
+            looks,
+            sealed_for,
+        }
     }
 
     pub(crate) fn cluster(&self) -> Result<&str, Error> {
@@ -81,6 +95,8 @@ impl Watch {
             return found;
         }
         self.looks.fetch_add(1, Ordering::SeqCst);
+        // The server's name may lead to the right database by now.
+        connection.take_if(|_| matches!(last, Some(Err(_))));
         let found = Box::pin(self.find_link(&mut connection)).await;
         if let Err(error) = &found {
             connection.take_if(|_| matches!(error, Error::Down(_) | Error::Replica(_)));
@@ -120,13 +136,15 @@ impl Watch {
 
     /// Returns `None` if the facts have changed.
     async fn step(&self, connection: &mut Connection) -> Result<Option<Arc<Link>>, Failure> {
-        // A schema that vanishes with the cluster's state in it is not made again: somebody may be restoring it.
-        let facts = Facts::read(connection, self.sealed_for.get().is_none()).await?;
+        let facts = self.find_or_create(connection).await?;
         self.compare(connection, &facts).await?;
         let (stamp, cluster, owner) = (facts.stamp.as_str(), self.cluster()?, facts.cluster.as_deref());
         sabotage!(P5, let owner = owner.and(Some(cluster)));
         match owner {
-            None => return connection.query("call @.adopt(..)", &[&stamp, &cluster]).await.map(|_| None),
+            None => {
+                self.is_sealed_for(&facts).await?;
+                return connection.query("call @.adopt(..)", &[&stamp, &cluster]).await.map(|_| None);
+            }
             Some(owner) if owner != cluster => return Err(Error::OtherCluster(owner.into()).into()),
             Some(_) => {}
         }
@@ -140,14 +158,39 @@ impl Watch {
             (true, MovePhase::Waiting) => {
                 let is_empty = source::is_empty(&*self.source).await.map_err(of_built_in)?;
                 let phase = if is_empty { "done" } else { "moving" };
-                connection.query("call @.set_phase(..)", &[&stamp, &phase]).await.map(|_| None)
+                let oldest = source::oldest_session(&*self.source, facts.oldest_session).await;
+                let oldest = codec::session(oldest.map_err(of_built_in)?);
+                connection.query("call @.set_phase(..)", &[&stamp, &phase, &oldest]).await.map(|_| None)
             }
             (false, MovePhase::Moving | MovePhase::Done) => Err(both_in_use().into()),
             _ => self.start_link(connection, facts).await,
         }
     }
 
-    /// Returns whether the built-in store is sealed for this database.
+    /// A schema that has vanished with the cluster's state in it is not made again: somebody may be restoring it.
+    async fn find_or_create(&self, connection: &mut Connection) -> Result<Facts, Error> {
+        if let Some(facts) = Facts::find(connection).await? {
+            return Ok(facts);
+        }
+        match source::check_unsealed(&*self.source).await {
+            Ok(()) => Facts::create(connection).await,
+            // Another node may have made it meanwhile.
+            Err(StoreError::Moved(target)) => {
+                Facts::find(connection).await?.ok_or(Error::OtherDatabase(target))
+            }
+            Err(error) => Err(of_built_in(error)),
+        }
+    }
+
+    /// As [`Self::seal`], but leaves an unsealed store as it is.
+    pub(crate) async fn is_sealed_for(&self, facts: &Facts) -> Result<bool, Error> {
+        match source::check_unsealed(&*self.source).await {
+            Err(StoreError::Moved(_)) => self.seal(facts, true).await,
+            answer => answer.map(|()| false).map_err(of_built_in),
+        }
+    }
+
+    /// Returns whether the built-in store is sealed for this database. A seal for another is an error.
     pub(crate) async fn seal(&self, facts: &Facts, only_if_empty: bool) -> Result<bool, Error> {
         let target = facts.target();
         if self.sealed_for.get().is_none()
@@ -174,7 +217,7 @@ impl Watch {
         let (ids, counts) = self.history.lock().marks(self.deps.clock.boottime());
         let rows =
             connection.query("select @.count_lost(..)", &[&facts.stamp.as_str(), &ids, &counts]).await?;
-        let transactions: i64 = column(&only(rows)?, "count_lost")?;
+        let transactions = column::<i64>(&only(rows)?, "count_lost")?.max(self.history.lock().lost_count);
         if transactions > 0 {
             tracing::error!(
                 transactions,
@@ -199,6 +242,7 @@ impl Watch {
         connection: &mut Connection,
         facts: Facts,
     ) -> Result<Option<Arc<Link>>, Failure> {
+        self.history.lock().linked = Some(facts.clone());
         let pool = Pool::new(connection.endpoint.clone(), facts, self.history.clone());
         let (link, database) = (Link::start(pool, self.source.clone()), self.settings.name());
         if link.phase() == MovePhase::Waiting {
@@ -229,7 +273,8 @@ impl Watch {
 
 pub(crate) fn both_in_use() -> Error {
     Error::Mixed(
-        "both have data, which Millet does not merge; choose another `schema`, or start on empty disks"
+        "both have data, which Millet does not merge; choose another `schema`, or start a new cluster on empty \
+         disks, which can adopt the database"
             .into(),
     )
 }

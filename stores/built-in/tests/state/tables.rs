@@ -49,6 +49,8 @@ async fn r16_rows_messages_and_the_seal_outlast_sweeps_and_a_recovery() {
     let sealed = content(&mut store.group.lock());
     store.apply(&StateCommand::OldestLiving(SessionId(9)));
     assert_eq!(content(&mut store.group.lock()), sealed);
+    let late = store.carry_out(save(3, token(5), 1, None));
+    assert_eq!(late, Err(StoreError::SessionEnded(SessionId(5))), "a move finds the oldest session this way");
 
     let (restored, mut copy) = (replica(), Vec::new());
     recover(&mut &sealed[..], &mut copy, 9, SessionId(4)).unwrap();

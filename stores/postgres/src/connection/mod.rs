@@ -106,7 +106,13 @@ impl Endpoint {
         // The socket has TLS already. Without a password, it is for the server to refuse.
         config.ssl_mode(SslMode::Disable).password(self.password()?);
         let socket = tls::dial(settings, deps, host).await?;
-        Ok(config.connect_raw(socket, NoTls).await.map_err(Failure::from)?)
+        let mut answer = config.connect_raw(socket, NoTls).await.map_err(Failure::from);
+        // pg_hba.conf may let the user in only without TLS.
+        if settings.may_fall_back() && answer.as_ref().is_err_and(|failure| failure.code() == "28000") {
+            let socket = tls::dial_plain(deps, host).await?;
+            answer = config.connect_raw(socket, NoTls).await.map_err(Failure::from);
+        }
+        Ok(answer?)
     }
 
     fn password(&self) -> Result<String, Error> {

@@ -31,7 +31,7 @@ pub(super) async fn dial(settings: &Settings, deps: &Deps, host: &Host) -> Resul
         true => Error::Certificate(format!("{host}: {error}")),
         false => Error::Down(format!("{host}: {error}")),
     };
-    let mut socket = (deps.dial)(host.to_string()).await.map_err(failed)?;
+    let mut socket = dial_plain(deps, host).await?;
     if settings.ssl_mode == SslMode::Disable {
         return Ok(socket);
     }
@@ -47,7 +47,17 @@ pub(super) async fn dial(settings: &Settings, deps: &Deps, host: &Host) -> Resul
     let config = config(settings, &*deps.disk).map_err(Error::Certificate)?;
     let name = ServerName::try_from(host.name.clone()).map_err(|e| Error::Url(format!("{host}: {e}")))?;
     let socket = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, socket).await;
-    Ok(Box::new(socket.map_err(failed)?))
+    match socket.map_err(failed) {
+        Err(error @ Error::Certificate(_)) if settings.may_fall_back() => {
+            tracing::warn!(%error, "connecting in plain text, as `sslmode=prefer` allows");
+            dial_plain(deps, host).await
+        }
+        socket => Ok(Box::new(socket?)),
+    }
+}
+
+pub(super) async fn dial_plain(deps: &Deps, host: &Host) -> Result<Box<dyn Socket>, Error> {
+    (deps.dial)(host.to_string()).await.map_err(|error| Error::Down(format!("{host}: {error}")))
 }
 
 fn config(settings: &Settings, disk: &dyn Disk) -> Result<ClientConfig, String> {
@@ -66,7 +76,9 @@ fn config(settings: &Settings, disk: &dyn Disk) -> Result<ClientConfig, String> 
     });
     let provider = Arc::new(crypto::aws_lc_rs::default_provider());
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = Verifier { roots, checks_name: settings.ssl_mode == SslMode::VerifyFull, algorithms };
+    // Public authorities sign for anybody, so with them only the name proves something.
+    let checks_name = settings.ssl_mode == SslMode::VerifyFull || settings.ssl_root.is_none();
+    let verifier = Verifier { roots, checks_name, algorithms };
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder =
         builder.map_err(|e| e.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));

@@ -77,6 +77,13 @@ async fn p6_an_asynchronous_failover_is_told_and_ends_what_was_open() {
     assert_eq!(owner.load(&grain(1), "wallet", SHARD, token(10)).await.unwrap().value.unwrap(), "kept");
     commit(&owner, part(1, 10, 1, "new")).await.unwrap();
 
+    // As after a crash behind a pooler: the connection lives, and its next write brings the count back.
+    let pooled = store(&format!("{url}?pool_size=1"));
+    commit(&pooled, part(3, 10, 0, "a")).await.unwrap();
+    replica.sql("update millet.marks set count = count - 1 where at = (select max(at) from millet.marks)");
+    commit(&pooled, part(4, 10, 0, "b")).await.unwrap_err();
+    assert_eq!(recovered(&pooled).await, (1, 1));
+
     replica.kill();
     primary.restart();
     refused(owner.connect().await, "which 2 has replaced");

@@ -1,6 +1,9 @@
 //! What a wrong URL, password, certificate, schema or cluster gets.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{Arc, Mutex},
+};
 
 use millet_core::{
     MemoryStore, SessionId,
@@ -49,8 +52,9 @@ async fn each_mistake_has_its_own_error() {
     let dial = deps.dial;
     deps.dial = Arc::new(move |_| dial(address.clone()));
     let tried = async |url: &str, query: &str| check(&settings(&format!("{url}?{query}")), &deps).await;
-    assert_eq!(tokio::join!(tried(&url, ""), tried(&url, "")), (Ok(()), Ok(())), "two nodes make the schema");
-    tried(&url, "schema=order").await.unwrap();
+    let connected = async |query: &str| store(&format!("{url}?{query}")).connect().await.map(drop);
+    assert_eq!(tokio::join!(connected(""), connected("")), (Ok(()), Ok(())), "two nodes make the schema");
+    connected("schema=order").await.unwrap();
     server.sql("update \"order\".owner set version = 2; create schema shop; create table shop.heads ()");
     server.admin("create role guest login password 'g'; create schema given authorization guest");
     put(&deps, "/etc/password", b"wrong");
@@ -62,7 +66,6 @@ async fn each_mistake_has_its_own_error() {
         ("spread=citus", "create extension"),
         ("sslmode=require", "Certificate"),
         ("schema=order", "version 2"),
-        ("schema=shop", "Schema"),
         ("user=guest&password=g&schema=new", "Rights"),
     ] {
         let answer = tried(&url, query).await;
@@ -73,6 +76,8 @@ async fn each_mistake_has_its_own_error() {
         refused(answer, kind);
     }
     tried(&url, "user=guest&password=g&schema=given").await.unwrap();
+    connected("user=guest&password=g&schema=given").await.unwrap();
+    refused(connected("schema=shop").await, "Schema");
     refused(drop_schema(&settings(&format!("{url}?schema=shop")), &deps).await, "Schema");
     put(&deps, "/etc/password", format!("\u{feff}{PASSWORD}\r\n").as_bytes());
     tried(&url, "password=wrong&password_file=/etc/password").await.unwrap();
@@ -96,17 +101,47 @@ async fn each_mistake_has_its_own_error() {
             "{query}: {answer:?}"
         );
     }
+    let by_alias = settings(&format!("{alias}?sslmode=verify-ca")).with_ca_file("/etc/ca".into());
+    check(&by_alias, &deps).await.unwrap();
 
     let built_in = Arc::default();
     let running = node(&url, "one", &built_in, deps.clone());
     commit(&running, part(1, 5, 0, vec![7; 1 << 20])).await.unwrap();
     refused(running.open(&grain(1), "a\0", token(5)).await, "Invalid");
     drop_schema(&settings(&url), &deps).await.unwrap();
-    refused(running.connect().await, "restore the schema");
-    refused(node(&url, "one", &built_in, deps.clone()).connect().await, "OtherDatabase");
+    tried(&url, "").await.unwrap();
+    for node in [&running, &node(&url, "one", &built_in, deps.clone())] {
+        refused(node.connect().await, "OtherDatabase");
+    }
+    assert_eq!(server.sql("select to_regnamespace('millet')"), "", "a restore would collide with it");
+    connected("").await.unwrap();
     refused(running.connect().await, "OtherDatabase");
     server.kill();
     refused(tried(&url, "").await, "Down");
+}
+
+#[tokio::test]
+async fn a_node_follows_a_corrected_name_and_falls_back_to_plain_text_only_under_prefer() {
+    let Some((wrong, right)) = Server::start().zip(Server::start()) else { return };
+    node(&wrong.url(), "two", &Arc::default(), deps()).connect().await.unwrap();
+    let address = Arc::new(Mutex::new(wrong.address().to_owned()));
+    let (dial, named) = (deps().dial, address.clone());
+    let by_name = Deps { dial: Arc::new(move |_| dial(named.lock().unwrap().clone())), ..deps() };
+    let misled = node(&right.url(), "one", &Arc::default(), by_name);
+    refused(misled.connect().await, "OtherCluster");
+    *address.lock().unwrap() = right.address().into();
+    misled.connect().await.unwrap();
+
+    let tried = async |mode| check(&settings(&format!("{}?sslmode={mode}", right.url())), &deps()).await;
+    let access = right.admin("show hba_file");
+    right.admin(&format!("copy (select 'hostnossl all all 127.0.0.0/8 trust') to '{access}'"));
+    right.enable_tls();
+    refused(tried("require").await, "Login");
+    tried("prefer").await.unwrap();
+    right.set("ssl_max_protocol_version", "TLSv1.2");
+    right.set("ssl_ciphers", "ECDHE-ECDSA-AES128-SHA");
+    refused(tried("require").await, "Certificate");
+    tried("prefer").await.unwrap();
 }
 
 #[tokio::test]
@@ -132,6 +167,9 @@ async fn p5_a_second_cluster_is_refused_until_it_adopts_on_any_server() {
     commit(&used, part(1, 5, 0, "its own")).await.unwrap();
     refused(node(&url, "one", &used, deps()).connect().await, "Mixed");
     refused(node(&url, "three", &used, deps()).adopt("one").await, "does not merge");
+    let unused = Arc::default();
+    refused(node(&url, "one's twin", &unused, deps()).adopt("one").await, "generation 1 is not above 1");
+    open_shard(&unused, 5).await.expect("a refusal seals nothing");
     first.connect().await.unwrap();
 
     for _ in 0..2 {

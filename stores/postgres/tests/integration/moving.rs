@@ -111,7 +111,9 @@ async fn writers_on_two_nodes_notice_nothing_of_a_move_on_any_server() {
     // A cluster that was restored from a backup of before the move.
     commit(&model, part(7, 5, 1, "stale")).await.unwrap();
     assert!(contents(&*store(&url)).await.unwrap() == expected);
-    let restored = node(&url, "two", &model, deps());
+    refused(node(&url, "two", &model, deps()).adopt("one").await, "new cluster on empty disks");
+    commit(&model, part(7, 5, 2, "not sealed")).await.unwrap();
+    let restored = node(&url, "three", &Arc::default(), deps());
     restored.adopt("one").await.unwrap();
     assert_eq!(value(&restored, 7).await, "t");
     assert_eq!(restored.due(0, None, 999).await.unwrap().items.len(), 200);
@@ -129,7 +131,9 @@ async fn an_interrupted_move_goes_on_and_a_slow_copier_brings_nothing_back() {
         commit(&built_in, part(key, 5, 0, "t").with_rows(rows).with_sent(sent)).await.unwrap();
     }
     let fast = node(&url, "one", &built_in, deps());
+    built_in.oldest_living(SessionId(6));
     fast.move_some(&[]).await.unwrap();
+    refused(fast.open(&grain(999), "wallet", token(5)).await, "SessionEnded");
     refused(node(&url, "two", &Arc::default(), deps()).adopt("one").await, "has not ended");
     // Each has read the built-in store, and is about to write.
     let slow_copier = async |key| {

@@ -89,9 +89,12 @@ pub fn deps() -> Deps {
     }
 }
 
+/// A cluster whose name begins with "one" has the generation of [`token`]. Others are younger.
 pub fn node(url: &str, cluster: &str, built_in: &Arc<MemoryStore>, deps: Deps) -> Arc<PostgresStore> {
     let store = PostgresStore::new(settings(url), deps, built_in.clone());
     store.set_cluster(cluster);
+    let generation = if cluster.starts_with("one") { 1 } else { 2 };
+    store.set_generation(move || Some(generation));
     store
 }
 
