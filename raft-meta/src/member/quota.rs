@@ -3,12 +3,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use crate::raft::{RESERVE_BYTES, RESERVE_FACTOR};
+
 /// The disk that a stored byte takes in the engine, the snapshot and the log.
 const DISK_FACTOR: u64 = 4;
-/// The disk that stays free for each stored byte: for the next snapshot, and the log until then.
-const RESERVE_FACTOR: u64 = 2;
-/// The disk that stays free for the log of a small store.
-const RESERVE_BYTES: u64 = 128 << 20;
 
 /// How full the built-in store is, as one member saw it within the last second.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +26,9 @@ pub(crate) struct Quota {
     stored_bytes: AtomicU64,
     quota_bytes: AtomicU64,
     refusal_count: AtomicU64,
+    snapshot_bytes: AtomicU64,
+    /// What the snapshot had beyond the stored bytes when it was new, such as heads. The reserve covers that too.
+    uncounted_bytes: AtomicU64,
 }
 
 impl Quota {
@@ -37,6 +38,8 @@ impl Quota {
             stored_bytes: 0.into(),
             quota_bytes: quota(setting, 0, None).into(),
             refusal_count: 0.into(),
+            snapshot_bytes: 0.into(),
+            uncounted_bytes: 0.into(),
         }
     }
 
@@ -52,7 +55,13 @@ impl Quota {
         }
     }
 
-    pub(super) fn update(&self, stored_bytes: u64, free_bytes: Option<u64>) {
+    pub(super) fn update(&self, stored_bytes: u64, snapshot_bytes: u64, free_bytes: Option<u64>) {
+        // Only for a new snapshot, so that erasing makes room at once.
+        if self.snapshot_bytes.swap(snapshot_bytes, Relaxed) != snapshot_bytes {
+            self.uncounted_bytes.store(snapshot_bytes.saturating_sub(stored_bytes), Relaxed);
+        }
+        let reserved = RESERVE_FACTOR * self.uncounted_bytes.load(Relaxed);
+        let free_bytes = free_bytes.map(|free| free.saturating_sub(reserved));
         self.stored_bytes.store(stored_bytes, Relaxed);
         self.quota_bytes.store(quota(self.setting, stored_bytes, free_bytes), Relaxed);
     }
@@ -81,6 +90,15 @@ fn quota(setting: u64, stored_bytes: u64, free_bytes: Option<u64>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_reserve_covers_the_whole_snapshot_and_erasing_makes_room() {
+        let quota = Quota::new(0);
+        for (stored, allowed) in [(600, 600), (300, 400)] {
+            quota.update(stored, 1000, Some(2000 + RESERVE_BYTES));
+            assert_eq!(quota.bytes(), allowed);
+        }
+    }
 
     #[test]
     fn a_store_of_any_size_may_grow_until_only_its_reserve_is_free() {

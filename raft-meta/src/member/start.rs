@@ -38,7 +38,7 @@ async fn measure_store(shared: Weak<Shared>, running: Weak<Running>) {
         let measure = move || Ok((reader.stored_bytes()?, disk.free_bytes(&dir)));
         // A read that fails stops the member.
         if let Ok((stored_bytes, free_bytes)) = member.read_state(measure).await {
-            here.quota.update(stored_bytes, free_bytes);
+            here.quota.update(stored_bytes, member.state.snapshot_bytes(), free_bytes);
         }
         // Hold no strong reference during the pause.
         drop((here, member));

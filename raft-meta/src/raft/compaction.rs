@@ -92,7 +92,7 @@ impl Compaction {
         let now = Position::of(raft);
         let before = std::mem::replace(seen, now);
         // openraft ignores the trigger while it writes a snapshot, so every new position repeats it.
-        if now != before && self.log_size.lock().is_full(self.files.bytes(), self.files.is_lent()) {
+        if now != before && self.files.is_due(&self.log_size) {
             raft.trigger().snapshot().await?;
         }
         if now.snapshot > before.snapshot {

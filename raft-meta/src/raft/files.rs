@@ -15,6 +15,7 @@ use millet_core::world::{Disk, DiskFile};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::log_size::{LogSize, has_room};
 use crate::{
     group::{Applied, SnapshotSource},
     log::GroupId,
@@ -149,9 +150,12 @@ impl SnapshotFiles {
         self.kept.load(Ordering::Relaxed)
     }
 
-    /// Whether any snapshot, current or older, is being sent to another member.
-    pub(crate) fn is_lent(&self) -> bool {
-        self.home.load(Ordering::Relaxed) > 0
+    /// Whether a log of this size needs a snapshot. It may wait while one, current or older, is being sent.
+    pub(super) fn is_due(&self, log: &Mutex<LogSize>) -> bool {
+        let (log, bytes, is_lent) = (*log.lock(), self.bytes(), self.home.load(Ordering::Relaxed) > 0);
+        // The first test spares most entries the system call.
+        log.is_full(bytes, false)
+            && log.is_full(bytes, is_lent && has_room(bytes, self.disk.free_bytes(&self.dir)))
     }
 
     /// Writes a snapshot and makes it current, unless a newer one is.

@@ -325,6 +325,10 @@ impl Group {
         LogEnd { term, last: last.max(self.opened.last), kept }
     }
 
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        self.compaction.files.bytes()
+    }
+
     pub(crate) fn size(&self) -> GroupSize {
         self.compaction.size()
     }

@@ -12,9 +12,13 @@ const SCALE_LIMIT: u64 = 50;
 /// five times the entries and twice the bytes, or by 1 GiB. There is a limit because a silent receiver never finishes.
 const LENT_ENTRIES_FACTOR: u64 = 5;
 const LENT_BYTES: u64 = 1 << 30;
+/// The disk that stays free for each byte of a snapshot: for the next one, and the log until then.
+pub(crate) const RESERVE_FACTOR: u64 = 2;
+/// The disk that stays free for the log of a small store.
+pub(crate) const RESERVE_BYTES: u64 = 2 * LOG_BYTES;
 
 /// What was applied since the last snapshot began.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct LogSize {
     /// The setting `snapshot_every`.
     pub(super) every: u64,
@@ -29,18 +33,29 @@ pub(super) fn byte_limit(snapshot_bytes: u64) -> u64 {
     snapshot_bytes.max(LOG_BYTES)
 }
 
+/// Whether the disk has room for a log that waits for a snapshot's receiver. Such a log must not use the reserve.
+pub(super) fn has_room(snapshot_bytes: u64, free_bytes: Option<u64>) -> bool {
+    free_bytes.is_none_or(|free| free > RESERVE_FACTOR * snapshot_bytes + RESERVE_BYTES)
+}
+
 impl LogSize {
     pub(super) fn grows(&mut self, entry_bytes: usize) {
         self.entries += 1;
         self.bytes += entry_bytes as u64;
     }
 
-    /// A snapshot begins, or is installed.
-    pub(super) fn reset(&mut self) {
-        *self = Self { every: self.every, ..Self::default() };
+    /// A snapshot begins, or is installed. Returns the counts until now.
+    pub(super) fn reset(&mut self) -> Self {
+        std::mem::replace(self, Self { every: self.every, ..Self::default() })
     }
 
-    /// Whether it is time for a snapshot. `is_lent`: one is being sent to another member.
+    /// Takes back a reset, because its snapshot was given up.
+    pub(super) fn restore(&mut self, before: Self) {
+        self.entries += before.entries;
+        self.bytes += before.bytes;
+    }
+
+    /// Whether it is time for a snapshot. `is_lent`: one is being sent to another member, and the disk has room.
     pub(super) fn is_full(&self, snapshot_bytes: u64, is_lent: bool) -> bool {
         let scaled = snapshot_bytes.clamp(SCALE_BYTES, SCALE_LIMIT * SCALE_BYTES);
         let mut entries = self.every.saturating_mul(scaled) / SCALE_BYTES;
@@ -62,6 +77,12 @@ mod tests {
             size.grows(entry_bytes);
         }
         size.entries
+    }
+
+    #[test]
+    fn the_log_waits_for_a_receiver_only_while_more_than_the_reserve_is_free() {
+        let free = [Some(328 << 20), Some(329 << 20), None];
+        assert_eq!(free.map(|free| has_room(100 << 20, free)), [false, true, true]);
     }
 
     #[test]

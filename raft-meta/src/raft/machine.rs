@@ -125,11 +125,13 @@ impl Machine {
     }
 
     async fn builder(&self) -> Builder {
-        self.log_size.lock().reset();
+        let covered = self.log_size.lock().reset();
         let machine = Arc::clone(&self.machine);
         let source = self.executor.run(move || machine.lock().snapshot()).await.and_then(|source| source);
         Builder {
             source: Mutex::new(Some(source)),
+            covered,
+            log_size: Arc::clone(&self.log_size),
             machine: Arc::clone(&self.machine),
             files: Arc::clone(&self.files),
             threads: Arc::clone(&self.threads),
@@ -206,7 +208,7 @@ impl RaftStateMachine<Cfg> for Machine {
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         // A repeated trigger may arrive after the snapshot that it asked for.
-        if !force && !self.log_size.lock().is_full(self.files.bytes(), self.files.is_lent()) {
+        if !force && !self.files.is_due(&self.log_size) {
             return None;
         }
         Some(self.builder().await)
@@ -257,6 +259,9 @@ fn size(entry: &Entry) -> usize {
 /// Writes one snapshot to a file, on its own thread.
 pub(crate) struct Builder {
     source: Mutex<Option<io::Result<Box<dyn SnapshotSource>>>>,
+    /// The log that this snapshot covers. It counts in `log_size` again if the snapshot is given up.
+    covered: LogSize,
+    log_size: Arc<Mutex<LogSize>>,
     machine: Arc<Mutex<dyn GroupMachine>>,
     files: Arc<SnapshotFiles>,
     threads: Arc<dyn Threads>,
@@ -292,11 +297,15 @@ impl RaftSnapshotBuilder<Cfg> for Builder {
             .get_mut()
             .take()
             .ok_or_else(|| io::Error::other("this snapshot was built before"))??;
+        let index = source.applied().index;
         let (tx, rx) = oneshot::channel();
         let (files, machine) = (Arc::clone(&self.files), Arc::clone(&self.machine));
         let work = move || drop(tx.send(write(&files, &machine, source)));
         self.threads.spawn("snapshot", Box::new(work))?;
         let file = rx.await.map_err(|_| io::Error::other("the snapshot thread has panicked"))??;
+        if file.applied().index < index {
+            self.log_size.lock().restore(self.covered);
+        }
         to_snapshot(file)
     }
 }
@@ -411,13 +420,18 @@ mod tests {
         apply(&mut shared.lock(), 1..=3);
         let mut adapter =
             Machine::new(shared.clone(), Executor::Inline, Arc::clone(&files), Arc::new(StdThreads));
-        for _ in 0..2 {
+        // The second one is given up for the older first one, so its log still counts.
+        for counted in [0, 7] {
+            adapter.log_size.lock().grows(7);
             let mut builder = adapter.get_snapshot_builder().await;
             let (applied, mut content) = (shared.lock().applied(), Vec::new());
             shared.lock().snapshot().unwrap().write_to(&mut content).unwrap();
             shared.lock().restore(applied, Box::new(io::Cursor::new(content))).unwrap();
             let built = builder.build_snapshot().await.unwrap();
             assert_eq!(built.meta.last_log_id.map(|id| id.index), Some(2));
+            assert_eq!(adapter.log_size.lock().bytes, counted);
+            let next = shared.lock().applied().index + 1;
+            apply(&mut shared.lock(), next..=next);
         }
     }
 

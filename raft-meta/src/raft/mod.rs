@@ -29,6 +29,7 @@ pub(crate) use contact::Contact;
 pub(crate) use files::{Damage, SnapshotFile, SnapshotFiles};
 pub(crate) use handle::{Core, Group, GroupMetrics, GroupOptions, Leadership, ProposeError};
 pub(crate) use inbound::Inbound;
+pub(crate) use log_size::{RESERVE_BYTES, RESERVE_FACTOR};
 pub(crate) use machine::Executor;
 pub(crate) use members::{GroupView, Roster};
 pub(crate) use network::{LEFT_HEADER, MESSAGE_BYTES, is_wrong_receiver, wrong_receiver};
