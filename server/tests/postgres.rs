@@ -1,6 +1,10 @@
 //! Whole nodes with `node.state_store`, on real PostgreSQL servers.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use millet::{NodeBuilder, config::Config, core::MemoryStore, grain, prelude::*, reminders::Schedule};
 use millet_test_postgres::{PASSWORD, Replication, Server, url_of};
@@ -95,6 +99,7 @@ async fn p5_after_the_loss_of_all_disks_a_new_cluster_adopts_every_state_and_rem
         node(config).reminders()
     };
     let old = start(|| on_disk("old")).await;
+    let formed = Instant::now();
     for key in 1..=8 {
         assert_eq!(total(&old, key).await, 0);
         old.get::<CounterService>(key).add(key).await.expect("saved");
@@ -112,6 +117,7 @@ async fn p5_after_the_loss_of_all_disks_a_new_cluster_adopts_every_state_and_rem
     call_the_others(&without_setting).await;
     drop(without_setting);
 
+    until("a new cluster gets a higher generation", || formed.elapsed().as_secs() > 0, LIMIT);
     let new = start(|| on_disk("new")).await;
     let database = new.database().expect("set");
     let advised = async || {

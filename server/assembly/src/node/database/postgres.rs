@@ -10,7 +10,7 @@ use futures::{FutureExt as _, future::join};
 use millet_admin::metrics::{Exposition, Metric};
 use millet_config::Config;
 use millet_core::{
-    BoxFuture,
+    BoxFuture, GrainType,
     store::{Database, MovePhase, MoveSource, StateStore},
 };
 use millet_directory::Directory;
@@ -108,6 +108,8 @@ impl Postgres {
         runtime: &Arc<Runtime>,
         registered: Arc<dyn StateStore>,
     ) -> BoxFuture<'static, ()> {
+        let weak = Arc::downgrade(directory);
+        self.0.set_generation(move || lowest_generation(&*weak.upgrade()?));
         let dropping = drop_after_resets(self.0.resets(), Arc::downgrade(runtime), registered);
         Box::pin(join(dropping, sweep(self.0.clone(), Arc::downgrade(directory))).map(drop))
     }
@@ -138,6 +140,13 @@ impl Postgres {
             out.labelled(Metric::DatabasePhase, &[name], (stats.phase == phase).into());
         }
     }
+}
+
+/// No token of this cluster has a lower generation. It adopts only data that was written below it (P5).
+fn lowest_generation(directory: &Directory) -> Option<u32> {
+    let view = directory.view();
+    let of = |name: &str| Some(view.type_row(&GrainType::new(name).ok()?)?.generation);
+    view.type_names().into_iter().filter_map(of).min()
 }
 
 /// P6. The store has fenced these activations, and raises the shards' floors again. They could still answer from memory.
