@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use millet::{
+    PagedTable, Table,
     core::{
         BoxFuture, Epoch, GrainType, Grant, MemoryStore, SessionId, ShardId,
         store::{Change, Commit, Part, RowRange, StateStore, StoreError, Stored, Token, Version, Write},

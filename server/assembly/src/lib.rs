@@ -44,13 +44,13 @@ pub use millet_runtime::migrates;
 pub use millet_runtime::row_key;
 /// Lists a grain's persistent fields: `millet::states!(profile, inventory);` inside `impl Grain for …`.
 pub use millet_runtime::states;
+// Not in the prelude, where they would clash with a `Table` that a program imports with `*`.
 pub use millet_runtime::{PagedTable, RowKey, RowValue, Table};
 
 /// The part of `millet::prelude` that needs a node.
 pub mod prelude {
     pub use millet_runtime::{
-        Create, Ctx, EndReason, Exclusive, Grain, GrainOptions, GrainRef, PagedTable, Persist, Persistent,
-        Placement, Table,
+        Create, Ctx, EndReason, Exclusive, Grain, GrainOptions, GrainRef, Persist, Persistent, Placement,
     };
 
     pub use crate::{adapters::json::JsonCaller, node::Node, system_grains::traits::*};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use millet::prelude::*;
+use millet::{PagedTable, prelude::*};
 
 use super::rig::{Rig, Store, wait};
 use crate::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet::prelude::*;
+use millet::{Table, prelude::*};
 use millet_oracle::history::{OpId, Served};
 
 use super::ledger::{Appended, Ledger, Pages};
