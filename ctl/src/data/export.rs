@@ -10,6 +10,7 @@ use clap::Args;
 use millet_proto::admin::{ExportDataRequest, ListKindsRequest};
 use serde_json::json;
 
+use super::lines::{BEGIN, END};
 use crate::{
     exit::{Exit, Trouble},
     new_file::NewFile,
@@ -75,6 +76,7 @@ impl Export {
     ) -> Result<Sum, Trouble> {
         let (mut data, mut sum) = (session.data().await?, Sum::default());
         let mut progress = (self.to.is_some() || !io::stdout().is_terminal()).then(Progress::begin);
+        write(&format!("{BEGIN}\n"))?;
         for of in self.subjects(session).await? {
             let (ty, key) =
                 of.split_once('/').map_or((&of[..], None), |(ty, key)| (ty, Some(key.to_owned())));
@@ -95,6 +97,7 @@ impl Export {
                 }
             }
         }
+        write(&format!("{END}\n"))?;
         Ok(sum)
     }
 

@@ -2,33 +2,27 @@
 
 use std::{
     fs::File,
-    io::{self, BufRead, BufReader, Read as _, Seek as _},
+    io::{self, BufReader, Seek as _},
     path::PathBuf,
+    time::UNIX_EPOCH,
 };
 
 use clap::Args;
-use millet_core::{
-    limits,
-    text::{self, NotText},
-};
 use millet_proto::admin::ImportDataRequest;
 use serde_json::json;
 use tonic::{Code, Status};
 
+use super::lines::Lines;
 use crate::{
     exit::{Exit, Trouble},
     input::shown,
-    output::Answer,
+    output::{Answer, tell},
     progress::{self, Progress},
     session::Session,
-    text::{clean, count, size},
+    text::{clean, count, millis, size},
     write::{Confirmation, Once},
 };
 
-/// A request takes no further line after so many bytes.
-const BATCH_BYTES: usize = 1024 * 1024;
-/// The largest value in base64, with the rest of its line.
-const LINE_BYTES: usize = limits::STATE_BYTES * 3 / 2;
 /// The kept grains that are named.
 const NAMED: usize = 10;
 const UNTOUCHED: &str = "nothing was written: correct the file, and import it again";
@@ -59,6 +53,7 @@ struct Sum {
     written: u64,
     unchanged: u64,
     kept: u64,
+    overdue: u64,
     first_kept: Vec<String>,
 }
 
@@ -66,6 +61,12 @@ impl Import {
     pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
         let file = File::open(&self.file).map_err(|e| self.unreadable(&e))?;
         let mut sum = self.pass(session, &file, true).await?;
+        if sum.overdue > 0 {
+            tell(&format!(
+                "the expiry of {} in the file has passed: erased an hour after being written",
+                count(sum.overdue, "grain")
+            ));
+        }
         if !self.dry_run {
             let how = if self.overwrite { ", replacing what is stored" } else { "" };
             self.confirmation
@@ -80,11 +81,12 @@ impl Import {
         let (overwrite, unread, operation_id) = (self.overwrite, self.unread, Once::default().id(session)?);
         let mut ask = ImportDataRequest { overwrite, unread, operation_id, dry_run, ..Default::default() };
         let (mut data, mut progress) = (session.data().await?, Progress::begin());
-        let (mut source, mut line_count, mut done_bytes, mut sum) =
-            (BufReader::new(file), 0, 0, Sum::default());
+        let (mut source, mut lines, mut done_bytes, mut sum) =
+            (BufReader::new(file), Lines::default(), 0, Sum::default());
         let trouble = |status| self.trouble(session, &status, dry_run);
         while !(ask.last && ask.lines.is_empty()) {
-            ask.last = fill(&mut ask.lines, &mut source, &mut line_count)
+            ask.last = lines
+                .fill(&mut ask.lines, &mut source, UNIX_EPOCH.elapsed().map_or(0, millis))
                 .map_err(Status::invalid_argument)
                 .map_err(trouble)?;
             // A repeated write could undo what a grain has saved since the first one.
@@ -106,10 +108,10 @@ impl Import {
             let verb = if dry_run { "checked" } else { "stored" };
             progress.show(&format!("{verb} {} of {}", size(done_bytes), size(total)));
         }
-        Ok(sum)
+        Ok(Sum { overdue: lines.overdue_count, ..sum })
     }
 
-    fn answer(&self, Sum { written, unchanged, kept, first_kept }: Sum) -> Answer {
+    fn answer(&self, Sum { written, unchanged, kept, first_kept, .. }: Sum) -> Answer {
         let file = self.file.display().to_string();
         let value = json!({ "dryRun": self.dry_run, "file": file, "kept": kept, "unchanged": unchanged, "written": written });
         let verb = if self.dry_run { "would be written" } else { "written" };
@@ -118,7 +120,10 @@ impl Import {
             clean(&file),
             count(written, "grain")
         );
-        let answer = Answer::value(value, text, vec![file]);
+        let mut answer = Answer::value(value, text, vec![file]);
+        if self.overwrite {
+            answer = answer.note("states that the file does not name stay, and so does a grain's expiry");
+        }
         if kept == 0 {
             return answer;
         }
@@ -143,26 +148,4 @@ impl Import {
         let next = "name a file that can be read; not a pipe, because it is read twice";
         Trouble::usage(error.to_string(), next).at(self.file.display().to_string())
     }
-}
-
-/// Adds whole lines until they make a batch. True at the end of the file.
-fn fill(lines: &mut String, source: &mut impl BufRead, line_count: &mut u64) -> Result<bool, String> {
-    while lines.len() < BATCH_BYTES {
-        let mut line = Vec::new();
-        if source.take(LINE_BYTES as u64).read_until(b'\n', &mut line).map_err(|e| e.to_string())? == 0 {
-            return Ok(true);
-        }
-        *line_count += 1;
-        let why = match text::read(&line) {
-            _ if line.len() == LINE_BYTES => "it is too long; write one state or row in each line",
-            Err(NotText::Utf16) => "it is saved as UTF-16; save the file as UTF-8",
-            Err(_) => "it is not UTF-8; unpack the file, or save it as UTF-8",
-            Ok(text) => {
-                lines.push_str(&text);
-                continue;
-            }
-        };
-        return Err(format!("line {line_count}: {why}"));
-    }
-    Ok(false)
 }

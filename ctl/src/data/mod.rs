@@ -2,6 +2,7 @@
 
 mod export;
 mod import;
+mod lines;
 
 use clap::Subcommand;
 use millet_proto::admin::{

@@ -20,7 +20,7 @@ struct Realm {
 
 impl Realm {
     fn new() -> Self {
-        Self { nodes: Vec::new(), dir: tempfile::tempdir().unwrap() }
+        Self { nodes: Vec::new(), dir: tempfile::tempdir().expect("a folder") }
     }
 
     async fn add(&mut self, database: &str) {
@@ -32,11 +32,11 @@ impl Realm {
         [node.peer_listen, node.api_listen, node.admin_listen] = ["127.0.0.1:0"; 3].map(String::from);
         let mut builder = Node::builder();
         if let Some(member) = self.nodes.first() {
-            node.members = vec![member.addresses().peer.unwrap().to_string()];
+            node.members = vec![member.addresses().peer.expect("listens").to_string()];
             node.roles = vec!["worker".into()];
             builder = builder.grain::<Hero>().reminders();
         }
-        self.nodes.push(builder.config(config).start().await.unwrap());
+        self.nodes.push(builder.config(config).start().await.expect("starts"));
         let are_known = async || self.nodes[0].directory().view().sessions().count() == self.nodes.len();
         until_async("the member knows all nodes", are_known, LIMIT).await;
     }
@@ -52,11 +52,11 @@ impl Realm {
         let mut command = program(self.dir.path());
         command
             .current_dir(self.dir.path())
-            .env("MILLET_ADMIN", self.nodes[0].addresses().admin.unwrap().to_string());
-        let output = command.args(typed.split(' ')).output().await.unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+            .env("MILLET_ADMIN", self.nodes[0].addresses().admin.expect("listens").to_string());
+        let output = command.args(typed.split(' ')).output().await.expect("it runs");
+        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).expect("text"));
         assert!(!out.contains(PASSWORD) && !err.contains(PASSWORD), "{out}{err}");
-        (output.status.code().unwrap(), out, err)
+        (output.status.code().expect("an exit code"), out, err)
     }
 
     /// Returns standard output.
@@ -70,11 +70,11 @@ impl Realm {
     }
 
     async fn doctor(&self) -> String {
-        self.attempt(&format!("doctor --port {}", self.nodes[0].addresses().admin.unwrap())).await.1
+        self.attempt(&format!("doctor --port {}", self.nodes[0].addresses().admin.expect("listens"))).await.1
     }
 
     async fn earn(&self, key: u64, gold: u64, items: u64) -> (u64, u64) {
-        self.nodes[1].get::<HeroService>(key).earn(gold, items).await.unwrap()
+        self.nodes[1].get::<HeroService>(key).earn(gold, items).await.expect("an answer")
     }
 
     /// Hero 1 has more rows than one step of an import takes, a reminder and an expiry.
@@ -93,8 +93,8 @@ impl Realm {
         for (key, items) in [(1, 4200), (2, 2), (3, 0), (LAST, 1)] {
             realm.earn(key, 5, items).await;
         }
-        hero.invest().await.unwrap();
-        hero.play_as_guest().await.unwrap();
+        hero.invest().await.expect("an answer");
+        hero.play_as_guest().await.expect("an answer");
         realm
     }
 
@@ -102,7 +102,7 @@ impl Realm {
     async fn round_trip(&self) -> String {
         self.run("data list game.Hero --limit 1", 0, "game.Hero/1  bag,born,gold,millet.expiry").await;
         self.run("data export --to all.jsonl", 0, "12 states, 4203 rows").await;
-        let exported = fs::read_to_string(self.dir.path().join("all.jsonl")).unwrap();
+        let exported = fs::read_to_string(self.dir.path().join("all.jsonl")).expect("the export");
         self.run("data erase game.Hero/1 --dry-run", 0, "nothing was done").await;
         self.run("data erase game.Hero/1", 0, "states 4, rows 4200, messages 0, reminders 2").await;
         self.run(&format!("data erase game.Hero/{LAST}"), 0, "24 h").await;
@@ -124,20 +124,23 @@ impl Realm {
 async fn data_is_listed_exported_erased_and_imported_and_bad_input_changes_nothing() {
     let mut realm = Realm::filled(2).await;
     realm.round_trip().await;
+    realm.nodes[1].get::<HeroService>(1).register().await.unwrap();
+    realm.run("data import all.jsonl --dry-run", 6, "the first: game.Hero/1").await;
     let two = realm.run("data export game.Hero/2", 0, "").await;
     let save = |bytes: &[u8]| fs::write(realm.dir.path().join("in.jsonl"), bytes).unwrap();
     let (new, utf16) = (two.replace("\"2\"", "9"), two.bytes().flat_map(|byte| [byte, 0]).collect());
     for (broken, says) in [
-        (two.replace(":5}", ":\"five\"}").into_bytes(), "line 10: stored state \"gold\" cannot be read"),
-        (two.replace("[1]", "[\"one\"]").into_bytes(), "line 7: "),
-        (two.replace("gold", "geld").into_bytes(), "line 10: game.Hero declares no geld"),
+        (two.replace(":5}", ":\"five\"}").into_bytes(), "line 13: stored state \"gold\" cannot be read"),
+        (two.replace("[1]", "[\"one\"]").into_bytes(), "line 10: "),
+        (two.replace("gold", "geld").into_bytes(), "line 13: game.Hero declares no geld"),
         (two[..two.len() - 5].into(), "at: in.jsonl"),
-        (utf16, "line 6: it is saved as UTF-16"),
+        (two.replace("{\"export\":\"end\"}\n", "").into_bytes(), "line 14: the export was cut off"),
+        (utf16, "line 8: it is saved as UTF-16"),
     ] {
         save(&[new.as_bytes(), &broken].concat());
         realm.run("data import in.jsonl --overwrite", 2, says).await;
     }
-    assert_eq!(realm.run("data export game.Hero/9", 0, "").await, "");
+    assert_eq!(realm.run("data export game.Hero/9", 0, "").await.lines().count(), 2);
 
     save(format!("\u{feff}{}", two.replace('\n', "\r\n\r\n")).as_bytes());
     realm.earn(2, 1, 1).await;
@@ -165,8 +168,12 @@ async fn data_is_listed_exported_erased_and_imported_and_bad_input_changes_nothi
     realm.run("data erase game.Hero/2", 0, "states 3, rows 2").await;
     assert_eq!(realm.earn(2, 0, 0).await, (0, 0), "an unreadable grain begins anew");
 
+    save(br#"{"type":"game.Hero","key":9,"state":"millet.expiry","value":{"at_ms":1}}"#);
+    realm.run("data import in.jsonl", 0, "the expiry of 1 grain in the file has passed").await;
+    realm.run("reminder list game.Hero/9", 0, " in ").await;
+
     let audit = realm.run("audit -o wide", 0, "EraseGrain").await;
-    assert!(audit.matches(" ImportData ").count() == 4 && !audit.contains("item"), "{audit}");
+    assert!(audit.matches(" ImportData ").count() == 5 && !audit.contains("item"), "{audit}");
     realm.run("store status", 0, "built-in").await;
     realm.run("store move", 1, "set node.state_store").await;
     realm.stop(0).await;
@@ -211,10 +218,11 @@ async fn a_cluster_moves_to_postgres_under_calls_and_another_one_adopts_its_data
 
     let mut heir = Realm::new();
     heir.add(&url).await;
-    let owner = heir.run("store status -c owner --no-headers", 1, "store adopt").await;
-    heir.run("store adopt nobody", 2, "").await;
-    heir.run(&format!("store adopt {}", owner.trim()), 0, "done").await;
     heir.add(&url).await;
+    let owner = heir.run("store status -c owner --no-headers", 1, "store adopt").await;
+    let refuses = async || heir.attempt("store adopt nobody").await.0 == 2;
+    until_async("the member knows the types, and refuses a wrong owner", refuses, LIMIT).await;
+    heir.run(&format!("store adopt {}", owner.lines().next().unwrap()), 0, "done").await;
     assert!(heir.run("data export game.Hero", 0, "").await == exported);
     heir.run("data erase game.Hero/1", 0, "rows 4200, messages 0, reminders 1").await;
     heir.stop(0).await;

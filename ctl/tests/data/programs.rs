@@ -17,22 +17,23 @@ const FAILOVER: Duration = Duration::from_secs(15);
 /// Three nodes, and the heroes 0 to 5 with 500 gold for each step of their key, two items and a reminder.
 async fn start(is_sharded: bool) -> Cluster {
     IS_SHARDED.set(is_sharded);
-    let cluster = Cluster::start(3, |node| node.grain::<Hero>().reminders()).await.unwrap();
+    let cluster = Cluster::start(3, |node| node.grain::<Hero>().reminders()).await.expect("starts");
     for key in 0..6 {
-        cluster.get::<HeroService>(key).earn(500 * key, 2).await.unwrap();
-        cluster.get::<HeroService>(key).invest().await.unwrap();
+        cluster.get::<HeroService>(key).earn(500 * key, 2).await.expect("an answer");
+        cluster.get::<HeroService>(key).invest().await.expect("an answer");
     }
     cluster
 }
 
 async fn stored(cluster: &Cluster) -> Vec<Key> {
-    let page = cluster.node(0).stored::<HeroService>().states::<bool>("born").next_page().await.unwrap();
+    let page =
+        cluster.node(0).stored::<HeroService>().states::<bool>("born").next_page().await.expect("an answer");
     page.into_iter().flatten().map(|(key, _)| key).collect()
 }
 
 /// The call of an expiry's reminder, at a time when none is due.
 async fn fire(cluster: &Cluster, key: u64) -> bool {
-    let to = (GrainId::new(GrainType::new("game.Hero").unwrap(), key), MethodId::of(METHOD));
+    let to = (GrainId::new(GrainType::new("game.Hero").expect("a name"), key), MethodId::of(METHOD));
     cluster.node(0).runtime().detached().call(to, Default::default(), no_context(), FAILOVER).await.is_ok()
 }
 
@@ -79,7 +80,7 @@ async fn a_grain_that_erases_itself_is_new_for_its_next_call_and_gone_after_a_cr
             assert_eq!((deleted.unwrap(), next.unwrap()), ((), (1, 0)));
         }
         pass(FAILOVER).await;
-        assert_eq!(stored(&cluster).await.len(), 6);
+        assert_eq!(stored(&cluster).await.len(), 6, "no new life was erased");
         for key in 0..6 {
             cluster.node(1).get::<HeroService>(key).delete_account().await.unwrap();
         }

@@ -38,7 +38,7 @@ impl DataService for Fake {
         ok(ExportDataResponse { lines, next_token, states: 1, rows: 0, changed_tables, skipped_stores })
     }
 
-    /// Takes one line.
+    /// Takes one grain.
     async fn import_data(&self, ask: Request<ImportDataRequest>) -> Answer<ImportDataResponse> {
         let ask = ask.into_inner();
         if ask.unread && !ask.dry_run {
@@ -46,7 +46,8 @@ impl DataService for Fake {
         }
         let (key, next_token) = page(&ask.token);
         let kept = Vec::from_iter((key == "7" && !ask.overwrite).then(|| inn(key)));
-        let taken_bytes = ask.lines.find('\n').map_or(0, |at| at as u64 + 1);
+        let taken_bytes =
+            ask.lines.find("\n{\"type\":\"inn\",\"key\":\"7").unwrap_or(ask.lines.len() - 1) as u64 + 1;
         ok(ImportDataResponse {
             taken_bytes,
             next_token,

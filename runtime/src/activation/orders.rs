@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::Detached;
 
-/// Orders that wait for activations of one type; more are refused.
+/// Orders that wait for activations of one type; more are taken only for active grains, which are bounded.
 const ORDERS: usize = 256;
 
 /// An operator's write to one stored state.
@@ -120,9 +120,9 @@ pub(crate) struct Orders {
 }
 
 impl Orders {
-    pub(crate) fn add(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
+    pub(crate) fn add(&self, key: &Key, task: Task, is_active: bool) -> Result<Accepted, NotWritten> {
         let mut orders = self.by_key.lock();
-        if orders.contains_key(key) || orders.len() == ORDERS {
+        if orders.contains_key(key) || (orders.len() >= ORDERS && !is_active) {
             let what = "another write to a state is under way; ask again".into();
             return Err(NotWritten::Refused(ErrorKind::Unavailable { what }));
         }
@@ -170,9 +170,9 @@ mod tests {
         let orders = Orders::default();
         let key = Key::Int(1);
         let write = StateWrite { state: "one".into(), value: None, if_version: None, unread: false };
-        let first = orders.add(&key, Task::Write(write.clone())).expect("the first");
+        let first = orders.add(&key, Task::Write(write.clone()), false).expect("the first");
         let begun = orders.take(&key).expect("there");
-        let second = orders.add(&key, Task::Write(write)).expect("none waits");
+        let second = orders.add(&key, Task::Write(write), false).expect("none waits");
         assert!(orders.take_if(&key, |order| order.number == first.number).is_none());
         assert_eq!(orders.take(&key).expect("there still").number, second.number);
         drop(begun);

@@ -75,8 +75,13 @@ impl HostedGrain {
                 Ok(_) | Err(_) => {}
             }
         };
-        self.node.deps.spawner.spawn("data-order", Box::pin(watch));
+        self.spawn(Box::pin(watch));
         Ok(refused)
+    }
+
+    /// Starts a task that outlives the grain's activation.
+    pub fn spawn(&self, task: BoxFuture<'static, ()>) {
+        self.node.deps.spawner.spawn("data-order", task);
     }
 }
 

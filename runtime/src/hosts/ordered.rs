@@ -84,7 +84,7 @@ impl<G: Grain> Ordered for Host<G> {
     }
 
     fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {
-        self.orders.add(key, task)
+        self.orders.add(key, task, self.catalog.find(key).is_some())
     }
 
     fn take_back(&self, key: &Key, number: u64) -> bool {

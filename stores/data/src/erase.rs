@@ -1,6 +1,6 @@
 //! Erases a grain in all stores of its node.
 
-use millet_core::store::{self, StoreError, TableHeader, remove_rows};
+use millet_core::store::{self, Change, Commit, Part, StoreError, TableHeader, remove_rows};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -20,6 +20,19 @@ pub struct ErasedGrain {
     pub message_count: u64,
     /// Reminders.
     pub reminder_count: u64,
+}
+
+/// Fails if a store takes no commit now, as during an upgrade or an outage. It changes nothing.
+pub(crate) async fn probe(stores: &Stores, held: Held<'_>) -> Result<(), StoreError> {
+    for (_, store) in Vec::from_iter(stores.distinct()) {
+        let version = store.look(held.grain, expiry::NAME).await?.version;
+        if store.has_tables() {
+            store
+                .commit(Commit::new(vec![Part::new(held.write(expiry::NAME, version), Change::Check)])?)
+                .await?;
+        }
+    }
+    Ok(())
 }
 
 /// A store that cannot be searched loses only the `declared` states. The expiry goes last, with the default store, so

@@ -11,6 +11,8 @@ use crate::{error::DataError, stores::Held};
 pub(crate) const NAME: &str = "millet.expiry";
 /// A write is repeated so often while others of the same activation come first.
 const TRIES: usize = 8;
+/// It stays stored, so that an import does not take it for missing and bring the old time back.
+const CANCELLED: Bytes = Bytes::from_static(b"null");
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Expiry {
@@ -22,14 +24,15 @@ impl Expiry {
     /// The erasure is decided, and may have begun. It cannot be put off.
     pub(crate) const FINAL: Self = Self { at_ms: 0 };
 
-    pub(crate) fn decode(value: &[u8]) -> Result<Self, DataError> {
+    /// `None` for one that was cancelled.
+    pub(crate) fn decode(value: &[u8]) -> Result<Option<Self>, DataError> {
         serde_json::from_slice(value).map_err(|_| {
-            DataError::Invalid(format!(r#"write {NAME} as {{"at_ms":MILLISECONDS_SINCE_1970}}"#))
+            DataError::Invalid(format!(r#"write {NAME} as {{"at_ms":MILLISECONDS_SINCE_1970}}, or null"#))
         })
     }
 
     pub(crate) fn of(stored: &Stored) -> Result<Option<Self>, DataError> {
-        stored.value.as_deref().map(Self::decode).transpose()
+        stored.value.as_deref().map_or(Ok(None), Self::decode)
     }
 
     fn encode(self) -> Bytes {
@@ -53,6 +56,7 @@ pub(crate) async fn write(
         let write = held.write(NAME, stored.version);
         let written = match expiry {
             Some(expiry) => store.save(write, expiry.encode()).await,
+            None if stored.value.is_some() => store.save(write, CANCELLED).await,
             None => store.clear(write).await,
         };
         let is_accepted = match written {

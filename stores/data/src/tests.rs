@@ -7,15 +7,15 @@ use millet_core::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, Key, KeyKind, SessionId, ShardId, limits,
     memory_store::MemoryStore,
     store::{
-        Change, Commit, Outgoing, Part, RowRange, StateStore, StoreError, Stored, TableHeader, Token,
-        Version, Write,
+        Change, Commit, MoveSource as _, Outgoing, Part, RowRange, StateStore, StoreError, Stored,
+        TableHeader, Token, Version, Write,
     },
 };
 use millet_directory::NodeCall;
 
 use crate::{
     DataError, ImportOptions, Stores,
-    erase::{erase, remove_void_tables},
+    erase::{erase, probe, remove_void_tables},
     expiry::{self, Expiry},
     export::export,
     import::{self, Imported, piece::Piece, plan::Plan},
@@ -180,8 +180,8 @@ async fn a_large_table_is_empty_until_it_is_whole_and_is_replaced_only_on_reques
     assert_eq!(import_all(&stores, &other, KEEP).await, Ok([0, 0, 2]));
     assert!(export_all(&stores).await == text);
     for rows in [5..9, 7..12] {
-        let scattered = gold(1, "5") + &gold(2, "6") + &bag(1, rows.clone(), "3");
-        assert_eq!(import_all(&stores, &scattered, OVERWRITE).await, Ok([1, 2, 0]));
+        let reordered = gold(2, "6") + &gold(1, "5") + &bag(1, rows.clone(), "3");
+        assert_eq!(import_all(&stores, &reordered, OVERWRITE).await, Ok([1, 1, 0]));
         assert_eq!(export_all(&stores).await, bag(1, rows, "3") + &gold(1, "5") + &gold(2, "6"));
     }
 }
@@ -220,6 +220,7 @@ async fn a_broken_line_is_named_with_its_remedy() {
         (row.replace("[1]", "[1.5]"), 3, "integers"),
         (row.clone(), 3, "has no end"),
         (row.clone() + &bag(3, 0..0, ""), 4, "has no end"),
+        (gold(2, "1") + &bag(1, 0..0, ""), 4, "lines together"),
         (row.repeat(2), 4, "sort the table's rows"),
         (row.clone() + &bag(2, 0..0, ""), 4, "the table has 1"),
     ] {
@@ -245,6 +246,15 @@ async fn an_erasure_reaches_all_stores_and_fences_earlier_writers() {
     assert!(import_all(&stores, &gold(1, "1"), OVERWRITE).await.unwrap_err().to_string().contains("fenced"));
     assert_eq!(export_all(&stores).await, gold(2, "6"));
     assert_eq!(main.rows(RowRange::all(&hero, "bag")).await.unwrap().rows.items, []);
+}
+
+#[tokio::test]
+async fn the_probe_finds_a_store_that_reads_but_takes_no_commit() {
+    let (cold, hero) = (Arc::new(MemoryStore::new()), grain(1));
+    let stores = Stores::new(vec![(DEFAULT.into(), stores().1), ("cold".into(), cold.clone())]);
+    assert_eq!((probe(&stores, held(&hero, 1)).await, cold.row_count()), (Ok(()), 0));
+    cold.seal("elsewhere", false).await.unwrap();
+    assert!(probe(&stores, held(&hero, 1)).await.is_err());
 }
 
 /// Each write has looked before the one before it arrived.

@@ -102,9 +102,8 @@ impl Batch {
             self.require_no_table()?;
             (self.last_piece_bytes, self.before_last_piece) = (0, (self.taken_bytes, number - 1));
             self.pieces.push((grain.clone(), Piece::default()));
-            // A grain takes one order at a time.
-            if !self.grains.insert(grain) {
-                return Ok(false);
+            if let Some(grain) = self.grains.replace(grain) {
+                return Err(format!("{grain} has earlier lines too; put each grain's lines together"));
             }
         }
         if matches!(item, Item::State(_))

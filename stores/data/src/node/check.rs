@@ -26,7 +26,8 @@ pub(super) fn check(
     unread: bool,
 ) -> Result<(), DataError> {
     for entry in &piece.entries {
-        if expiry_of(entry)?.is_some() || unread {
+        if is_expiry(entry) || unread {
+            expiry_of(entry)?;
             continue;
         }
         let (mut verdict, mut others) = (None, Vec::new());
@@ -47,11 +48,15 @@ pub(super) fn check(
 /// The time in an entry that is the grain's expiry.
 pub(super) fn expiry_of(entry: &Entry) -> Result<Option<Expiry>, DataError> {
     let value = match &entry.content {
-        _ if entry.place.name != expiry::NAME || entry.place.store != DEFAULT => return Ok(None),
+        _ if !is_expiry(entry) => return Ok(None),
         Content::State(value) => &value[..],
         Content::Table(_) => &[],
     };
-    Expiry::decode(value).map(Some).map_err(|why| DataError::in_line(entry.line, why))
+    Expiry::decode(value).map_err(|why| DataError::in_line(entry.line, why))
+}
+
+fn is_expiry(entry: &Entry) -> bool {
+    entry.place.name == expiry::NAME && entry.place.store == DEFAULT
 }
 
 fn place_of(state: &dyn Field, stores: &Stores) -> Place {

@@ -8,6 +8,7 @@ use millet_runtime::{Ctx, Grain, data::HostedGrain};
 use super::{
     jobs::{HeldGrain, order},
     pages::StoredGrains,
+    requests,
 };
 use crate::expiry::Expiry;
 
@@ -17,7 +18,8 @@ use crate::expiry::Expiry;
 /// After an error or a dropped future the change may be stored or not; it is safe to repeat.
 pub trait DataCtx {
     /// Ends the activation after this turn, and erases the grain's states, rows, messages and reminders. Once it has
-    /// returned, that happens even if the node crashes. A later call finds a new grain.
+    /// returned, that happens even if the node crashes. Calls that wait in its mailbox normally find a new grain. If
+    /// another node or a fault comes between, calls reach the old one until it is erased, and their changes go with it.
     fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>>;
 
     /// Has the grain erased when `time` has passed on the wall clock, active or not. Replaces an earlier expiry, and
@@ -50,9 +52,16 @@ impl<G: Grain> DataCtx for Ctx<G> {
 }
 
 async fn erase(held: HeldGrain) -> Result<(), PlatformError> {
+    held.probe().await?;
     held.set_expiry(Some(Expiry::FINAL)).await?;
-    // The job waits for this turn. If it is refused or fails, the reminder repeats it.
-    drop(order(&held.grain, HeldGrain::expire));
+    // The job waits for this turn. If it fails, the reminder repeats it.
+    let (ordered, node, id) =
+        (order(&held.grain, HeldGrain::expire), held.grain.node.clone(), held.grain.id.clone());
+    held.grain.spawn(Box::pin(async move {
+        if ordered.await.is_err() {
+            requests::expire(&node, id).await;
+        }
+    }));
     Ok(())
 }
 

@@ -26,6 +26,8 @@ use crate::{
 const BEGIN_WITHIN: Duration = Duration::from_secs(30);
 /// A grain that erases itself is normally gone before its reminder is due.
 const BACKSTOP_MS: u64 = 2_000;
+/// An imported expiry waits at least so long, so that it does not erase a grain whose import is not finished.
+const IMPORT_GRACE_MS: u64 = 3_600_000;
 
 /// A grain that this node holds.
 pub(super) struct HeldGrain {
@@ -89,13 +91,23 @@ impl HeldGrain {
         let plan = Plan::new(&self.stores, &self.grain.id, Some(self.holder.token), &piece, options).await?;
         let expiry = plan.entries().find_map(|entry| check::expiry_of(entry).transpose()).transpose()?;
         if let Some(expiry) = expiry {
-            self.remind(expiry.at_ms).await?;
+            self.remind(expiry.at_ms.max(self.now_ms() + IMPORT_GRACE_MS)).await?;
         }
         plan.write(self.held()).await
     }
 
-    /// The reminders go first, so that none wakes the erased grain. That of the expiry stays until all is done.
     pub(super) async fn erase(self) -> Result<ErasedGrain, DataError> {
+        self.probe().await?;
+        self.remove_all().await
+    }
+
+    /// Comes before every step of an erasure that cannot be taken back.
+    pub(super) async fn probe(&self) -> Result<(), DataError> {
+        Ok(erase::probe(&self.stores, self.held()).await?)
+    }
+
+    /// The reminders go first, so that none wakes the erased grain. That of the expiry stays until all is done.
+    async fn remove_all(self) -> Result<ErasedGrain, DataError> {
         let (declared, reminders) = (check::declared(&self.grain, &self.stores)?, self.reminders());
         let (last, first): (Vec<_>, Vec<_>) =
             reminders.names().await?.into_iter().partition(|name| name == expiry::NAME);
@@ -117,15 +129,17 @@ impl HeldGrain {
         if due(&stored, &self.grain.node)?.is_none() {
             return Ok(erase::remove_void_tables(store, self.held()).await?);
         }
+        self.probe().await?;
         // Or a grain that is half erased could renew.
         expiry::write(store, self.held(), stored, Some(Expiry::FINAL)).await?;
-        self.erase().await.map(drop)
+        self.remove_all().await.map(drop)
     }
 
     /// Sets or cancels the expiry. A stored time always has its reminder: that is set before it, and removed after it.
     pub(super) async fn set_expiry(&self, expiry: Option<Expiry>) -> Result<(), PlatformError> {
         let store = &**self.stores.named(DEFAULT)?;
-        let stored = store.look(&self.grain.id, expiry::NAME).await.map_err(DataError::from)?;
+        let stored =
+            store.open(&self.grain.id, expiry::NAME, self.holder.token).await.map_err(DataError::from)?;
         let mut is_reminder_left = false;
         // Each of these calls leaves only under a valid lease, so it is also the exit check of the write (R12).
         match expiry {
@@ -134,6 +148,8 @@ impl HeldGrain {
             Some(Expiry { at_ms }) => self.remind(at_ms).await?,
             None => is_reminder_left = self.reminders().names().await?.contains(&expiry::NAME.into()),
         }
+        // A reminder without a time may have an interrupted erasure to finish. It ends by itself.
+        is_reminder_left &= Expiry::of(&stored)?.is_some();
         expiry::write(store, self.held(), stored, expiry).await?;
         if is_reminder_left { self.reminders().cancel(expiry::NAME).await } else { Ok(()) }
     }

@@ -47,6 +47,12 @@ pub async fn import(
     import::step(lines, is_last, token, kinds, &deliver).await
 }
 
+/// Makes the call of an expiry's reminder now. If it fails, the reminder makes it again.
+pub(super) async fn expire(node: &Detached, grain: GrainId) {
+    let _outcome =
+        node.call((grain, MethodId::of(data::METHOD)), Default::default(), no_context(), ANSWER_WITHIN).await;
+}
+
 async fn ask<T: DeserializeOwned>(node: &Detached, grain: GrainId, request: Request) -> Result<T, DataError> {
     let to = (grain, MethodId::of(data::METHOD));
     match node.call(to, NodeCall::encode(&request), no_context(), ANSWER_WITHIN).await {
