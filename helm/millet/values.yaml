@@ -106,7 +106,7 @@ resources:
 persistence:
   # A volume for each member. Without one a restarted pod is a stranger that must be let in: needs `dev`.
   enabled: true
-  # With its unit. Log, snapshots and grain state, and room for one more copy of the state.
+  # With its unit. Plan with five times the stored state, and once more for a backup.
   size: 10Gi
   # Empty: the cluster's default. Every acknowledged write waits for its fdatasync.
   storageClass: ""

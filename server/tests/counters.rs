@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use millet::{
-    counters::Overflow,
+    counters::{CounterCtx, Overflow},
     prelude::*,
     testing::{Cluster, eventually},
 };

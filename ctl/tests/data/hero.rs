@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, time::Duration};
 
-use millet::{PagedTable, prelude::*, reminders::Schedule};
+use millet::{PagedTable, data::DataCtx, prelude::*, reminders::Schedule};
 
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
 

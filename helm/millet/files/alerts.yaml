@@ -42,6 +42,12 @@
   severity: critical
   says: "Grains on {{ $labels.pod }} cannot save their state."
   page: full-disk
+- alert: MilletStoreNearQuota
+  expr: millet_store_bytes{SEL} > 0.8 * millet_store_quota_bytes{SEL}
+  for: 15m
+  severity: warning
+  says: "The built-in store on {{ $labels.pod }} has used 80 % of its quota."
+  page: full-disk
 - alert: MilletDatabaseDown
   expr: millet_database_up{SEL} == 0
   for: 1m

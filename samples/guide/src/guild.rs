@@ -1,6 +1,6 @@
 //! A grain with a small table and a large one, and ids from a sequence.
 
-use millet::{PagedTable, Table, prelude::*};
+use millet::{PagedTable, Table, counters::CounterCtx, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// An item's number.

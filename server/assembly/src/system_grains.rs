@@ -58,6 +58,7 @@ pub mod reminders {
     pub use millet_reminders::{Missed, RemindCtx, Reminded, Reminder, ReminderInfo, Schedule};
 }
 
+/// A further trait here could make a method of a released program's own trait ambiguous.
 pub(crate) mod traits {
-    pub use super::{clients::ClientCtx, counters::CounterCtx, data::DataCtx, reminders::RemindCtx};
+    pub use super::{clients::ClientCtx, reminders::RemindCtx};
 }
