@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Memory the state engine may use for its cache.
-const ENGINE_CACHE_BYTES: usize = 48 * 1024 * 1024;
+const ENGINE_CACHE_BYTES: usize = 160 * 1024 * 1024;
 /// The engine's cache, the log's cache and the log's write queue each get at most the memory limit divided by this.
 const CACHE_PART: u64 = 16;
 /// State changes buffered in front of the engine. A close flushes them in less than a second.

@@ -32,13 +32,16 @@ create function @.use_indexes() returns text language plpgsql as $$ begin
         || set_config('enable_sort', 'off', true) || set_config('jit', 'off', true);
 end $$;
 
-create procedure @.begin_write() language plpgsql as $$ begin
+create procedure @.begin_write() language plpgsql as $$
+declare unused text;
+begin
     -- What is read after a lock must be current.
     if current_setting('transaction_isolation') <> 'read committed' then
         commit;
         set transaction isolation level read committed;
     end if;
-    perform @.use_indexes(), set_config('lock_timeout', '2s', true), set_config('client_min_messages', 'warning', true);
+    -- An assignment is cheaper than `perform`, which runs a query.
+    unused := @.use_indexes() || set_config('lock_timeout', '2s', true) || set_config('client_min_messages', 'warning', true);
 end $$;
 
 create function @.take_locks(_locks int[], _is_exclusive boolean) returns void language plpgsql as $$ begin

@@ -6,7 +6,13 @@ create function @.read_rows(
     _limit bigint, _bytes bigint
 ) returns table (_row_key bytea, _value bytea, _version bigint) language plpgsql as $$ begin
     perform @.use_indexes(), @.verify(_stamp);
-    if _is_reverse then
+    -- One key. The ranges below are planned anew for each limit.
+    if _end = _start || '\x00'::bytea then
+        return query select row_key, value, 0::bigint from @.entries
+            where hash = _hash and type = _type and slot = _slot and key = _key and row_key = _start
+        union all
+        select null, null, version from @.heads where type = _type and slot = _slot and key = _key and hash = _hash;
+    elsif _is_reverse then
         return query (
             select row_key, case when sum(length(value)) over w - length(value) < _bytes then value else '' end, 0::bigint
             from @.entries

@@ -11,7 +11,7 @@ use millet_core::{
 use parking_lot::Mutex;
 
 use crate::{
-    groups::{CopyPage, Queue, Raise, Read},
+    groups::{CopyPage, Queue, Raise, Read, Save},
     pool::Pool,
 };
 
@@ -19,8 +19,9 @@ pub(crate) struct Link {
     pub(crate) pool: Arc<Pool>,
     pub(crate) source: Arc<dyn MoveSource>,
     pub(crate) raises: Queue<Raise>,
-    pub(crate) commits: Queue<Commit>,
     pub(crate) copies: Queue<CopyPage>,
+    commits: Queue<Commit>,
+    saves: Queue<Save>,
     opens: Queue<Read<true>>,
     loads: Queue<Read<false>>,
     /// States, and inboxes without a name, that need no copy any more.
@@ -35,6 +36,7 @@ impl Link {
         Self {
             raises: Queue::start(&pool),
             commits: Queue::start(&pool),
+            saves: Queue::start(&pool),
             copies: Queue::start(&pool),
             opens: Queue::start(&pool),
             loads: Queue::start(&pool),
@@ -64,6 +66,17 @@ impl Link {
             true => self.opens.submit(Read { grain, slot, shard, token }).await,
             false => self.loads.submit(Read { grain, slot, shard, token }).await,
         }
+    }
+
+    /// Stores a commit, by the short path if it can take that.
+    pub(crate) async fn commit(&self, commit: Commit) -> Result<(), StoreError> {
+        if !self.pool.facts.is_spread
+            && let Some(save) = Save::of(&commit)
+            && self.saves.submit(save).await?
+        {
+            return Ok(());
+        }
+        self.commits.submit(commit).await
     }
 
     /// Raises those of the floors that are not higher already.

@@ -28,6 +28,7 @@ const CREATE: &str = concat!(
     include_str!("../sql/tables.sql"),
     include_str!("../sql/guards.sql"),
     include_str!("../sql/writes.sql"),
+    include_str!("../sql/saves.sql"),
     include_str!("../sql/reads.sql"),
     include_str!("../sql/upkeep.sql"),
     include_str!("../sql/views.sql"),

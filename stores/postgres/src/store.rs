@@ -298,7 +298,7 @@ impl<'a> Asker<'a> {
 
 async fn commit(link: Arc<Link>, commit: Commit) -> Result<(), StoreError> {
     copy::before_commit(&link, &commit).await?;
-    link.commits.submit(commit).await
+    link.commit(commit).await
 }
 
 async fn keep_looking(store: Weak<PostgresStore>) {

@@ -2,7 +2,7 @@
 
 use millet_core::{
     GrainId, GrainType, ShardId,
-    store::{StoreError, Token},
+    store::{StoreError, Token, Write},
 };
 
 use crate::{
@@ -44,6 +44,11 @@ impl<'a> Columns<'a> {
         self.slots.push(slot);
         self.keys.push(codec::key(&grain.key));
         self.hashes.push(codec::hash(grain));
+    }
+
+    pub(super) fn push_write(&mut self, era: Era, write: Write<'a>) {
+        self.push_token(era, &write.grain.ty, write.shard, write.token);
+        self.push_state(write.grain, write.slot);
     }
 
     pub(super) fn tokens(&self) -> [&dyn Argument; 5] {

@@ -36,11 +36,7 @@ impl Operation for Commit {
     async fn send(pool: &Pool, group: &[&Self]) -> Answers<()> {
         let (mut columns, era) = (Columns::default(), pool.facts.era);
         let (parts, lock_order) = ordered_parts(group);
-        for part in &parts {
-            let write = part.write();
-            columns.push_token(era, &write.grain.ty, write.shard, write.token);
-            columns.push_state(write.grain, write.slot);
-        }
+        parts.iter().for_each(|part| columns.push_write(era, part.write()));
         sabotage!(P1, columns.locks.clear());
         let rows: Vec<_> = parts.iter().flat_map(|part| part.rows()).collect();
         let taken: Vec<_> = parts.iter().flat_map(|part| part.taken()).collect();

@@ -5,9 +5,11 @@ mod commit;
 mod copy;
 mod open;
 mod queue;
+mod save;
 
 pub(crate) use self::{
     copy::CopyPage,
     open::{Raise, Read},
     queue::Queue,
+    save::Save,
 };

@@ -34,11 +34,18 @@ fn before_save(server: &Server, body: &str) {
 /// Shows G1a.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn p1_a_new_owner_waits_for_a_commit_that_has_passed_the_floor() {
+    // A state with a value takes the short path, and a new one the general path.
+    race_for_the_floor(1, 0).await;
+    race_for_the_floor(0, 1).await;
+}
+
+/// Two commits, on top of these versions: one has passed the floor when it is raised, and one comes behind that.
+async fn race_for_the_floor(passed_version: u64, behind_version: u64) {
     let Some(server) = Server::start_with(&["default_transaction_isolation='repeatable read'"]) else {
         return;
     };
     let (old, new) = (store(&server.url()), store(&server.url()));
-    commit(&old, part(1, 5, 0, "first")).await.unwrap();
+    commit(&old, part(if passed_version == 1 { 1 } else { 2 }, 5, 0, "first")).await.unwrap();
     new.connect().await.unwrap();
     before_save(&server, "perform pg_advisory_xact_lock(7)");
     let waiting = || server.sql("select count(*) from pg_locks where not granted");
@@ -48,7 +55,7 @@ async fn p1_a_new_owner_waits_for_a_commit_that_has_passed_the_floor() {
     };
 
     let gate = hold(&server, "select pg_advisory_xact_lock(7)");
-    let passed = save(1, 1);
+    let passed = save(1, passed_version);
     until("the commit has passed the floor", || waiting() == "1", PATIENCE);
     let takeover = tokio::spawn(async move {
         while let Err(StoreError::Unavailable(_)) = open_shard(&new, 9).await {}
@@ -56,7 +63,7 @@ async fn p1_a_new_owner_waits_for_a_commit_that_has_passed_the_floor() {
     });
     until("the new owner waits", || takeover.is_finished() || waiting() == "2", PATIENCE);
     // This one begins before the floor is raised, and must see it all the same.
-    let behind = save(2, 0);
+    let behind = save(2, behind_version);
     until(
         "another commit waits",
         || takeover.is_finished() || behind.is_finished() || waiting() == "3",
@@ -87,13 +94,14 @@ async fn p2_a_node_that_neither_ends_its_request_nor_reads_the_answer_holds_no_l
     let values = join_all((1..=3).map(|key| value(&other, key))).await;
     assert!(values.iter().all(|value| value.len() == limits::STATE_BYTES));
 
-    for (procedure, owner) in [("read_states", 5), ("commit_all", 7)] {
+    for (procedure, owner) in [("read_states", 5), ("save_all", 7), ("commit_all", 9)] {
         let (tap, deps) = Tap::new(procedure, SYNC_BYTES);
         let paused = node(&server.url(), "one", &Arc::default(), deps);
         let request = tokio::spawn(async move {
             match owner {
                 5 => paused.open(&grain(1), "wallet", token(owner)).await.map(drop),
-                _ => commit(&paused, part(1, owner, 1, "paused")).await,
+                7 => commit(&paused, part(1, owner, 1, "paused")).await,
+                _ => paused.clear(write(&grain(1), owner, 2)).await.map(drop),
             }
         });
         let scan = Scan { wants_values: false, ..Scan::all(&ty(), "wallet") };

@@ -71,6 +71,7 @@ async fn a_save_reads_no_other_rows_and_changes_no_index() {
                 .unwrap();
         }
         commit(&store, part(1, 5, version, version.to_string()).with_rows(rows)).await.unwrap();
+        commit(&store, part(999, 5, version, "plain")).await.unwrap();
         let range = RowRange { limit: 1, is_reverse: version % 2 == 0, ..RowRange::all(&grain(1), "wallet") };
         store.rows(range).await.unwrap();
     }
