@@ -636,6 +636,13 @@ spec:
           annotations:
             summary: "Grains on {{ $labels.pod }} cannot save their state."
             runbook_url: docs/operate/full-disk.md
+        - alert: MilletStoreNearQuota
+          expr: "millet_store_bytes{namespace=\"play\",service=\"game-millet-admin\"} \u003e 0.8 * millet_store_quota_bytes{namespace=\"play\",service=\"game-millet-admin\"}"
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: "The built-in store on {{ $labels.pod }} has used 80 % of its quota."
+            runbook_url: docs/operate/full-disk.md
         - alert: MilletDatabaseDown
           expr: "millet_database_up{namespace=\"play\",service=\"game-millet-admin\"} == 0"
           for: 1m

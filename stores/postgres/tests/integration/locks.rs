@@ -45,8 +45,8 @@ async fn race_for_the_floor(passed_version: u64, behind_version: u64) {
         return;
     };
     let (old, new) = (store(&server.url()), store(&server.url()));
-    commit(&old, part(if passed_version == 1 { 1 } else { 2 }, 5, 0, "first")).await.unwrap();
-    new.connect().await.unwrap();
+    commit(&old, part(if passed_version == 1 { 1 } else { 2 }, 5, 0, "first")).await.expect("free");
+    new.connect().await.expect("it connects");
     before_save(&server, "perform pg_advisory_xact_lock(7)");
     let waiting = || server.sql("select count(*) from pg_locks where not granted");
     let save = |key, version| {
@@ -59,7 +59,7 @@ async fn race_for_the_floor(passed_version: u64, behind_version: u64) {
     until("the commit has passed the floor", || waiting() == "1", PATIENCE);
     let takeover = tokio::spawn(async move {
         while let Err(StoreError::Unavailable(_)) = open_shard(&new, 9).await {}
-        new.load(&grain(1), "wallet", SHARD, token(9)).await.unwrap()
+        new.load(&grain(1), "wallet", SHARD, token(9)).await.expect("the higher token")
     });
     until("the new owner waits", || takeover.is_finished() || waiting() == "2", PATIENCE);
     // This one begins before the floor is raised, and must see it all the same.
@@ -70,9 +70,9 @@ async fn race_for_the_floor(passed_version: u64, behind_version: u64) {
         PATIENCE,
     );
     drop(gate);
-    assert_eq!(passed.await.unwrap(), Ok(()));
-    assert_eq!(takeover.await.unwrap().value.unwrap(), "late", "P1 is broken");
-    let answer = behind.await.unwrap();
+    assert_eq!(passed.await.expect("no panic"), Ok(()));
+    assert_eq!(takeover.await.expect("no panic").value.expect("a value"), "late", "P1 is broken");
+    let answer = behind.await.expect("no panic");
     // On a slow machine, the new owner's wait may have timed out and begun again behind it.
     if server
         .admin("select pg_read_file(current_setting('data_directory') || '/../log') like '%lock timeout%'")
