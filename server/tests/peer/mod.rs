@@ -194,7 +194,8 @@ async fn g1c_nothing_is_accepted_from_an_ended_session() {
     // B learns it from the directory, but its open lanes were not told: the next frame is refused.
     b.who.ended.lock().push(a.peer.session);
     let outcome = kind(a.transport.call(&b.peer, &a.envelope(1, 0, "late")).await);
-    assert!(matches!(outcome, ErrorKind::Unknown { .. }), "{outcome:?}");
+    // If that frame was a ping, the link has closed before the call could leave.
+    assert!(matches!(outcome, ErrorKind::Unknown { .. } | ErrorKind::Unavailable { .. }), "{outcome:?}");
     assert_eq!(b.echo.started.load(Ordering::SeqCst), 1, "the late call ran");
     // A ping may have been on its way as well.
     assert_ne!(b.transport.counters().frames_from_ended.load(Ordering::SeqCst), 0);
