@@ -11,7 +11,7 @@ use crate::{GrainId, GrainType, Grant, NodeId, SessionId};
 /// Whether the turn that a failed call asked for ran.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Ran {
-    /// It did not start, and will not.
+    /// It did not start, and will not. Or it was a transaction, and was taken back.
     No,
     /// It ran to an end.
     Yes,
@@ -112,6 +112,11 @@ pub enum ErrorKind {
         /// For how much longer.
         retry_after: Duration,
     },
+    /// A transaction was taken back whole.
+    Aborted {
+        /// What has failed in it.
+        why: String,
+    },
 }
 
 impl ErrorKind {
@@ -134,7 +139,8 @@ impl ErrorKind {
             | Self::BadArgument { .. }
             | Self::TooLarge { .. }
             | Self::ActivateFailed { .. }
-            | Self::Quarantined { .. } => Ran::No,
+            | Self::Quarantined { .. }
+            | Self::Aborted { .. } => Ran::No,
         }
     }
 
@@ -182,6 +188,7 @@ impl ErrorKind {
             Self::Panicked { id: 0xfeed },
             Self::ActivateFailed { why: text("store said no") },
             Self::Quarantined { retry_after },
+            Self::Aborted { why: text("Player/2 is busy") },
         ]
     }
 
@@ -205,6 +212,7 @@ impl ErrorKind {
             Self::Panicked { .. } => "Panicked",
             Self::ActivateFailed { .. } => "ActivateFailed",
             Self::Quarantined { .. } => "Quarantined",
+            Self::Aborted { .. } => "Aborted",
         }
     }
 }
@@ -249,6 +257,7 @@ impl fmt::Display for ErrorKind {
             }
             Self::Panicked { id } => write!(f, "the grain panicked (id {id:016x} in the log)"),
             Self::ActivateFailed { why } => write!(f, "activation failed: {why}"),
+            Self::Aborted { why } => write!(f, "the transaction was taken back: {why}"),
             Self::Quarantined { retry_after } => {
                 write!(f, "quarantined after repeated panics; retry after {retry_after:?}")
             }
@@ -450,8 +459,9 @@ mod tests {
             ErrorKind::Panicked { .. } => 14,
             ErrorKind::ActivateFailed { .. } => 15,
             ErrorKind::Quarantined { .. } => 16,
+            ErrorKind::Aborted { .. } => 17,
         };
         let numbers: Vec<i32> = ErrorKind::one_of_each().iter().map(number).collect();
-        assert_eq!(numbers, (0..=16).collect::<Vec<_>>());
+        assert_eq!(numbers, (0..=17).collect::<Vec<_>>());
     }
 }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::{CallError, ErrorKind, KeyKind, MethodId, Outcome};
+use crate::{CallError, ErrorKind, KeyKind, MethodId, Outcome, marks::Marks};
 
 /// A grain interface; implemented by one generated marker type per service.
 pub trait Service: Sized + Send + Sync + 'static {
@@ -23,6 +23,17 @@ pub trait Service: Sized + Send + Sync + 'static {
     const OUTSIDE: &'static [&'static str] = &[];
     /// The methods that concern clients of a gateway, by name. All others do not exist for them (E28).
     const CLIENT: &'static [(&'static str, ClientMark)] = &[];
+    /// The methods with `#[transaction]` or `#[once]`.
+    const MARKS: &'static [(MethodId, Marks)] = &[];
+    /// The methods that answer with a stream, by name.
+    const STREAMS: &'static [&'static str] = &[];
+}
+
+impl Marks {
+    /// The marks of a method of `S`.
+    pub fn of<S: Service>(method: MethodId) -> Self {
+        S::MARKS.iter().find(|(id, _)| *id == method).map(|(_, marks)| *marks).unwrap_or_default()
+    }
 }
 
 /// What a method is to the clients of a gateway.

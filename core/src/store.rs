@@ -15,7 +15,7 @@ pub use self::{
     commit::{Change, Commit, Part},
     database::{Database, DatabaseStatus, Finding, Floors, MovePhase, MoveProgress, MoveSource, Severity},
     erase::{Erased, erase, remove_rows},
-    inbox::{Incoming, MessageId, Outgoing},
+    inbox::{INBOX_SLOT, Incoming, MessageId, Outgoing},
     row_key::KeyPart,
     rows::{Page, RowChange, RowPage, RowRange, TableHeader},
     scan::{Scan, Scanned},
@@ -37,7 +37,8 @@ impl Version {
 }
 
 /// Who writes: the token and the session it was made under.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Token {
     /// The epoch of the activation that writes.
     pub epoch: Epoch,

@@ -104,11 +104,55 @@ pub enum Rule {
     P6,
     /// A commit whose wait for a replica was cancelled has an unknown outcome.
     P10,
+    /// A grain that has handed over its changes and hears no outcome ends its activation.
+    T1,
+    /// Its next activation opens its states.
+    T2,
+    /// Grains that a transaction only reads are checked by its commit.
+    T3,
+    /// A transaction aborts if it meets a grain that was released or activated again.
+    T4,
+    /// A joined call with an unknown outcome aborts its transaction.
+    T5,
+    /// So does a joined call that refuses after a change.
+    T5Refusal,
+    /// A commit with an unknown outcome is not called aborted.
+    T6,
+    /// A grain is held until the outcome of its transaction.
+    T7,
+    /// Further calls of the holder pass those that wait.
+    T7Pass,
+    /// A transaction that holds a grain waits only for younger ones.
+    T8,
+    /// Waiting transactions are judged again when the holder changes.
+    T8Again,
+    /// A repeated transaction keeps its age.
+    T8Age,
+    /// A joined method has no output but joined calls and sends.
+    T8Output,
+    /// A turn that is taken back restores its states and tables.
+    T9,
+    /// A message is removed by the commit that stores its effect.
+    T10,
+    /// An inbox is read from its start: off, from behind the last message that was taken.
+    T10Start,
+    /// A message waits for its sender's earlier ones.
+    T10Order,
+    /// Inboxes are swept for messages whose receiver was not woken.
+    T11,
+    /// A message whose turn fails stays in the inbox.
+    T12,
+    /// A message that keeps failing is parked.
+    T12Park,
+    /// A repeated request is looked up before it runs.
+    G11,
+    /// The outputs of a hot grain wait for the commit of what they have seen.
+    Gate,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 50] = [
+    pub const ALL: [Rule; 72] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -159,6 +203,28 @@ impl Rule {
         Rule::P5,
         Rule::P6,
         Rule::P10,
+        Rule::T1,
+        Rule::T2,
+        Rule::T3,
+        Rule::T4,
+        Rule::T5,
+        Rule::T5Refusal,
+        Rule::T6,
+        Rule::T7,
+        Rule::T7Pass,
+        Rule::T8,
+        Rule::T8Again,
+        Rule::T8Age,
+        Rule::T8Output,
+        Rule::T9,
+        Rule::T10,
+        Rule::T10Start,
+        Rule::T10Order,
+        Rule::T11,
+        Rule::T12,
+        Rule::T12Park,
+        Rule::G11,
+        Rule::Gate,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.
@@ -177,7 +243,7 @@ pub const fn off(_rule: Rule) -> bool {
 /// Whether this process runs without `rule`.
 #[cfg(all(feature = "controls", debug_assertions))]
 pub fn off(rule: Rule) -> bool {
-    static OFF: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
+    static OFF: std::sync::OnceLock<u128> = std::sync::OnceLock::new();
     let set = *OFF.get_or_init(|| {
         let names = std::env::var("MILLET_RULE_OFF").unwrap_or_default();
         names.split(',').filter(|n| !n.is_empty()).fold(0, |set, name| {

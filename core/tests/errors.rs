@@ -24,6 +24,7 @@ fn every_kind() -> Vec<ErrorKind> {
         ErrorKind::Panicked { id: 0 },
         ErrorKind::ActivateFailed { why: text() },
         ErrorKind::Quarantined { retry_after: Duration::ZERO },
+        ErrorKind::Aborted { why: text() },
     ];
     let names: std::collections::BTreeSet<&str> = kinds.iter().map(ErrorKind::name).collect();
     assert_eq!(names.len(), kinds.len(), "two kinds share a name");

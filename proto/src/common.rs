@@ -123,6 +123,7 @@ impl From<PlatformError> for wire::Error {
             ErrorKind::Unknown { why }
             | ErrorKind::BadKey { why }
             | ErrorKind::BadArgument { why }
+            | ErrorKind::Aborted { why }
             | ErrorKind::ActivateFailed { why } => e.text = why,
             ErrorKind::CallCycle { chain } => e.text = chain,
             ErrorKind::NoSuchGrain { ty, known } => {
@@ -174,6 +175,7 @@ impl TryFrom<wire::Error> for PlatformError {
             }
             "Panicked" => ErrorKind::Panicked { id: e.number },
             "ActivateFailed" => ErrorKind::ActivateFailed { why: text },
+            "Aborted" => ErrorKind::Aborted { why: text },
             "Quarantined" => ErrorKind::Quarantined { retry_after },
             // A newer peer's kind: nothing may be assumed about the turn.
             newer => ErrorKind::Unknown { why: format!("the peer answered {newer:.40}: {text}") },

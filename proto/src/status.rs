@@ -156,6 +156,7 @@ pub fn code(kind: &ErrorKind, late: bool) -> Code {
         ErrorKind::Overloaded { .. } | ErrorKind::TooLarge { .. } => Code::ResourceExhausted,
         ErrorKind::DeadlineExceeded { .. } => Code::DeadlineExceeded,
         ErrorKind::Unknown { .. } if late => Code::DeadlineExceeded,
+        ErrorKind::Aborted { .. } => Code::Aborted,
         ErrorKind::CallCycle { .. } => Code::FailedPrecondition,
         ErrorKind::NoSuchGrain { .. } => Code::NotFound,
         ErrorKind::NoSuchMethod { .. } => Code::Unimplemented,
@@ -285,6 +286,7 @@ mod tests {
             ("Panicked", 13),
             ("ActivateFailed", 14),
             ("Quarantined", 14),
+            ("Aborted", 10),
         ];
         let seen: Vec<(&str, i32)> =
             ErrorKind::one_of_each().iter().map(|k| (k.name(), i32::from(code(k, false)))).collect();

@@ -219,6 +219,12 @@ impl RuntimeBuilder {
         let site = self.site;
         let is_bounded = site.max_activations.is_some() || site.max_memory.is_some();
         let deps = Arc::new(Deps {
+            commits: millet_commit::Node::new(
+                clock.clone(),
+                spawner.clone(),
+                owners.clone(),
+                self.stores.get("default").cloned(),
+            ),
             room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
             site,
             arrivals: Default::default(),

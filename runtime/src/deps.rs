@@ -37,6 +37,7 @@ pub(crate) struct Deps {
     pub(crate) owners: Arc<dyn Owners>,
     pub(crate) stores: HashMap<String, Arc<dyn StateStore>>,
     pub(crate) resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
+    pub(crate) commits: Arc<millet_commit::Node>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
     pub(crate) site: Site,

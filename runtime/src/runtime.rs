@@ -106,6 +106,12 @@ impl Runtime {
         self.deps.resources.get(&std::any::TypeId::of::<T>())?.clone().downcast().ok()
     }
 
+    /// Its sends and transactions, for the node's sweeps, metrics and operators.
+    #[doc(hidden)]
+    pub fn commits(&self) -> &Arc<millet_commit::Node> {
+        &self.deps.commits
+    }
+
     /// The labels of its node.
     pub fn labels(&self) -> &Labels {
         &self.deps.site.labels

@@ -12,6 +12,7 @@ use syn::{
 };
 
 use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method};
+use crate::marks::Marks;
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -50,7 +51,7 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
 }
 
 /// What may stand on a method.
-const MARKS: [&str; 3] = ["client", "idempotent", "outside"];
+const MARKS: [&str; 5] = ["client", "idempotent", "once", "outside", "transaction"];
 
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
@@ -124,7 +125,12 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         ));
     };
     let marked = block.items.iter().map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
-    let clients = marked.iter().filter_map(|(m, mark)| Some((m.name.clone(), (*mark)?))).collect();
+    let clients = marked.iter().filter_map(|(m, mark, _)| Some((m.name.clone(), (*mark)?))).collect();
+    let marks = marked
+        .iter()
+        .filter(|(.., marks)| !marks.is_plain())
+        .map(|(m, _, marks)| (m.name.clone(), marks.clone()))
+        .collect();
     if !crate::ir::is_type_name(&options.name.value()) {
         let why =
             "a grain type's name is 1 to 128 ASCII letters, digits, `_`, `.` and `-`, such as \"realm.Rank\"";
@@ -138,17 +144,17 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         host: Host::Type(ty),
         keys: options.keys,
         encoding: Encoding::Named,
-        methods: marked.into_iter().map(|(method, _)| method).collect(),
+        methods: marked.into_iter().map(|(method, ..)| method).collect(),
         vis: options.vis,
         docs: docs(&block.attrs),
         descriptors: None,
         root: options.root,
     };
-    let details = Details { clients, ..Details::of(&interface) };
+    let details = Details { clients, marks, ..Details::of(&interface) };
     Ok((interface, details))
 }
 
-fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark>)> {
+fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark>, Marks)> {
     let ImplItem::Fn(f) = item else {
         return Err(Error::new(
             item.span(),
@@ -187,7 +193,7 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark
         outside: is_marked("outside"),
         docs: docs(&f.attrs),
     };
-    Ok((method, client_mark(f)?))
+    Ok((method, client_mark(f)?, Marks::read(f)?))
 }
 
 /// Reads `#[client]` or `#[client(…)]`.

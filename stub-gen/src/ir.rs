@@ -6,6 +6,8 @@ use std::collections::HashMap;
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::format_ident;
 
+use crate::marks::Marks;
+
 /// A grain interface.
 pub struct Interface {
     /// The grain type name, such as `realm.Player`.
@@ -45,13 +47,20 @@ pub(crate) struct Details {
     pub(crate) deprecated: Option<String>,
     /// The methods that concern clients, by name.
     pub(crate) clients: Vec<(String, ClientMark)>,
+    /// The methods with `#[transaction]` or `#[once]`, by name.
+    pub(crate) marks: Vec<(String, Marks)>,
 }
 
 impl Details {
     /// With the names that follow from the stem.
     pub(crate) fn of(interface: &Interface) -> Self {
         let [message, reference] = ["Msg", "Ref"].map(|end| format_ident!("{}{end}", interface.stem));
-        Self { message, reference, deprecated: None, clients: Vec::new() }
+        Self { message, reference, deprecated: None, clients: Vec::new(), marks: Vec::new() }
+    }
+
+    /// `None` for a plain method.
+    pub(crate) fn marks_of(&self, method: &Method) -> Option<&Marks> {
+        self.marks.iter().find(|(name, _)| *name == method.name).map(|(_, marks)| marks)
     }
 
     /// Whether clients call this method.

@@ -9,6 +9,7 @@ pub mod emit;
 pub mod event;
 pub mod grain;
 pub mod ir;
+mod marks;
 #[cfg(feature = "proto")]
 pub mod proto;
 mod recursion;

@@ -15,7 +15,7 @@ use crate::{
 
 impl Tables {
     pub(super) fn range(&self, range: RowRange) -> RowPage {
-        let RowRange { grain, slot, start, end, is_reverse, limit } = range;
+        let RowRange { grain, slot, start, end, is_reverse, limit, known: _ } = range;
         let name = (grain, slot);
         let version = self.rows.get(&name).map(|state| state.version).unwrap_or_default();
         let Some(table) = self.table_rows.get(&name) else {

@@ -8,13 +8,14 @@ use super::{MessageId, Outgoing, RowChange, StoreError, Token, Version, Write};
 use crate::{Epoch, GrainId, Key, ShardId, limits};
 
 /// Parts within the limits, each for another state.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Commit {
     parts: Vec<Part>,
 }
 
 /// One state's part in a commit.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Part {
     grain: GrainId,
     slot: String,
@@ -28,7 +29,8 @@ pub struct Part {
 }
 
 /// What a commit does with a state.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Change {
     /// Nothing. The commit depends on what was read, so token and version must still hold.
     Check,
@@ -70,6 +72,11 @@ impl Commit {
     /// The parts, in the order in which they were given.
     pub fn parts(&self) -> &[Part] {
         &self.parts
+    }
+
+    /// Takes it apart again.
+    pub fn into_parts(self) -> Vec<Part> {
+        self.parts
     }
 
     /// The parts that change their state.

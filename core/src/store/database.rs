@@ -82,7 +82,7 @@ pub enum Severity {
 pub trait MoveSource: StateStore {
     /// From now on, answers every open, load and write with `Moved(target)`. `look` and the other reads go on, and
     /// their results never change again. With `only_if_empty`, a store that has a value or a message stays as it is.
-    /// Returns the target that it is sealed for: the first one stays.
+    /// Returns the target that it is sealed for: the first one stays. A repeat of a write that is stored may still succeed.
     fn seal<'a>(
         &'a self,
         target: &'a str,

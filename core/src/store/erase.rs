@@ -1,7 +1,8 @@
 //! Erases a grain with the other operations of a store. No step is larger than a commit, however large the tables are.
 
 use super::{
-    Change, Commit, MessageId, Part, RowRange, StateStore, StoreError, TableHeader, Token, Version, Write,
+    Change, Commit, INBOX_SLOT, MessageId, Part, RowRange, StateStore, StoreError, TableHeader, Token,
+    Version, Write,
 };
 use crate::{GrainId, ShardId};
 
@@ -16,11 +17,9 @@ pub struct Erased {
     pub message_count: u64,
 }
 
-/// The state whose version counts the commits that take messages and change nothing else. It never has a value.
-const INBOX_SLOT: &str = "millet.inbox";
-
 /// Removes a grain's states, rows and messages, also those that this build does not declare. The caller holds `token`,
-/// and writes nothing else meanwhile. All states and tables become empty in one commit. Rows and messages follow.
+/// and writes nothing else meanwhile. Messages go first, because they would bring the grain back. Then all states and
+/// tables become empty in one commit. Rows follow.
 ///
 /// # Errors
 /// Those of the store. A repeat goes on where this one has stopped. After `Unknown` it needs a new token (R3).
@@ -31,6 +30,7 @@ pub async fn erase(
     token: Token,
 ) -> Result<Erased, StoreError> {
     let base = Write { grain, slot: INBOX_SLOT, shard, token, version: Version(0) };
+    let message_count = remove_messages(store, base).await?;
     let mut parts = Vec::new();
     for slot in store.slots(&grain.ty).await? {
         let stored = store.open(grain, &slot, token).await?;
@@ -39,14 +39,13 @@ pub async fn erase(
             TableHeader::decode(&value).map_or(Change::Clear, |_| Change::Save(TableHeader::Void.encode()));
         parts.push(Part::new(Write { slot: &slot, version: stored.version, ..base }, change));
     }
-    let mut erased = Erased { state_count: parts.len() as u64, ..Erased::default() };
+    let mut erased = Erased { state_count: parts.len() as u64, row_count: 0, message_count };
     if !parts.is_empty() {
         store.commit(Commit::new(parts.clone())?).await?;
     }
     for table in parts.iter().filter(|part| part.value().is_some()).map(Part::write) {
         erased.row_count += remove_rows(store, Write { version: table.version.next(), ..table }).await?.1;
     }
-    erased.message_count = remove_messages(store, base).await?;
     Ok(erased)
 }
 

@@ -4,8 +4,12 @@ use bytes::Bytes;
 
 use crate::GrainId;
 
+/// The state whose version counts the commits that take messages, or only send some. It never has a value.
+pub const INBOX_SLOT: &str = "millet.inbox";
+
 /// A message that a commit adds to an inbox.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Outgoing {
     /// The receiver.
     pub to: GrainId,
@@ -17,6 +21,7 @@ pub struct Outgoing {
 
 /// A message's name and position within its inbox.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct MessageId {
     /// See [`Outgoing::due_ms`].
     pub due_ms: u64,
@@ -31,7 +36,7 @@ impl MessageId {
 }
 
 /// A message in an inbox.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Incoming {
     /// What a commit names to remove it.
     pub id: MessageId,

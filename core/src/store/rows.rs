@@ -23,13 +23,24 @@ pub struct RowRange {
     pub is_reverse: bool,
     /// The most rows to return. See [`Page`].
     pub limit: usize,
+    /// The version that the table's owner has last loaded or saved. A replica that has the table at this version may
+    /// answer without asking whether there is a later one.
+    pub known: Option<Version>,
 }
 
 impl RowRange {
     /// The first page of a whole table.
     pub fn all(grain: &GrainId, slot: &str) -> Self {
         let (grain, slot) = (grain.clone(), slot.to_owned());
-        Self { grain, slot, start: Bytes::new(), end: None, is_reverse: false, limit: limits::PAGE_ITEMS }
+        Self {
+            grain,
+            slot,
+            start: Bytes::new(),
+            end: None,
+            is_reverse: false,
+            limit: limits::PAGE_ITEMS,
+            known: None,
+        }
     }
 
     /// Narrows the range to the rows that follow `key` in its direction.

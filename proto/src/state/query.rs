@@ -59,7 +59,7 @@ pub enum Query {
 impl From<Query> for wire::StateQuery {
     fn from(query: Query) -> Self {
         let kind = match query {
-            Query::Rows(RowRange { grain, slot, start, end, is_reverse, limit }) => {
+            Query::Rows(RowRange { grain, slot, start, end, is_reverse, limit, known: _ }) => {
                 let (grain, limit) = (Some(grain.into()), limit as u64);
                 Kind::Rows(state_query::Rows { grain, slot, start, end, is_reverse, limit })
             }
@@ -93,7 +93,15 @@ impl TryFrom<wire::StateQuery> for Query {
         let ty = |name: &str| grain_type(name, "StateQuery.type");
         Ok(match required(query.kind, "StateQuery.kind")? {
             Kind::Rows(state_query::Rows { grain: of, slot, start, end, is_reverse, limit }) => {
-                Self::Rows(RowRange { grain: grain(of)?, slot, start, end, is_reverse, limit: size(limit) })
+                Self::Rows(RowRange {
+                    grain: grain(of)?,
+                    slot,
+                    start,
+                    end,
+                    is_reverse,
+                    limit: size(limit),
+                    known: None,
+                })
             }
             Kind::Inbox(q) => {
                 let from = required(q.from, "Inbox.from")?.into();

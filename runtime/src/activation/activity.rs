@@ -76,7 +76,7 @@ impl<G: Runnable> Activation<G> {
         // Times are rounded to milliseconds: the turn may have begun up to 1 ms later than recorded.
         let since = BootTime(now.0.saturating_sub(u64::try_from(busy_for.as_nanos()).unwrap_or(u64::MAX)));
         let alone_since = match phase {
-            Phase::Claiming | Phase::Loading => Some(BootTime(0)),
+            Phase::Claiming | Phase::Loading => Some(BootTime(0)).filter(|_| self.host.answers_in_turns()),
             _ => alone.then(|| since.after(Duration::from_millis(2))),
         };
         Some(Blocker { grain: self.id(), what, busy_for, alone_since })
@@ -145,12 +145,18 @@ impl<G: Runnable> Activation<G> {
     /// Notes that the turn of a message starts; some are timed.
     #[inline(always)]
     pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) {
-        let ms = self.host.deps.ms(now);
-        self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);
-        self.last_used.store(ms, Ordering::Relaxed);
+        self.show_turn(method, now);
         if self.host.meter.turn(method) {
             header.waited = Waited::of(now.since(header.sent));
         }
+    }
+
+    /// As `mark_turn`, for a call that has been counted.
+    #[inline(always)]
+    pub(crate) fn show_turn(&self, method: MethodId, now: BootTime) {
+        let ms = self.host.deps.ms(now);
+        self.turn.store((u64::from(method.0) << 32) | u64::from(ms), Ordering::Release);
+        self.last_used.store(ms, Ordering::Relaxed);
     }
 
     /// Whether the current turn serves a message, not a timer or continuation.

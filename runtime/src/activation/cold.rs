@@ -10,7 +10,8 @@ use std::{
 use bytes::Bytes;
 use futures::future::AbortHandle;
 use millet_collections::slab::{Slab, SlabKey};
-use millet_core::{BootTime, SessionId};
+use millet_commit::Commits;
+use millet_core::{BootTime, ErrorKind, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
@@ -67,6 +68,8 @@ pub(crate) enum System<G: Runnable> {
     Move(Destination),
     /// Shows the states to an operator.
     Look(Look),
+    /// A transaction, an inbox or a request with an id needs the grain.
+    Lend,
 }
 
 impl<G: Runnable> System<G> {
@@ -102,6 +105,7 @@ pub(crate) struct Cold<G: Runnable> {
     pub(crate) no_work: Option<oneshot::Sender<()>>,
     /// Where its lease goes when it has ended.
     pub(crate) destination: Option<Destination>,
+    pub(super) commits: Option<Arc<Commits>>,
 }
 
 pub(crate) struct Timer<G: Runnable> {
@@ -138,6 +142,7 @@ impl<G: Runnable> Cold<G> {
             readers_since: None,
             no_work: None,
             destination: None,
+            commits: None,
         }
     }
     pub(crate) fn fresh_id(&mut self) -> u32 {
@@ -160,6 +165,7 @@ impl<G: Runnable> Cold<G> {
             && self.guards.is_empty()
             && self.flush.is_none()
             && self.no_work.is_none()
+            && self.commits.is_none()
     }
 }
 
@@ -167,6 +173,11 @@ impl<G: Runnable> Cold<G> {
 pub(crate) struct Leftovers<G: Runnable>(pub(crate) Option<Box<Cold<G>>>);
 
 impl<G: Runnable> Leftovers<G> {
+    /// Answers the transactions and requests that have waited for the grain.
+    pub(crate) fn refuse(&self, why: &ErrorKind) {
+        self.0.iter().flat_map(|cold| &cold.commits).for_each(|commits| commits.close(why));
+    }
+
     /// Drops the continuations first, then the guards, which signals the end.
     pub(crate) fn drop_caught(self, act: &Activation<G>) {
         let Some(mut cold) = self.0 else { return };

@@ -11,6 +11,7 @@ use std::{
 use millet_core::{
     BootTime, BoxFuture, SessionId,
     control::{Point, reached},
+    limits,
 };
 
 use super::{
@@ -22,7 +23,7 @@ use crate::{
     EndReason,
     calling::{
         message::{FirstPoll, Header, Message, take_out},
-        origin::{Fence, frozen},
+        origin::{Fence, Gate, frozen},
     },
     checks::LeaseStatus,
 };
@@ -167,8 +168,23 @@ impl<G: Runnable> Fence for Activation<G> {
     fn now(&self) -> LeaseStatus {
         self.lease_status()
     }
+    fn is_open(&self) -> bool {
+        self.lease_status() == LeaseStatus::Valid && self.gate().is_none()
+    }
+    #[inline]
+    fn gate(&self) -> Option<Gate> {
+        Gate::of(self.commits()?)
+    }
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
-        Box::pin(async move { self.may_leave(until).await })
+        Box::pin(async move {
+            if let Some(Gate::Commit(commits)) = self.gate() {
+                let left = until.since(self.host.deps.clock.boottime()).min(limits::MAX_DEADLINE);
+                if tokio::time::timeout(left, commits.stored()).await != Ok(Ok(())) {
+                    return false;
+                }
+            }
+            self.may_leave(until).await
+        })
     }
     fn note_detached_call(&self, now: BootTime) {
         let mut inner = self.inner.lock();

@@ -21,6 +21,8 @@ pub(crate) enum Flag {
     EndWhenIdle = 32,
     /// The turn that panicked served a call that Millet repeats by itself. It does not count towards a quarantine.
     Excused = 64,
+    /// It has [`commits`](super::Activation::commits), so its outputs may have to wait or to join a transaction.
+    Commits = 128,
 }
 
 #[derive(Default)]
@@ -38,10 +40,16 @@ impl Flags {
         self.0.load(Ordering::Acquire) & flag as u8 != 0
     }
 
-    /// No flag is set: a message may run at once.
+    /// Whether a turn that has changed no state can simply reply.
+    #[inline]
+    pub(crate) fn is_plain(&self) -> bool {
+        self.0.load(Ordering::Acquire) & (Flag::SaveFailed as u8 | Flag::Commits as u8) == 0
+    }
+
+    /// No flag but `Commits` is set: a message may run at once.
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.load(Ordering::Acquire) == 0
+        self.0.load(Ordering::Acquire) & !(Flag::Commits as u8) == 0
     }
 
     #[inline]

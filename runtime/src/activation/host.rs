@@ -77,6 +77,11 @@ impl<G: Runnable> Host<G> {
         <G::Service as Service>::METHODS.iter().find(|m| m.id == id)
     }
 
+    /// Whether every call that has run is answered before the grain's next activation begins.
+    pub(crate) fn answers_in_turns(&self) -> bool {
+        G::Service::MARKS.is_empty() && !self.options.is_hot
+    }
+
     /// The room in which each of its activations takes a place, from its claim to its end.
     pub(crate) fn room(&self) -> Option<&Arc<Room>> {
         self.deps.room.as_ref().filter(|_| self.is_bounded)
@@ -102,13 +107,18 @@ impl<G: Runnable> Host<G> {
 
     /// Activates a grain without a message, unless it is active.
     pub(crate) fn begin(&self, key: &Key) {
+        self.begin_with(key, &mut |_| ());
+    }
+
+    /// As `begin`. `prepare` sees the activation before a new one starts.
+    pub(crate) fn begin_with(&self, key: &Key, prepare: &mut dyn FnMut(&Arc<Activation<G>>)) {
         let Some(me) = self.me.upgrade() else { return };
         let mut is_new = false;
         let make = || {
             is_new = true;
             Activation::called(key.clone(), me)
         };
-        if let Some(act) = self.catalog.find_or(key, make).filter(|_| is_new) {
+        if let Some(act) = self.catalog.find_or(key, make).inspect(prepare).filter(|_| is_new) {
             G::start_run(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
         }
     }

@@ -7,6 +7,7 @@
 //!   answers those that will not run.
 //! - Status: `phase`, `flags`, `activity` (the current turn), `fence` (lease checks), `report` (what operators see).
 //! - What an idle one lacks: `cold` holds it, `off_turn` runs timers and spawned work, `panics` answers panics.
+//! - For other crates: `owner` (loading and saving), `commits` (sends and transactions).
 //! - Per grain type: `host`, with its `options`, `catalog`, state `slots`, `orders`, `trouble` and
 //!   `failures`.
 
@@ -14,6 +15,7 @@ pub(crate) mod activity;
 pub(crate) mod burst;
 pub(crate) mod catalog;
 pub(crate) mod cold;
+mod commits;
 pub(crate) mod failures;
 pub(crate) mod fence;
 pub(crate) mod flags;
@@ -23,6 +25,7 @@ pub mod mailbox;
 pub(crate) mod off_turn;
 pub(crate) mod options;
 pub(crate) mod orders;
+mod owner;
 pub(crate) mod panics;
 pub mod phase;
 pub(crate) mod queues;

@@ -25,6 +25,12 @@ pub struct GrainOptions {
     pub prefers: &'static str,
     /// The versions of the interface that this build serves. Its own calls need the last one.
     pub versions: RangeInclusive<u32>,
+    /// Whether the next turns run while a commit is under way. See [`hot`](Self::hot).
+    pub is_hot: bool,
+    /// For how long a repeat of a `#[once]` request gets the first answer.
+    pub requests_kept: Duration,
+    /// How often the turn of a sent message may fail before the message is parked.
+    pub message_tries: u32,
 }
 
 impl Default for GrainOptions {
@@ -37,6 +43,9 @@ impl Default for GrainOptions {
             requires: "",
             prefers: "",
             versions: 1..=1,
+            is_hot: false,
+            requests_kept: Duration::from_secs(24 * 60 * 60),
+            message_tries: 8,
         }
     }
 }
@@ -91,6 +100,25 @@ impl GrainOptions {
     pub fn versions(mut self, versions: RangeInclusive<u32>) -> Self {
         self.versions = versions;
         self
+    }
+
+    /// Lets the next turns run while a commit is under way, so that many turns share one. Answers, calls and tells wait
+    /// until what they may have seen is stored. If a commit fails, all turns since the last one fail with it.
+    #[must_use]
+    pub fn hot(self) -> Self {
+        Self { is_hot: true, ..self }
+    }
+
+    /// Sets for how long the answers of `#[once]` methods are kept, instead of 24 hours. `Duration::MAX` is for ever.
+    #[must_use]
+    pub fn requests_kept(self, time: Duration) -> Self {
+        Self { requests_kept: time, ..self }
+    }
+
+    /// Sets how often the turn of a sent message may fail, instead of 8 times. The pauses double from 250 ms to 30 s.
+    #[must_use]
+    pub fn message_tries(self, tries: u32) -> Self {
+        Self { message_tries: tries.max(1), ..self }
     }
 
     /// Whether a type with these keys can be hosted so. The error says what to change.

@@ -11,7 +11,7 @@ use millet_core::{
     Sender, SessionId, limits,
 };
 
-use super::origin::Fence;
+use super::origin::{Fence, Gate};
 use crate::deps::Deps;
 
 /// The entry of a request's context that marks the call of a reminder. Millet repeats such a call at its own pace, so its
@@ -85,6 +85,11 @@ impl Detached {
         let deadline = now.after(within);
         let may_leave = match self.from.as_ref().map(|(_, fence)| fence.upgrade()) {
             Some(Some(fence)) => {
+                if let Some(Gate::Transaction(scope)) = fence.gate() {
+                    scope
+                        .refuse("a detached call, such as a push or a reminder,")
+                        .map_err(PlatformError::new)?;
+                }
                 fence.note_detached_call(now);
                 fence.leave(deadline).await
             }

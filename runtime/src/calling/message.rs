@@ -16,6 +16,28 @@ use crate::{
 /// A request's context: names and values that travel with the call.
 pub(crate) type Context = Arc<Vec<(String, String)>>;
 
+/// The inherited context, overridden by this reference's entries. Fails if that exceeds the limits.
+#[inline]
+pub(super) fn merged(
+    inherited: Option<&Context>,
+    own: &[(String, String)],
+) -> Result<Option<Context>, ErrorKind> {
+    if own.is_empty() { Ok(inherited.cloned()) } else { over(inherited, own) }
+}
+
+#[cold]
+fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
+    let mut all: Vec<_> = inherited.map(|i| i.to_vec()).unwrap_or_default();
+    all.retain(|(name, _)| own.iter().all(|(n, _)| n != name));
+    all.extend_from_slice(own);
+    let bytes: usize = all.iter().map(|(n, v)| n.len() + v.len()).sum();
+    if all.len() > limits::CONTEXT_ENTRIES || bytes > limits::CONTEXT_BYTES {
+        let what = format!("request context of {} entries and {bytes} bytes", all.len());
+        return Err(ErrorKind::TooLarge { what, limit: limits::CONTEXT_BYTES });
+    }
+    Ok(Some(Arc::new(all)))
+}
+
 /// What few messages have. It lies behind one pointer.
 #[derive(Clone, Default)]
 pub(crate) struct Trail(Option<Arc<Parts>>);

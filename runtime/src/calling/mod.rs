@@ -26,7 +26,7 @@ pub(crate) mod wait;
 pub(crate) mod wire_reply;
 
 use bytes::Bytes;
-use millet_core::{ErrorKind, Method, MethodId, MethodInfo, PlatformError, Service};
+use millet_core::{ErrorKind, Method, MethodId, MethodInfo, PlatformError, Service, marks::Fingerprint};
 
 use crate::GrainRef;
 use reply::Reply;
@@ -52,6 +52,10 @@ pub trait Hosted: Service {
     fn encode(msg: Self::Msg) -> Result<(MethodId, Bytes), ErrorKind>;
     /// Answers a message that will not run.
     fn reject(msg: Self::Msg, error: PlatformError);
+    /// What the arguments of a `#[once]` method say of its request.
+    fn fingerprint(method: MethodId, _args: Bytes) -> Result<Fingerprint, ErrorKind> {
+        Err(ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", Self::NAME, method.0) })
+    }
 }
 
 /// Arguments and reply of a call, or the message if it is of another method.

@@ -5,8 +5,10 @@ use std::sync::{
     atomic::{AtomicU32, Ordering},
 };
 
+use millet_commit::{Commits, transaction::Scope};
 use millet_core::{
-    BootTime, BoxFuture, Epoch, ErrorKind, GrainId, RequestId, Sender, SessionId, hash::grain_hash,
+    BootTime, BoxFuture, Epoch, ErrorKind, GrainId, PlatformError, Ran, RequestId, Sender, SessionId,
+    hash::grain_hash,
 };
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -22,9 +24,30 @@ pub(crate) fn frozen() -> ErrorKind {
 /// An activation without its type. Outputs that have left their turn are checked against its lease.
 pub(crate) trait Fence: Send + Sync {
     fn now(&self) -> LeaseStatus;
+    /// Whether an output may leave at once: the lease is valid, and there is no gate.
+    fn is_open(&self) -> bool;
+    fn gate(&self) -> Option<Gate>;
+    /// Waits for a valid lease, and for the commit of a gate.
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
     /// Notes a call that belongs to no turn. The turn that runs now may have made it.
     fn note_detached_call(&self, now: BootTime);
+}
+
+/// What an output has to pass beside the lease.
+pub(crate) enum Gate {
+    /// It is made in a transaction (T8).
+    Transaction(Arc<Scope>),
+    /// It may show changes whose commit is under way.
+    Commit(Arc<Commits>),
+}
+
+impl Gate {
+    pub(crate) fn of(commits: Arc<Commits>) -> Option<Self> {
+        commits
+            .scope()
+            .map(Self::Transaction)
+            .or_else(|| commits.holds_outputs().then_some(Self::Commit(commits)))
+    }
 }
 
 pub(crate) struct Origin {
@@ -56,8 +79,24 @@ impl Origin {
         RequestId(xxh3_128(&bytes))
     }
 
+    /// Notes a call that the platform has failed. In a transaction, no such error can be ignored (T5).
+    pub(crate) fn note_failed(&self, error: &PlatformError) {
+        self.refused.fetch_add(u32::from(error.ran() == Ran::No), Ordering::Relaxed);
+        if let Some(Gate::Transaction(scope)) = self.gate() {
+            scope.fail(error);
+        }
+    }
+
     pub(crate) fn sender(&self) -> Sender {
         Sender { session: self.session, epoch: Some(self.epoch) }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.fence.upgrade().is_some_and(|fence| fence.is_open())
+    }
+
+    pub(crate) fn gate(&self) -> Option<Gate> {
+        self.fence.upgrade()?.gate()
     }
 
     /// Whether an output may leave now.

@@ -2,21 +2,18 @@
 //!
 //! Local calls move the value; remote calls encode it once. They differ only in speed.
 
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use millet_core::{
     BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
-    PlatformError, Ran, Service, envelope::no_context, limits,
+    PlatformError, Service, envelope::no_context, limits,
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
     binding::{Activate, Binding, NotDelivered},
-    message::{Context, FirstPoll, Header, Message, Trail, check_chain},
-    origin::{Origin, frozen},
+    message::{FirstPoll, Header, Message, Trail, check_chain, merged},
+    origin::{Gate, Origin, frozen},
     reply::Answer,
     tell::Source,
     wait::{Heard, hear, too_late},
@@ -130,7 +127,7 @@ impl<S: Hosted> GrainRef<S> {
         }
         let now = self.binding.deps.clock.boottime();
         let called = {
-            let header = self.header::<M>(to, now, false).inspect_err(|_| self.note_refused())?;
+            let header = self.header::<M>(to, now, false).inspect_err(|error| self.note_failed(error))?;
             match self.leaves_now() {
                 true => self.send::<M>(to, args, header, now),
                 false => Called::Waits(Box::pin(self.send_when_valid::<M>(to, args, header))),
@@ -148,18 +145,16 @@ impl<S: Hosted> GrainRef<S> {
             Called::Away(outcome) => M::decode_result(outcome.await),
         }
         .map_err(|error| {
-            if error.ran() == Ran::No {
-                self.note_refused();
+            if let CallError::Platform(error) = &error {
+                self.note_failed(error);
             }
             error.at(&to.id())
         })
     }
 
     #[cold]
-    fn note_refused(&self) {
-        if let Some(origin) = &self.origin {
-            origin.refused.fetch_add(1, Ordering::Relaxed);
-        }
+    fn note_failed(&self, error: &PlatformError) {
+        self.origin.iter().for_each(|origin| origin.note_failed(error));
     }
 
     /// Delivers a call. If the method's turns are short, an idle grain that is active here runs on this stack until its
@@ -196,13 +191,18 @@ impl<S: Hosted> GrainRef<S> {
         }
     }
 
-    /// Sends the call of an activation whose session is frozen, once that is renewed.
+    /// Sends the call of an activation whose session is frozen or whose commit is under way, once it may leave. In a
+    /// transaction, the call joins.
     async fn send_when_valid<M: HostedMethod<Service = S>>(
         &self,
         to: Target<'_>,
         args: M::Args,
         header: Header,
     ) -> Ended<M> {
+        if let Some(Gate::Transaction(scope)) = self.origin.as_ref().and_then(|origin| origin.gate()) {
+            let call = self.envelope::<M>(to, &args, &header).map_err(|kind| to.refused(kind))?;
+            return M::decode_result(scope.call(call).await);
+        }
         if let Some(origin) = &self.origin
             && !origin.leave(header.deadline).await
         {
@@ -258,6 +258,11 @@ impl<S: Hosted> GrainRef<S> {
         let to = self.target()?;
         let now = self.binding.deps.clock.boottime();
         let mut header = self.header::<M>(to, now, true)?;
+        if let Some(origin) = self.origin.as_ref().filter(|origin| !origin.is_open()) {
+            return self
+                .tell_gated(origin, self.envelope::<M>(to, &args, &header))
+                .map_err(|error| error.at(&to.id()));
+        }
         let outbox = &self.binding.deps.outbox;
         let has_none_away = || outbox.is_quiet(now) || !outbox.has_line(&to.id(), now);
         let Some(host) = self.binding.host.as_ref().filter(|_| has_none_away()) else {
@@ -268,6 +273,20 @@ impl<S: Hosted> GrainRef<S> {
             let (args, header) = taken_back::<M>(*back).map_err(|error| error.at(&to.id()))?;
             self.tell_elsewhere::<M>(to, args, header)
         })
+    }
+
+    /// Refuses the tell of an activation whose lease is not valid (R12), or has it pass its gate.
+    #[cold]
+    fn tell_gated(
+        &self,
+        origin: &Arc<Origin>,
+        tell: Result<Envelope, ErrorKind>,
+    ) -> Result<(), PlatformError> {
+        match origin.lease_status() {
+            LeaseStatus::Valid => Ok(self.binding.deps.send_gated(origin.clone(), tell?)?),
+            LeaseStatus::Frozen => Err(frozen().into()),
+            LeaseStatus::Ended => Err(self.fenced()),
+        }
     }
 
     /// Sends a tell through the directory.
@@ -283,8 +302,7 @@ impl<S: Hosted> GrainRef<S> {
             .map_err(|kind| to.refused(kind))
     }
 
-    /// Builds the header. Refuses a call without time, a call cycle, a context that is too large, and a tell of an
-    /// activation whose lease is not valid (R12).
+    /// Builds the header. Refuses a call without time, a call cycle, and a context that is too large.
     #[inline(always)]
     fn header<M: HostedMethod<Service = S>>(
         &self,
@@ -306,11 +324,6 @@ impl<S: Hosted> GrainRef<S> {
         // Refused here, it is known not to have run. In a busy grain's mailbox it would be `Unknown`.
         if deadline <= now && !one_way {
             return Err(to.refused(ErrorKind::DeadlineExceeded { blocker: None }));
-        }
-        match self.origin.as_ref().filter(|_| one_way).map(|origin| origin.lease_status()) {
-            None | Some(LeaseStatus::Valid) => {}
-            Some(LeaseStatus::Frozen) => return Err(to.refused(frozen())),
-            Some(LeaseStatus::Ended) => return Err(self.fenced()),
         }
         Ok(Header {
             sent: now,
@@ -342,7 +355,7 @@ impl<S: Hosted> GrainRef<S> {
     /// A call made by an activation is an output of it: it leaves only under a valid lease.
     #[inline]
     fn leaves_now(&self) -> bool {
-        self.origin.as_ref().is_none_or(|origin| origin.lease_status() == LeaseStatus::Valid)
+        self.origin.as_ref().is_none_or(|origin| origin.is_open())
     }
 
     fn fenced(&self) -> PlatformError {
@@ -429,25 +442,6 @@ impl Target<'_> {
     fn refused(self, kind: ErrorKind) -> PlatformError {
         PlatformError::new(kind).at(&self.id())
     }
-}
-
-/// The inherited context, overridden by this reference's entries. Fails if that exceeds the limits.
-#[inline]
-fn merged(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
-    if own.is_empty() { Ok(inherited.cloned()) } else { over(inherited, own) }
-}
-
-#[cold]
-fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<Context>, ErrorKind> {
-    let mut all: Vec<_> = inherited.map(|i| i.to_vec()).unwrap_or_default();
-    all.retain(|(name, _)| own.iter().all(|(n, _)| n != name));
-    all.extend_from_slice(own);
-    let bytes: usize = all.iter().map(|(n, v)| n.len() + v.len()).sum();
-    if all.len() > limits::CONTEXT_ENTRIES || bytes > limits::CONTEXT_BYTES {
-        let what = format!("request context of {} entries and {bytes} bytes", all.len());
-        return Err(ErrorKind::TooLarge { what, limit: limits::CONTEXT_BYTES });
-    }
-    Ok(Some(Arc::new(all)))
 }
 
 /// Answers a local caller's message that will not run. `Moved` and `Fenced` give the arguments back, so that the caller

@@ -2,7 +2,7 @@
 
 use std::mem::ManuallyDrop;
 
-use millet_core::{CallError, Method, PlatformError};
+use millet_core::{CallError, Method, Outcome, PlatformError};
 use tokio::sync::oneshot;
 
 use super::{message::Header, wire_reply::WireReply};
@@ -58,6 +58,14 @@ impl<M: Method> Reply<M> {
         let mut reply = ManuallyDrop::new(self);
         if !reply.is_to_nobody() {
             reply.take().send(result);
+        }
+    }
+
+    /// As `send`, for a result in wire form.
+    pub(crate) fn send_encoded(mut self, outcome: Outcome) {
+        match self.take() {
+            ReplyTo::Wire(to) => to.send(outcome),
+            other => other.send(M::decode_result(outcome)),
         }
     }
 

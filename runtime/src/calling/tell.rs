@@ -3,11 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use millet_core::{BoxFuture, Envelope, ErrorKind, GrainId, Outcome, limits};
+use millet_core::{BoxFuture, Envelope, ErrorKind, GrainId, Outcome, PlatformError, limits};
 use millet_directory::Carried;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::origin::{Gate, Origin};
 use crate::{
+    checks::LeaseStatus,
     deps::Deps,
     outbox::{Flight, Line, Next, Tell, Waiter},
     tasks::note_woken_task,
@@ -69,6 +71,31 @@ impl Deps {
         let is_of_a_peer = matches!(source, Source::Mailbox { is_of_a_peer: true, .. });
         let tell = Tell { envelope, is_forwarded: pause.is_some(), is_of_a_peer, not_before, _room: room };
         self.line(&grain, |line| line.add(tell));
+        Ok(())
+    }
+
+    /// Sends a tell once the changes that it may show are stored. A transaction makes none.
+    pub(crate) fn send_gated(self: &Arc<Self>, origin: Arc<Origin>, tell: Envelope) -> Result<(), ErrorKind> {
+        let commits = match origin.gate() {
+            Some(Gate::Commit(commits)) => commits,
+            Some(Gate::Transaction(scope)) => {
+                return scope.refuse("a tell").and_then(|()| self.send_away(tell, Source::Sender));
+            }
+            None => return self.send_away(tell, Source::Sender),
+        };
+        let (deps, charge) = (self.clone(), self.backlog.charge(1, size_of::<Tell>() + tell.args.len())?);
+        commits.when_stored(Box::new(move |stored| {
+            drop(charge);
+            let grain = tell.target.clone();
+            let sent = stored.map_err(Clone::clone).and_then(|()| match origin.lease_status() {
+                LeaseStatus::Valid => deps.send_away(tell, Source::Sender),
+                LeaseStatus::Frozen | LeaseStatus::Ended => Err(ErrorKind::Fenced),
+            });
+            deps.note_end(
+                &grain,
+                sent.map(|()| Default::default()).map_err(|kind| PlatformError::new(kind).into()),
+            );
+        }));
         Ok(())
     }
 
@@ -145,7 +172,7 @@ impl Deps {
         }
     }
 
-    fn note_end(&self, grain: &GrainId, outcome: Outcome) {
+    pub(crate) fn note_end(&self, grain: &GrainId, outcome: Outcome) {
         if let Err(error) = outcome {
             self.counters.tells_lost.add(1);
             tracing::warn!(%grain, %error, "tell lost");

@@ -19,15 +19,10 @@ use millet_core::{
     Service as _, SessionId,
 };
 use millet_directory::NoId;
-use millet_table::{
-    field::Field as _,
-    saving::save_now,
-    writing::{failed, write},
-};
 
 use super::{create::find_resource, timer::TimerHandle};
 use crate::{
-    Detached, Grain, GrainOptions, GrainRef, Hosted, Many, Persistent, Routed, Storable, To,
+    Detached, Grain, GrainOptions, GrainRef, Hosted, Many, Routed, To,
     activation::{Activation, Lease, cold::System, flags::Flag},
     calling::{
         message::{Header, Trail},
@@ -51,7 +46,9 @@ pub(crate) type Fire<G> = Box<dyn for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture
 pub struct Ctx<G: Grain> {
     pub(super) act: Arc<Activation<G>>,
     pub(super) header: Header,
-    shared: bool,
+    pub(super) shared: bool,
+    /// `millet-commit` runs the turn, and decides what becomes of its changes and its answer.
+    pub(super) is_lent: bool,
     /// The turn has saved, or begun something beside its calls.
     has_acted: AtomicBool,
     origin: OnceLock<Arc<Origin>>,
@@ -77,7 +74,18 @@ impl fmt::Display for EffectKey {
 
 impl<G: Grain> Ctx<G> {
     pub(crate) fn new(act: Arc<Activation<G>>, header: Header, shared: bool) -> Self {
-        Self { act, header, shared, has_acted: AtomicBool::new(false), origin: OnceLock::new() }
+        Self {
+            act,
+            header,
+            shared,
+            is_lent: false,
+            has_acted: AtomicBool::new(false),
+            origin: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn lent(act: Arc<Activation<G>>, header: Header) -> Self {
+        Self { is_lent: true, ..Self::new(act, header, false) }
     }
 
     /// Reuses this context for the activation's next exclusive turn.
@@ -100,6 +108,12 @@ impl<G: Grain> Ctx<G> {
 
     pub(super) fn note_act(&self) {
         self.has_acted.store(true, Ordering::Relaxed);
+    }
+
+    /// As `note_act`, for what a transaction could not take back (T8).
+    pub(super) fn note_lasting(&self, what: &str) -> Result<(), ErrorKind> {
+        self.note_act();
+        self.act.commits().and_then(|commits| commits.scope()).map_or(Ok(()), |scope| scope.refuse(what))
     }
 
     /// Whether the turn may have had an effect, as far as the runtime sees.
@@ -343,7 +357,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     fn ticket(&self, handle: AbortHandle) -> Option<Ticket<G>> {
-        self.note_act();
+        self.note_lasting("spawned work").ok()?;
         let id = self.act.add_work(handle);
         if id.is_none() {
             self.act.host.deps.counters.spawns_refused.add(1);
@@ -359,8 +373,11 @@ impl<G: Grain> Ctx<G> {
     where
         F: for<'a> Fn(&'a mut G, &'a Ctx<G>) -> BoxFuture<'a, ()> + Send + Sync + 'static,
     {
-        self.note_act();
-        TimerHandle::of(&self.act, self.act.add_timer(after, every, Box::new(fire), None))
+        let may_set = self.note_lasting("a timer").ok();
+        TimerHandle::of(
+            &self.act,
+            may_set.and_then(|()| self.act.add_timer(after, every, Box::new(fire), None)),
+        )
     }
 
     /// Ends the activation in good order once no message waits and no spawned work is running.
@@ -409,29 +426,5 @@ impl<G: Grain> Drop for Ticket<G> {
                 act.push_system(System::Continue(nothing));
             }
         }
-    }
-}
-
-impl<T: Storable> Persistent<T> {
-    /// Saves now, in any mode, even if nothing changed. An error ends the activation, so return from the turn: no more
-    /// output leaves, and the caller gets `Unknown`.
-    ///
-    /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
-    pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        ctx.note_act();
-        save_now(&*ctx.act, self, ctx.deadline())
-            .await
-            .map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
-    }
-
-    /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
-    pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        ctx.note_act();
-        let cleared = write(&*ctx.act, self.slot(), self.version(), None, ctx.deadline()).await;
-        let version = cleared
-            .map_err(|kind| PlatformError::new(failed(&*ctx.act, self.slot(), kind)).at(&ctx.grain()))?;
-        self.reset();
-        self.saved(version, None);
-        Ok(())
     }
 }

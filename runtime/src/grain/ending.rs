@@ -5,10 +5,22 @@ use std::{
     task::{Context, Poll},
 };
 
-use millet_core::{BoxFuture, CallError, ErrorKind, Method, PlatformError, passed};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use millet_commit::Commits;
+use millet_core::{
+    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, Outcome, PlatformError, Sender,
+    envelope::no_context, marks::Marks, passed,
+};
+use millet_table::Owner as _;
 
 use crate::{
-    Ctx, Grain, Reply, activation::flags::Flag, checks::LeaseStatus, metrics::pace::LONG, state::saving,
+    Ctx, Grain, Reply,
+    activation::{Activation, flags::Flag, panics::run_caught},
+    calling::message::Header,
+    checks::LeaseStatus,
+    metrics::pace::LONG,
+    state::saving,
     tasks::DEPTH,
 };
 
@@ -39,10 +51,10 @@ impl<G: Grain> Ctx<G> {
         reply: Reply<M>,
         result: Result<M::Res, M::Error>,
     ) -> Ending<'a> {
-        if self.act.flags.has(Flag::SaveFailed) || saving::is_dirty(g) {
+        if !self.act.flags.is_plain() || saving::is_dirty(g) {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, result.map_err(CallError::App)))));
         }
-        self.complete_shared(reply, result)
+        self.reply(reply, result.map_err(CallError::App))
     }
 
     /// As [`complete`](Self::complete), for a method that may pass on an error of the platform.
@@ -56,7 +68,7 @@ impl<G: Grain> Ctx<G> {
     ) -> Ending<'a> {
         let is_dirty = saving::is_dirty(g);
         let answer = self.as_heard::<M>(answer, is_dirty);
-        if self.act.flags.has(Flag::SaveFailed) || is_dirty {
+        if !self.act.flags.is_plain() || is_dirty {
             return Ending(Some(Box::pin(self.save_and_reply(g, reply, answer))));
         }
         self.reply(reply, answer)
@@ -64,11 +76,14 @@ impl<G: Grain> Ctx<G> {
 
     /// As [`complete_shared`](Self::complete_shared), for a method that may pass on an error of the platform.
     pub fn complete_shared_passing<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
-        self.reply(reply, self.as_heard::<M>(answer, false))
+        self.reply_when_stored(reply, self.as_heard::<M>(answer, false))
     }
 
     fn as_heard<M: Method>(&self, answer: Answer<M>, is_dirty: bool) -> Answer<M> {
         let Err(CallError::Platform(error)) = answer else { return answer };
+        if self.act.commits().is_some_and(|commits| commits.scope().is_some()) {
+            return Err(error.into());
+        }
         Err(passed::as_heard(error, &self.grain(), is_dirty || self.has_acted()).into())
     }
 
@@ -76,6 +91,10 @@ impl<G: Grain> Ctx<G> {
         if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
             return reply.send(Err(self.error(ErrorKind::Unknown { why })));
+        }
+        if self.is_lent {
+            self.stopwatch(M::INFO.id)(&self.act);
+            return reply.send(answer);
         }
         if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
             // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
@@ -85,7 +104,7 @@ impl<G: Grain> Ctx<G> {
             };
             return reply.send(Err(self.error(ErrorKind::Unknown { why })));
         }
-        self.reply(reply, answer).await;
+        self.reply_when_stored(reply, answer).await;
     }
 
     /// Ends a shared turn: checks that its output may leave, replies. Called by generated code, which waits
@@ -96,7 +115,92 @@ impl<G: Grain> Ctx<G> {
         reply: Reply<M>,
         result: Result<M::Res, M::Error>,
     ) -> Ending<'_> {
-        self.reply(reply, result.map_err(CallError::App))
+        self.reply_when_stored(reply, result.map_err(CallError::App))
+    }
+
+    #[inline(always)]
+    fn reply_when_stored<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
+        match self.act.commits().filter(|commits| commits.holds_outputs()) {
+            None => self.reply(reply, answer),
+            Some(commits) => self.hold(
+                &commits,
+                M::INFO.id,
+                Box::new(|error| reply.send(error.map_or(answer, |error| Err(error.into())))),
+            ),
+        }
+    }
+
+    /// Ends the turn of a hot grain. `reply` runs after the commit and the exit check, with the error if either fails.
+    #[cold]
+    fn hold(
+        &self,
+        commits: &Commits,
+        method: MethodId,
+        reply: Box<dyn FnOnce(Option<PlatformError>) + Send>,
+    ) -> Ending<'_> {
+        let (act, timer) = (self.act.clone(), self.stopwatch(method));
+        commits.when_stored(Box::new(move |stored| {
+            timer(&act);
+            let error =
+                stored.err().cloned().or_else(|| (!act.may_write_now()).then(|| output_dropped(&act.id())));
+            run_caught(&act, "drop", || reply(error.map(|kind| PlatformError::new(kind).at(&act.id()))));
+        }));
+        Ending(commits.is_crowded().then(|| commits.stored().map(drop).boxed()))
+    }
+
+    /// Records the latency of this call, if it is timed, when it is answered.
+    fn stopwatch(&self, method: MethodId) -> impl FnOnce(&Activation<G>) + Send + use<G> {
+        let (waited, sent) = (self.header.waited.read(), self.header.sent);
+        move |act| {
+            if let Some(waited) = waited {
+                act.host.meter.ended(method, waited, act.now().since(sent));
+            }
+        }
+    }
+
+    /// Whether a `#[transaction]` or `#[once]` method may run in this turn. If not, generated code calls `hand_over`.
+    #[doc(hidden)]
+    pub fn is_lent(&self) -> bool {
+        self.is_lent
+    }
+
+    /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.
+    #[doc(hidden)]
+    pub fn hand_over<M: Method>(&self, args: M::Args, reply: Reply<M>) {
+        match M::encode_args(&args) {
+            Ok(args) => {
+                self.hand_over_encoded(M::INFO.id, args, Box::new(|outcome| reply.send_encoded(outcome)))
+            }
+            Err(kind) => reply.send(Err(self.error(kind))),
+        }
+    }
+
+    fn hand_over_encoded(&self, method: MethodId, args: Bytes, reply: Box<dyn FnOnce(Outcome) + Send>) {
+        let Header { request, deadline, one_way, ref trail, .. } = self.header;
+        let (chain, context) = (trail.chain().clone(), trail.context().cloned().unwrap_or_else(no_context));
+        let (target, sender) = (self.grain(), Some(Sender { session: self.session(), epoch: None }));
+        let call = Envelope {
+            target,
+            method,
+            args,
+            request,
+            deadline,
+            chain,
+            sender,
+            grant: None,
+            one_way: false,
+            context,
+        };
+        let outcome = self.act.active().take_over(call, Marks::of::<G::Service>(method));
+        let (act, timer) = (self.act.clone(), self.stopwatch(method));
+        let answer = outcome.map(move |outcome| {
+            timer(&act);
+            match outcome {
+                Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
+                outcome => reply(outcome.map_err(|error| error.at(&act.id()))),
+            }
+        });
+        self.act.host.deps.spawner.spawn("marked-call", Box::pin(answer));
     }
 
     #[inline(always)]
@@ -131,13 +235,17 @@ impl<G: Grain> Ctx<G> {
         reply.send(if self.act.may_leave(self.header.deadline).await {
             answer
         } else {
-            let why =
-                format!("the lease of {} ended while the turn ran; its output was dropped", self.act.id());
-            Err(self.error(ErrorKind::Unknown { why }))
+            Err(self.error(output_dropped(&self.act.id())))
         });
     }
 
     fn error<E>(&self, kind: ErrorKind) -> CallError<E> {
         CallError::Platform(PlatformError::new(kind).at(&self.act.id()))
+    }
+}
+
+fn output_dropped(grain: &GrainId) -> ErrorKind {
+    ErrorKind::Unknown {
+        why: format!("the lease of {grain} ended while the turn ran; its output was dropped"),
     }
 }

@@ -25,7 +25,7 @@ impl<G: Grain> Ctx<G> {
     ) -> Result<TimerHandle, PlatformError> {
         let args = M::encode_args(&args)?;
         let call = TimerCall { name: name.to_owned(), method: M::INFO.id.0, args };
-        self.note_act();
+        self.note_lasting("a timer")?;
         Ok(set(self.activation(), call, after, every))
     }
 

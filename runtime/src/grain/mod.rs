@@ -1,5 +1,5 @@
 //! What users write against: the [`Grain`] trait, its contexts (`create`, `ctx`, `place`), the `ending` of a turn,
-//! the handle of a `timer`,
+//! its `send`s and early `save`s, the handle of a `timer`,
 //! `method_timer`s, the `memory` that migrates, and the `exclusive` wrapper.
 
 pub(crate) mod create;
@@ -9,6 +9,8 @@ pub(crate) mod exclusive;
 pub(crate) mod memory;
 pub(crate) mod method_timer;
 pub(crate) mod place;
+mod save;
+pub(crate) mod send;
 pub(crate) mod timer;
 
 use std::future::Future;

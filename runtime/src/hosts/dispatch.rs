@@ -8,7 +8,7 @@ use millet_core::{
 use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
 use tokio::sync::oneshot;
 
-use super::{AnyHost, data};
+use super::{AnyHost, commits, data};
 use crate::{
     Grain, Hosted,
     activation::{Activation, host::Host},
@@ -25,6 +25,10 @@ use crate::{
     tasks::RunGroup,
     unwind::{caught_now, panic_message},
 };
+
+/// The requests of `millet-commit` pass the checks of an exclusive method.
+const COMMITS: MethodInfo =
+    MethodInfo { name: "(commit)", id: millet_commit::wire::METHOD, shared: false, idempotent: false };
 
 /// Runs an envelope on this node. The message is in the mailbox (or refused) when this returns; the
 /// future waits for the outcome.
@@ -118,6 +122,10 @@ fn accept<G: Grain>(
         Ok(admitted) => admitted,
         Err(kind) => return Err((kind, reply)),
     };
+    if info.id == COMMITS.id {
+        commits::answer(host, envelope, reply);
+        return Ok(());
+    }
     let (args, chain) = (std::mem::take(&mut envelope.args), std::mem::take(&mut envelope.chain));
     let &mut Envelope { ref target, ref context, request, deadline, one_way, grant, .. } = envelope;
     let weight = Weight::of(args.len());
@@ -186,6 +194,7 @@ fn admissible<G: Grain>(host: &Host<G>, envelope: &Envelope) -> Result<&'static 
     }
     let info = host
         .method(*method)
+        .or_else(|| (*method == COMMITS.id).then_some(&COMMITS))
         .ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{}.#{:08x}", host.ty, method.0) })?;
     check_chain(chain, &target.ty, &target.key, info.shared)?;
     let held =

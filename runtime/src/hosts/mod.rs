@@ -4,6 +4,7 @@
 //! messages to activations, and `sweep` ends idle ones. `pool` picks workers. `inspected` and `ordered` serve operators,
 //! and `placed` serves placement.
 
+mod commits;
 pub(crate) mod data;
 pub(crate) mod deliver;
 pub(crate) mod dispatch;

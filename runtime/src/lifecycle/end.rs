@@ -60,12 +60,18 @@ pub(crate) async fn activation_failed<G: Grain>(act: &Arc<Activation<G>>, mut ki
     for message in waiting {
         act.refuse(message, kind.clone());
     }
+    leftovers.refuse(&kind);
     leftovers.drop_caught(act);
 }
 
 /// Ends an activation that had started.
 pub(crate) async fn deactivate<G: Grain>(act: &Arc<Activation<G>>, mut g: Box<G>, reason: EndReason) {
     act.go(Event::Ending);
+    // Whatever ends it, the turns that were staged before get their commit and their answers.
+    let reason = match saving::staged(&**act).await {
+        Err(_) if reason.is_orderly() => EndReason::SaveFailed,
+        Ok(()) | Err(_) => reason,
+    };
     let timers = if G::MIGRATES && reason == EndReason::Migrated { act.pack_timers() } else { Vec::new() };
     let reason = match reason.is_orderly() {
         true => watching_mailbox(act, pin!(deactivate_and_save(act, &mut g, reason)), || ()).await,
@@ -105,6 +111,7 @@ pub(crate) fn unregister<G: Grain>(act: &Arc<Activation<G>>, reason: EndReason) 
     for message in stranded {
         act.refuse(message, kind.clone());
     }
+    leftovers.refuse(&kind);
     drop(hold);
     next.iter().for_each(Activation::watch);
     let deps = &act.host.deps;
@@ -216,6 +223,9 @@ pub(crate) fn count_dirty<G: Grain>(act: &Activation<G>, g: &mut G, reason: EndR
 fn give_up<G: Grain>(act: &Activation<G>, moves: bool) -> Option<Moving> {
     let (lease, deps) = (act.lease.get()?, &act.host.deps);
     act.revoke();
+    if act.commits().is_some_and(|commits| commits.is_ahead()) {
+        act.host.mark_unsettled(&act.key);
+    }
     if let Some(room) = act.host.room() {
         room.give_back();
     }

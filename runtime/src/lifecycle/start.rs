@@ -207,7 +207,7 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
-    if saving::is_dirty(&mut **g) {
+    if saving::is_dirty(&mut **g) || saving::has_sent(act) {
         Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
     }
     Ok(now)

@@ -1,10 +1,9 @@
 //! Persistent state: the field that a grain declares (`persistent`), `loading` and `saving`. `millet_table` talks to
-//! the stores, and sees the activation as their `owner`.
+//! the stores.
 //! `show` and `edit` let operators read and replace it.
 
 pub(crate) mod edit;
 pub(crate) mod loading;
-mod owner;
 pub(crate) mod persistent;
 pub(crate) mod saving;
 pub(crate) mod show;

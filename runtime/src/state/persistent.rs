@@ -105,6 +105,10 @@ impl<T> Persistent<T> {
         self
     }
 
+    pub(crate) fn mark_changed(&mut self) {
+        self.dirty = true;
+    }
+
     /// Whether it differs from what the store has, as far as is known.
     pub fn is_dirty(&self) -> bool {
         self.dirty

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{BootTime, ErrorKind, limits};
 pub(crate) use millet_table::loading::load_into;
 use millet_table::{
+    Owner,
     field::{Field, Mode, Visitor},
     purging::purge_some,
     saving::save_where,
@@ -46,7 +47,29 @@ pub(crate) fn is_dirty<G: Stateful>(g: &mut G) -> bool {
     dirty
 }
 
-/// The end of a turn: saves changed write-through states, arms the flush of write-behind ones.
+pub(crate) fn has_sent<G: Stateful>(act: &Activation<G>) -> bool {
+    act.commits().is_some_and(|commits| commits.has_sent())
+}
+
+/// Waits for the commits of earlier turns.
+pub(crate) async fn staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
+    match owner.staged_commits() {
+        Some(stored) => stored.await,
+        None => Ok(()),
+    }
+}
+
+/// Has the rows of cleared tables removed, if a commit has left any.
+pub(crate) fn arm_purge<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
+    visit(g, |field| {
+        if field.table().is_some_and(|table| table.needs_purge()) {
+            act.arm_flush(PURGE_PAUSE);
+        }
+    });
+}
+
+/// The end of a turn: commits its sends and changed write-through states, and arms the flush of write-behind ones. A hot
+/// grain does not wait for the commit.
 pub(crate) async fn settle<G: Stateful>(
     act: &Arc<Activation<G>>,
     g: &mut G,
@@ -61,6 +84,16 @@ pub(crate) async fn settle<G: Stateful>(
     if let Some(ms) = behind {
         act.arm_flush(Duration::from_millis(u64::from(ms)));
     }
+    if act.host.options.is_hot || has_sent(act) {
+        let active = act.active();
+        active.stage_turn(&mut fields(g)).await?;
+        arm_purge(act, g);
+        return if act.host.options.is_hot && !active.commits().is_crowded() {
+            Ok(())
+        } else {
+            staged(&**act).await
+        };
+    }
     let needs_purge = save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;
     if needs_purge {
         act.arm_flush(PURGE_PAUSE);
@@ -70,6 +103,10 @@ pub(crate) async fn settle<G: Stateful>(
 
 /// Saves changed write-behind and write-through states.
 pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> Result<(), ErrorKind> {
+    if has_sent(act) {
+        act.active().stage_turn(&mut fields(g)).await?;
+    }
+    staged(&**act).await?;
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     // Apart, so that a write-behind state cannot keep the others from their commit (G8).
     save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use millet_collections::slab::SlabKey;
 use millet_core::{BootTime, BoxFuture};
 
+use super::{lent::lend, turn::may_start};
 use crate::{
     Ctx, EndReason, Grain,
     activation::{
         Activation,
         cold::System,
-        fence::why_lease_ended,
         flags::Flag,
         panics::{answer_panic, drop_caught, run_caught, save_caught},
     },
@@ -89,6 +89,7 @@ async fn system_item<G: Grain>(
             let now = may_start(act).await?;
             background_turn(act, g, now, work).await
         }
+        System::Lend => lend(act, g).await,
         System::Tick(id) => timer_turn(act, g, id).await,
     }
 }
@@ -126,21 +127,10 @@ async fn background_turn<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
-    if !run_caught(act, "persist", || saving::is_dirty(g)).ok_or(EndReason::Panicked)? {
+    if !run_caught(act, "persist", || saving::is_dirty(g) || saving::has_sent(act))
+        .ok_or(EndReason::Panicked)?
+    {
         return Ok(());
     }
     Box::pin(save_caught(act, saving::settle(act, g, ctx.deadline()))).await
-}
-
-/// No turn starts in a frozen session. Returns the time at which one may.
-async fn may_start<G: Grain>(act: &Activation<G>) -> Result<BootTime, EndReason> {
-    let clock = &act.host.deps.clock;
-    let now = clock.boottime();
-    if act.lease_status_at(now) == LeaseStatus::Valid {
-        Ok(now)
-    } else if Box::pin(act.until_unfrozen()).await {
-        Ok(clock.boottime())
-    } else {
-        Err(why_lease_ended(act))
-    }
 }

@@ -13,12 +13,12 @@ use tracing::{Instrument as _, Span};
 use super::{schedule::LastTurn, traced};
 use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
-    activation::{Activation, flags::Flag, panics::answer_panic},
+    activation::{Activation, fence::why_lease_ended, flags::Flag, panics::answer_panic},
     calling::{
         message::{Blocker, Message},
         origin::frozen,
     },
-    checks::{NotAdmitted, turn_outlives_caller},
+    checks::{LeaseStatus, NotAdmitted, turn_outlives_caller},
     unwind::{Caught, Panic},
 };
 
@@ -127,4 +127,17 @@ pub(super) fn refuse<G: Grain>(
     };
     act.refuse(message, kind);
     None
+}
+
+/// No turn starts in a frozen session. Returns the time at which one may.
+pub(super) async fn may_start<G: Grain>(act: &Activation<G>) -> Result<BootTime, EndReason> {
+    let clock = &act.host.deps.clock;
+    let now = clock.boottime();
+    if act.lease_status_at(now) == LeaseStatus::Valid {
+        Ok(now)
+    } else if Box::pin(act.until_unfrozen()).await {
+        Ok(clock.boottime())
+    } else {
+        Err(why_lease_ended(act))
+    }
 }

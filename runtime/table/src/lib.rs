@@ -2,6 +2,7 @@
 //!
 //! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s. A paged one has a `cache`.
 //! - `loading`, `saving`: all of a grain's stored fields, at its activation and at the end of a turn.
+//! - `staging`: a turn's changes as parts of a commit that is sent elsewhere or later, and how they are taken back.
 //! - `purging`: removes the rows of a large table after it was cleared.
 //! - `reading`, `writing`: requests to a store, their retries, and what a failure means.
 //! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
@@ -17,6 +18,7 @@ mod reading;
 mod rows;
 pub mod saving;
 pub mod slots;
+pub mod staging;
 pub mod stored;
 #[cfg(test)]
 mod tests;
@@ -25,7 +27,7 @@ pub mod writing;
 
 pub use key::RowKey;
 pub use millet_core::store::KeyPart;
-pub use owner::Owner;
+pub use owner::{Owner, STORE_BACKOFF};
 pub use paged::PagedTable;
 pub use rows::Rows;
 pub use whole::Table;

@@ -9,7 +9,7 @@ use millet_core::{
 };
 
 /// Backoff while a store is unavailable. A failover of the built-in store takes up to 2.5 s.
-pub(crate) const STORE_BACKOFF: Backoff = Backoff::from_millis(20, 500);
+pub const STORE_BACKOFF: Backoff = Backoff::from_millis(20, 500);
 
 /// An activation that has its lease.
 pub trait Owner: Send + Sync {
@@ -27,6 +27,10 @@ pub trait Owner: Send + Sync {
     fn may_write_now(&self) -> bool;
     /// The exit check. It waits beyond any deadline: an activation whose frozen session is renewed must lose nothing (R4).
     fn may_write(&self) -> BoxFuture<'_, bool>;
+    /// Waits for the commits that its fields already count as stored, if there are any.
+    fn staged_commits(&self) -> Option<BoxFuture<'static, Result<(), ErrorKind>>> {
+        None
+    }
     /// Counts saved states.
     fn count_saves(&self, count: u64);
     /// A write may still arrive. The activation ends, and the next one opens its states (R3).
@@ -39,12 +43,12 @@ pub trait Owner: Send + Sync {
 
 impl dyn Owner + '_ {
     /// Names a state of `grain`, which is its own.
-    pub(crate) fn write<'a>(&self, grain: &'a GrainId, slot: &'a str, version: Version) -> Write<'a> {
+    pub fn write<'a>(&self, grain: &'a GrainId, slot: &'a str, version: Version) -> Write<'a> {
         Write { grain, slot, shard: self.shard(), token: self.token(), version }
     }
 
     /// Pauses before another try. False, at once, if that would be too late.
-    pub(crate) async fn pause(&self, pause: Duration, until: BootTime) -> bool {
+    pub async fn pause(&self, pause: Duration, until: BootTime) -> bool {
         let is_in_time = self.now().after(pause) < until;
         if is_in_time {
             tokio::time::sleep(pause).await;

@@ -114,6 +114,14 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         Ok(self.touched.remove(key))
     }
 
+    /// Removes many rows. They are read as by [`insert_all`](Self::insert_all).
+    pub async fn remove_all(&mut self, keys: impl IntoIterator<Item = K>) -> Result<(), PlatformError> {
+        let keys: Vec<_> = keys.into_iter().map(|key| encode(&key)).collect();
+        self.touched.rows.touch(keys.clone()).await?;
+        keys.into_iter().for_each(|key| drop(self.touched.rows.remove(key)));
+        Ok(())
+    }
+
     /// Removes all rows, however many. If more than 1,000 were stored, this turn cannot add any.
     pub async fn clear(&mut self) -> Result<(), PlatformError> {
         self.touched.rows.clear_paged().await

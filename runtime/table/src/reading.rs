@@ -48,7 +48,13 @@ impl Cursor {
     pub(crate) fn new(owner: Arc<dyn Owner>, table: &Rows, span: &Span, is_reverse: bool) -> Self {
         let (start, end) = span.for_store();
         let has_more = table.stored_len() > 0 && end.as_ref() != Some(&start);
-        let range = RowRange { start, end, is_reverse, ..RowRange::all(&owner.grain(), table.slot.name) };
+        let range = RowRange {
+            start,
+            end,
+            is_reverse,
+            known: Some(table.version),
+            ..RowRange::all(&owner.grain(), table.slot.name)
+        };
         Self { owner, slot: table.slot.clone(), version: table.version, range, has_more }
     }
 
@@ -68,6 +74,9 @@ impl Cursor {
 
     async fn page(&self) -> Result<Page<(Bytes, Bytes)>, String> {
         let (owner, name) = (&self.owner, self.slot.name);
+        if let Some(stored) = owner.staged_commits() {
+            stored.await.map_err(|error| format!("table {name:?} cannot be read: {error}"))?;
+        }
         let (until, mut backoff) = (owner.now().after(limits::DEFAULT_DEADLINE), STORE_BACKOFF);
         loop {
             let error = match answered(async { self.slot.store.rows(self.range.clone()).await }).await {

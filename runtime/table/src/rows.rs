@@ -291,6 +291,40 @@ impl Rows {
         }
     }
 
+    /// Takes back all changes since the last save (T9).
+    pub(crate) fn restore(&mut self) -> Result<(), String> {
+        let before = std::mem::take(&mut self.before);
+        (self.is_cleared, self.failure) = (false, None);
+        if self.paging.is_some() {
+            (self.held, self.held_bytes, self.len) = (BTreeMap::new(), 0, self.stored_len());
+            return Ok(());
+        }
+        for (key, was) in before {
+            match was {
+                Some(json) => self.held.insert(key.clone(), Row { pair: self.parse(&key, &json)?, json }),
+                None => self.held.remove(&key),
+            };
+        }
+        self.len = self.held.len();
+        Ok(())
+    }
+
+    /// Whether the turn adds rows to a void table, whose old ones must be removed first.
+    pub(crate) fn refills_void(&self) -> bool {
+        self.header == Some(TableHeader::Void) && self.len > 0
+    }
+
+    /// The old rows of a void table are gone, and so is its header.
+    pub(crate) fn mark_emptied(&mut self, version: Version) {
+        self.mark_purged(version, None);
+        self.is_cleared = false;
+    }
+
+    /// Whether [`purge_some`](crate::purging::purge_some) has work.
+    pub fn needs_purge(&self) -> bool {
+        self.purge_from.is_some()
+    }
+
     /// A page of a void table's rows is gone. Without a `rest`, so is its header.
     pub(crate) fn mark_purged(&mut self, version: Version, rest: Option<Bytes>) {
         self.header = self.header.filter(|_| rest.is_some());

@@ -62,7 +62,7 @@ pub mod rt {
     pub use millet_runtime as runtime;
     pub use millet_runtime::{
         Create, Ctx, Grain, GrainRef,
-        service::{Dispatch, Hosted, HostedMethod, Reply, WireReply},
+        service::{Dispatch, Hosted, HostedMethod, Receiver, Reply, Sending, WireReply},
         slot::{Carry, SLOT_BYTES, Slot},
     };
     pub use tokio;

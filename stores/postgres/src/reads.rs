@@ -19,7 +19,7 @@ const PAGE_BYTES: i64 = limits::PAGE_BYTES as i64;
 const ABOVE_ALL_KEYS: &[u8] = &[0xff; limits::ROW_KEY_BYTES + 1];
 
 pub(crate) async fn rows(pool: &Pool, range: &RowRange) -> Result<RowPage, StoreError> {
-    let RowRange { grain, slot, start, end, is_reverse, limit } = range;
+    let RowRange { grain, slot, start, end, is_reverse, limit, known: _ } = range;
     let arguments: [&dyn Argument; _] = [
         &codec::hash(grain),
         &grain.ty.as_str(),

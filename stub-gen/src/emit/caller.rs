@@ -31,7 +31,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
     let lines =
         if i.docs.is_empty() { vec![format!("The grain interface `{name}`.")] } else { i.docs.clone() };
     let (docs, arguments, outside, deprecated) = (docs(&lines), arguments(i), outside(i), deprecated(i));
-    let client = client(i);
+    let (client, marks) = (client(i), marks(i));
     quote! {
         #docs
         #allow
@@ -47,6 +47,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
             #arguments
             #outside
             #client
+            #marks
         }
     }
 }
@@ -73,6 +74,18 @@ fn client(i: &Whole<'_>) -> Option<TokenStream> {
     let marks: Vec<TokenStream> = marks.collect();
     (!marks.is_empty())
         .then(|| quote!(const CLIENT: &'static [(&'static str, #root::rt::ClientMark)] = &[#(#marks),*];))
+}
+
+/// The methods with `#[transaction]` or `#[once]`.
+fn marks(i: &Whole<'_>) -> Option<TokenStream> {
+    let root = &i.root;
+    let marks = i.details.marks.iter().map(|(name, marks)| {
+        let marks = marks.expression(root);
+        quote!((#root::rt::MethodId::of(#name), #marks))
+    });
+    (!i.details.marks.is_empty()).then(
+        || quote!(const MARKS: &'static [(#root::rt::MethodId, #root::rt::marks::Marks)] = &[#(#marks),*];),
+    )
 }
 
 /// The argument names of every method: what a caller by name may send.
@@ -158,7 +171,7 @@ fn split(fields: &[(syn::Ident, syn::Type)]) -> (Vec<&syn::Ident>, Vec<&syn::Typ
 
 fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (root, marker, ty) = (&i.root, &i.marker, method_type(i, m));
-    let (name, shared, idempotent) = (&m.name, m.shared, m.idempotent || m.shared);
+    let (name, shared, idempotent) = (&m.name, i.overlaps(m), m.idempotent || m.shared);
     let id = method_id(name);
     let (args, result) = (args_type(i, m), &m.result);
     let error = error_type(i, m);

@@ -7,14 +7,14 @@ use quote::quote;
 use super::{
     Whole, allow,
     caller::{args_type, error_type, passes_errors_on},
-    deprecated, docs, method_type,
+    commits, deprecated, docs, method_type,
 };
 use crate::ir::{Args, Host, Method, method_id};
 
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let allow = allow();
     let parts = [grain_trait(i), message(i), reference(i)];
-    let hosting = [hosted(i), hosted_methods(i), dispatch(i)];
+    let hosting = [hosted(i), hosted_methods(i), dispatch(i), commits::sender(i)];
     quote! {
         #(#parts)*
         #allow
@@ -73,7 +73,7 @@ fn slot(i: &Whole<'_>, m: &Method) -> TokenStream {
 
 fn hosted(i: &Whole<'_>) -> TokenStream {
     let (root, marker, msg, reference) = (&i.root, &i.marker, &i.details.message, &i.details.reference);
-    let name = &i.name;
+    let (name, fingerprint) = (&i.name, commits::fingerprint(i));
     let decode = i.methods.iter().map(|m| {
         let (id, ty, variant, slot) = (method_id(&m.name), method_type(i, m), &m.marker, slot(i, m));
         quote! {
@@ -118,6 +118,7 @@ fn hosted(i: &Whole<'_>) -> TokenStream {
             fn reject(msg: #msg, error: #root::rt::PlatformError) {
                 match msg { #(#rejects),* }
             }
+            #fingerprint
         }
         use #root::rt::Service as _;
     }
@@ -159,7 +160,7 @@ fn dispatch(i: &Whole<'_>) -> TokenStream {
         true => arm(i, m, &quote!(ctx.complete_passing(g, reply, #passed).await)),
         false => arm(i, m, &quote!(ctx.complete(g, reply, result).await)),
     });
-    let read = i.methods.iter().filter(|m| m.shared).map(|m| match passes_errors_on(m) {
+    let read = i.methods.iter().filter(|m| i.overlaps(m)).map(|m| match passes_errors_on(m) {
         true => arm(i, m, &quote!(ctx.complete_shared_passing(reply, #passed).await)),
         false => arm(i, m, &quote!(ctx.complete_shared(reply, result).await)),
     });
@@ -195,7 +196,11 @@ fn arm(i: &Whole<'_>, m: &Method, complete: &TokenStream) -> TokenStream {
         (Host::Type(_), None) => quote!(::core::result::Result::Ok(#call)),
         (Host::Type(_), Some(_)) | (Host::Trait(_) | Host::Nobody, _) => call,
     };
+    let handed_over = i.details.marks_of(m).map(|_| {
+        quote!(#msg::#variant(args, reply) if !ctx.is_lent() => ctx.hand_over(<#slot>::unpack(args), reply),)
+    });
     quote! {
+        #handed_over
         #msg::#variant(args, reply) => {
             let args = <#slot>::unpack(args);
             let _ = &args;
@@ -212,15 +217,7 @@ fn reference(i: &Whole<'_>) -> TokenStream {
     let line = format!(" A reference to a grain of type `{}`, wherever it is. Cheap to clone.", i.name);
     let methods = i.methods.iter().map(|m| {
         let (function, ty, result, error) = (&m.function, method_type(i, m), &m.result, error_type(i, m));
-        let (params, args) = match &m.args {
-            Args::Message(ty) if is_unit(ty) => (quote!(), quote!(())),
-            Args::Message(ty) => (quote!(, req: #ty), quote!(req)),
-            Args::Fields(fields) => {
-                let (names, types): (Vec<_>, Vec<_>) = fields.iter().map(|(n, t)| (n, t)).unzip();
-                let args = args_type(i, m);
-                (quote!(#(, #names: #types)*), quote!(#args { #(#names),* }))
-            }
-        };
+        let (params, args) = parameters(i, m);
         let lines =
             if m.docs.is_empty() { vec![format!("Calls `{}.{}`.", i.name, m.name)] } else { m.docs.clone() };
         let docs = docs(&lines);
@@ -246,6 +243,19 @@ fn reference(i: &Whole<'_>) -> TokenStream {
         impl ::core::ops::Deref for #name {
             type Target = #root::rt::GrainRef<#marker>;
             fn deref(&self) -> &Self::Target { &self.0 }
+        }
+    }
+}
+
+/// The parameters of a function that makes a call, each after a comma, and the arguments built from them.
+pub(super) fn parameters(i: &Whole<'_>, m: &Method) -> (TokenStream, TokenStream) {
+    match &m.args {
+        Args::Message(ty) if is_unit(ty) => (quote!(), quote!(())),
+        Args::Message(ty) => (quote!(, req: #ty), quote!(req)),
+        Args::Fields(fields) => {
+            let (names, types): (Vec<_>, Vec<_>) = fields.iter().map(|(n, t)| (n, t)).unzip();
+            let args = args_type(i, m);
+            (quote!(#(, #names: #types)*), quote!(#args { #(#names),* }))
         }
     }
 }

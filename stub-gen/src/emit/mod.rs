@@ -2,6 +2,7 @@
 //! dispatch, typed reference) where somebody hosts it.
 
 mod caller;
+mod commits;
 mod host;
 
 use proc_macro2::TokenStream;
@@ -21,6 +22,13 @@ pub fn emit(interface: &Interface) -> syn::Result<TokenStream> {
 struct Whole<'a> {
     interface: &'a Interface,
     details: &'a Details,
+}
+
+impl Whole<'_> {
+    /// Whether the method's turns are shared ones. A marked method has the grain alone, even with `&self`.
+    fn overlaps(&self, method: &Method) -> bool {
+        method.shared && self.details.marks_of(method).is_none()
+    }
 }
 
 impl std::ops::Deref for Whole<'_> {

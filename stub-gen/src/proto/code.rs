@@ -135,6 +135,7 @@ impl Generator {
         let bytes = descriptors_file(&service.package);
         let clients = service.methods.iter().filter_map(|m| Some((m.name.clone(), m.client?))).collect();
         let details = Details {
+            marks: Vec::new(),
             message: called.message,
             reference: called.reference,
             deprecated: service.deprecated,

@@ -9,14 +9,14 @@ use millet_core::{
 };
 use millet_table::Owner;
 
-use super::Stateful;
+use super::Runnable;
 use crate::{
     EndReason,
     activation::{Activation, cold::System, flags::Flag},
     checks::LeaseStatus,
 };
 
-impl<G: Stateful> Owner for Activation<G> {
+impl<G: Runnable> Owner for Activation<G> {
     fn grain(&self) -> GrainId {
         self.id()
     }
@@ -41,6 +41,9 @@ impl<G: Stateful> Owner for Activation<G> {
     }
     fn may_write(&self) -> BoxFuture<'_, bool> {
         Box::pin(self.may_leave(BootTime::NEVER))
+    }
+    fn staged_commits(&self) -> Option<BoxFuture<'static, Result<(), ErrorKind>>> {
+        self.commits().filter(|commits| commits.is_ahead()).map(|commits| commits.stored())
     }
     fn count_saves(&self, count: u64) {
         self.host.deps.counters.saves.add(count);

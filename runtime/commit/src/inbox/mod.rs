@@ -1,0 +1,68 @@
+//! Sends (G9). The sender's commit adds a `message` to the receiver's inbox, and its node wakes the receiver (`waking`).
+//! The receiver's `driver` reads the inbox, runs what its `plan` allows, and removes each message in the commit that stores
+//! its effect. `orders` are an operator's.
+
+pub(crate) mod driver;
+mod message;
+mod orders;
+pub mod plan;
+pub(crate) mod waking;
+
+use std::time::Duration;
+
+use millet_core::{ErrorKind, GrainId, limits, store::Outgoing};
+
+use crate::{Active, Commits};
+pub use message::{Message, Parked};
+pub use orders::{Order, Verb};
+pub use waking::HORIZON;
+
+/// One message, with its context. It leaves room for the reason of a parked one.
+const MESSAGE_BYTES: usize = 1024 * 1024;
+/// The messages of one turn. Its commit also has room for the one that it takes.
+const TURN_MESSAGES: usize = 4000;
+
+impl Active {
+    /// Adds a message to the commit of the turn that runs.
+    ///
+    /// # Errors
+    /// `TooLarge` for the message or the turn's messages together. `BadArgument` if they are too many, or the receiver can
+    /// have no inbox.
+    pub fn send(&self, to: GrainId, due_ms: u64, message: &Message) -> Result<(), ErrorKind> {
+        let (node, body, bad) = (self.node(), message.encode(), |why| ErrorKind::BadArgument { why });
+        node.store().map_err(bad)?;
+        if let Some(pool) = [&to.ty, &message.from.ty].into_iter().find(|ty| node.owners.is_pool(ty)) {
+            return Err(bad(format!(
+                "the workers of {pool} store nothing, so they have no sends; use a call or a tell"
+            )));
+        }
+        let (sent, bytes) = &mut self.state().sent;
+        for (what, bytes, limit) in [
+            ("a message", body.len(), MESSAGE_BYTES),
+            ("a turn's sends", *bytes + body.len(), limits::STATE_BYTES),
+        ] {
+            if bytes > limit {
+                return Err(ErrorKind::TooLarge { what: format!("{what} of {bytes} bytes"), limit });
+            }
+        }
+        if sent.len() >= TURN_MESSAGES {
+            return Err(bad(format!(
+                "a turn may make {TURN_MESSAGES} sends; spread them over several turns"
+            )));
+        }
+        *bytes += body.len();
+        sent.push(Outgoing { to, due_ms, body });
+        Ok(())
+    }
+}
+
+impl Commits {
+    /// Whether the turn that runs has sent anything.
+    pub fn has_sent(&self) -> bool {
+        !self.state().sent.0.is_empty()
+    }
+}
+
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,67 @@
+//! What the activations of one node share.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use millet_core::{Clock, GrainId, store::StateStore, world::Spawner};
+use millet_directory::Owners;
+use parking_lot::Mutex;
+
+use crate::{
+    Counter,
+    inbox::{plan::Failures, waking::Wakes},
+};
+
+/// One node.
+pub struct Node {
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) spawner: Arc<dyn Spawner>,
+    pub(crate) owners: Arc<dyn Owners>,
+    store: Option<Arc<dyn StateStore>>,
+    pub(crate) wakes: Wakes,
+    /// Not with their activations, which a failure may end.
+    pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
+    numbers: AtomicU64,
+    counts: [AtomicU64; Counter::COUNT],
+}
+
+impl Node {
+    /// `store` is the one called `default`.
+    pub fn new(
+        clock: Arc<dyn Clock>,
+        spawner: Arc<dyn Spawner>,
+        owners: Arc<dyn Owners>,
+        store: Option<Arc<dyn StateStore>>,
+    ) -> Arc<Self> {
+        let (wakes, failures, numbers, counts) = Default::default();
+        Arc::new(Self { clock, spawner, owners, store, wakes, failures, numbers, counts })
+    }
+
+    /// The store that has the inboxes and takes the commits. The error says what the node lacks.
+    pub fn store(&self) -> Result<&Arc<dyn StateStore>, String> {
+        self.store.as_ref().filter(|store| store.has_tables()).ok_or_else(|| {
+            "sends, transactions, `#[once]` and hot grains need a store \"default\" that implements `commit`, `rows`, \
+             `inbox`, `due` and `has_tables`"
+                .to_owned()
+        })
+    }
+
+    /// Reads a counter.
+    pub fn read(&self, counter: Counter) -> u64 {
+        self.counts[counter as usize].load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count(&self, counter: Counter, count: usize) {
+        self.counts[counter as usize].fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Higher than every earlier one.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.numbers.fetch_add(1, Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,219 @@
+//! A transaction from its call to its answer. It runs beside its first grain, which it holds like any other: between two
+//! attempts that grain is free.
+
+use std::time::Duration;
+
+use millet_core::{
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Outcome, Ran, Sender, SessionId,
+    marks::TransactionMark,
+    store::{Commit, MessageId, StoreError},
+    wait::Backoff,
+};
+
+use super::{
+    Age, Attempt, Verdict,
+    members::{Doom, Members},
+    participant::{Join, Joined, Wish},
+    rules,
+    scope::hear,
+};
+use crate::{Active, Cause, Counter, active::fail, inbox::millis, storing::is_change, wire::Kind};
+
+/// Between attempts that have met a fault. After a conflict the next one waits in a lock's queue instead.
+const BACKOFF: Backoff = Backoff::from_millis(5, 250);
+/// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller hears a certain answer.
+const RESERVE: Duration = Duration::from_millis(500);
+/// The time for one try to tell a verdict.
+const TELL_WITHIN: Duration = Duration::from_secs(1);
+
+struct Coordinator {
+    root: Active,
+    /// With the deadline of the attempts.
+    call: Envelope,
+    /// The caller's deadline.
+    until: BootTime,
+    taken: Option<MessageId>,
+    attempt: Attempt,
+}
+
+impl Active {
+    /// Begins a transaction at this grain, which is active. `taken` is the message that has made the call. An error that
+    /// the directory follows means that the activation has ended, and that the transaction has had no effect.
+    pub(crate) fn transact(
+        &self,
+        mut call: Envelope,
+        taken: Option<MessageId>,
+    ) -> BoxFuture<'static, Outcome> {
+        if let Some((name, marks)) = self.resident.method(call.method)
+            && marks.transaction == Some(TransactionMark::Join)
+        {
+            let why = format!("`{name}` only joins transactions; call it from a #[transaction] method");
+            return Box::pin(async { fail(ErrorKind::Aborted { why }) });
+        }
+        let (node, now, until) = (self.node(), self.owner().now(), call.deadline);
+        let left = until.since(now);
+        call.deadline = now.after(left - RESERVE.min(left / 4));
+        let age = Age {
+            wall_ms: node.clock.wall_ms(),
+            session: self.owner().token().session,
+            number: node.next_number(),
+        };
+        let coordinator =
+            Coordinator { root: self.clone(), call, until, taken, attempt: Attempt { age, count: 0 } };
+        let first = coordinator.call_root(false);
+        Box::pin(coordinator.run(first))
+    }
+}
+
+impl Coordinator {
+    async fn run(mut self, first: BoxFuture<'static, Joined>) -> Outcome {
+        let (mut joined, mut backoff) = (settled(first.await, Members::default()), BACKOFF);
+        let outcome = loop {
+            let doom = match self.finish(joined.0, joined.1).await {
+                Ok(outcome) => break outcome,
+                Err(doom) => doom,
+            };
+            let owner = self.root.owner();
+            let is_in_time = match doom {
+                Doom::Conflict(_) => owner.now() < self.call.deadline,
+                _ => owner.pause(backoff.pause(), self.call.deadline).await,
+            };
+            if !is_in_time {
+                break fail(doom.error());
+            }
+            if owner.has_ended() {
+                return fail(ErrorKind::Fenced);
+            }
+            self.root.node().count(Counter::Repeated, 1);
+            self.attempt = self.attempt.next(self.root.node().clock.wall_ms());
+            joined = self.try_again(doom).await;
+        };
+        let counter = match &outcome {
+            Ok(_) => Counter::Committed,
+            Err(error) if error.ran() == Ran::Unknown => Counter::InDoubt,
+            Err(_) => Counter::Aborted,
+        };
+        self.root.node().count(counter, 1);
+        outcome
+    }
+
+    /// After a conflict, it first waits for that grain while it holds nothing.
+    async fn try_again(&self, last: Doom) -> (Outcome, Members) {
+        let mut members = Members::default();
+        if let Doom::Conflict(grain) = last
+            && grain != self.call.target
+        {
+            let longer_ms = millis(self.until.since(self.call.deadline));
+            let join = Kind::Join(Join { attempt: self.attempt, holds_others: false, longer_ms, call: None });
+            let sender = Some(Sender { session: self.attempt.age.session, epoch: None });
+            let envelope = Envelope { sender, ..join.to(&grain, self.call.deadline) };
+            hear(&mut members, &grain, self.root.node().owners.call(envelope).await);
+        }
+        match &members.doom {
+            Some(doom) => (fail(doom.error()), members),
+            None => settled(self.call_root(!members.held.is_empty()).await, members),
+        }
+    }
+
+    fn call_root(&self, holds_others: bool) -> BoxFuture<'static, Joined> {
+        let &Self { attempt, until, taken, .. } = self;
+        let call = Some((self.call.clone(), if taken.is_some() { Cause::Message } else { Cause::Call }));
+        self.root.join(Wish { attempt, holds_others, until, call, taken }, self.call.deadline)
+    }
+
+    /// Commits or aborts an attempt. Returns the answer, or why there should be another attempt.
+    async fn finish(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Doom> {
+        let ended = match (outcome, members.doom.take()) {
+            (Err(CallError::Platform(error)), _) if error.ran() == Ran::Yes => Ok(Err(error.into())),
+            (_, Some(doom @ (Doom::Conflict(_) | Doom::Passing(_)))) => Err(doom),
+            (_, Some(doom @ Doom::Final(_))) | (Ok(_), Some(doom)) => Ok(fail(doom.error())),
+            (Err(CallError::Platform(error)), _) => match Doom::of(&error) {
+                doom @ Doom::Passing(_) => Err(doom),
+                _ => Ok(Err(error.into())),
+            },
+            // The message stays, and nobody hears the error.
+            (outcome @ Err(_), _) if self.taken.is_some() => Ok(outcome),
+            _ if self.root.owner().now() >= self.until => {
+                Err(Doom::Passing("its deadline has passed".into()))
+            }
+            (outcome, _) => return self.commit(outcome, members).await,
+        };
+        self.tell_others(&members, Verdict::Aborted);
+        self.root.decide(self.attempt, Verdict::Aborted);
+        ended
+    }
+
+    /// A method's own error rests on reads too, so these are checked. The first grain has taken its changes back then, and
+    /// may have added the stored answer of a request with an id.
+    async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Doom> {
+        let parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
+        let has_changes = parts.iter().any(is_change);
+        let stored = match Commit::new(parts) {
+            Ok(commit) if commit.parts().is_empty() => Ok(()),
+            Ok(commit) => self.root.store(&commit, self.call.deadline).await,
+            Err(error) => Err(error),
+        };
+        let verdict = rules::verdict(&stored, has_changes);
+        self.tell_others(
+            &members,
+            if outcome.is_ok() || verdict == Verdict::Stale { verdict } else { Verdict::Aborted },
+        );
+        let ended = match stored {
+            Ok(()) => Ok(self.root.checked(outcome).await),
+            Err(StoreError::Unknown(why)) if verdict == Verdict::Unknown => Ok(fail(ErrorKind::Unknown {
+                why: format!("the transaction's commit may be stored or not: {why}"),
+            })),
+            Err(error @ (StoreError::Unknown(_) | StoreError::Unavailable(_))) => {
+                Err(Doom::Passing(error.to_string()))
+            }
+            Err(error) if verdict == Verdict::Stale => Err(Doom::Passing(error.to_string())),
+            Err(error) => Ok(fail(ErrorKind::Aborted { why: error.to_string() })),
+        };
+        self.root.decide(self.attempt, verdict);
+        ended
+    }
+
+    fn tell_others(&self, members: &Members, verdict: Verdict) {
+        let held = members.held.iter().map(|member| (&member.grain, Some(member.session)));
+        for (grain, session) in held.chain(members.unheard.iter().map(|grain| (grain, None))) {
+            if *grain != self.call.target {
+                self.tell(grain, session, verdict);
+            }
+        }
+    }
+
+    /// A grain that does not hear it waits until the deadline, and may end then (T1).
+    fn tell(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
+        let (node, until) = (self.root.node().clone(), self.until);
+        let mut envelope =
+            Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(TELL_WITHIN));
+        let peer = session.filter(|session| *session != self.attempt.age.session);
+        let sent = peer.and_then(|peer| node.owners.send_to(peer, &mut envelope));
+        let told = async move {
+            if let Some(sent) = sent
+                && sent.await.is_ok()
+            {
+                return;
+            }
+            let mut backoff = BACKOFF;
+            loop {
+                envelope.deadline = node.clock.boottime().after(TELL_WITHIN);
+                let Err(CallError::Platform(error)) = node.owners.call(envelope.clone()).await else {
+                    return;
+                };
+                if matches!(Doom::of(&error), Doom::Final(_)) || node.clock.boottime() >= until {
+                    return;
+                }
+                tokio::time::sleep(backoff.pause()).await;
+            }
+        };
+        self.root.node().spawner.spawn("verdict", Box::pin(told));
+    }
+}
+
+/// Adds the first grain's answer to what the attempt holds already.
+fn settled(joined: Joined, mut members: Members) -> (Outcome, Members) {
+    let (outcome, below) = joined.unwrap_or_else(|why| (fail(why), Members::default()));
+    members.merge(below);
+    (outcome, members)
+}

@@ -1,0 +1,150 @@
+//! The grains that an attempt has met, with their changes, and why it may not commit (T3 to T5). Pure.
+
+use millet_core::{
+    Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage,
+    store::{Change, Part},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{pipeline::reason, storing::is_change};
+
+/// What a joined call and all calls below it have done. Its answer carries this.
+#[derive(Clone, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
+pub struct Members {
+    /// The grains that are held.
+    pub held: Vec<Member>,
+    /// Grains that were called and have not answered. They may be held, too.
+    pub unheard: Vec<GrainId>,
+    /// Why the attempt must abort.
+    pub doom: Option<Doom>,
+    /// Whether one of these calls has changed or sent anything.
+    pub has_changed: bool,
+}
+
+/// A held grain.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Member {
+    /// Its name.
+    pub grain: GrainId,
+    /// Where its verdict goes.
+    pub session: SessionId,
+    /// Its activation, and which time that is held.
+    pub hold: (Epoch, u64),
+    /// How many calls it has run in this hold.
+    pub call_count: u32,
+    /// Its states after the last of them.
+    pub parts: Vec<Part>,
+}
+
+/// Why an attempt must abort.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum Doom {
+    /// It may not wait for this grain. The next attempt asks for that one first.
+    Conflict(GrainId),
+    /// A fault that another attempt may not meet.
+    Passing(String),
+    /// A fault that every attempt would meet.
+    Final(String),
+    /// A method of this grain has returned its own error after a change. The transaction can still answer with an error.
+    Refused(GrainId),
+}
+
+impl Doom {
+    /// What a failed call means.
+    pub fn of(error: &PlatformError) -> Self {
+        let (kind, grain) = error.clone().into_parts();
+        let may_pass = match kind {
+            ErrorKind::ActivateFailed { .. } | ErrorKind::Quarantined { .. } => false,
+            ErrorKind::DeadlineExceeded { .. } => true,
+            _ => kind.is_retryable() || kind.ran() == Ran::Unknown,
+        };
+        let why = grain.map(|grain| format!("{grain}: ")).unwrap_or_default() + &reason(kind);
+        if may_pass { Self::Passing(why) } else { Self::Final(why) }
+    }
+
+    /// What the caller hears.
+    pub fn error(&self) -> ErrorKind {
+        let why = match self {
+            Self::Conflict(grain) => format!("{grain} is busy"),
+            Self::Passing(why) | Self::Final(why) => why.clone(),
+            Self::Refused(grain) => format!(
+                "{grain} returned an error after a change, and its caller went on; return an error too, or check before \
+                 the change"
+            ),
+        };
+        ErrorKind::Aborted { why }
+    }
+}
+
+impl Members {
+    /// Of a call that has held nothing.
+    pub fn doomed(doom: Doom) -> Self {
+        Self { doom: Some(doom), ..Self::default() }
+    }
+
+    /// The first reason counts, because later ones may follow from it. Any other outweighs `Refused`.
+    pub fn abort(&mut self, doom: Doom) {
+        if matches!(
+            (&self.doom, &doom),
+            (None, _) | (Some(Doom::Refused(_)), Doom::Conflict(_) | Doom::Passing(_) | Doom::Final(_))
+        ) {
+            self.doom = Some(doom);
+        }
+    }
+
+    /// A call to `grain` has failed without an answer of its method (T5).
+    pub fn note_failure(&mut self, grain: &GrainId, error: &PlatformError) {
+        self.unheard.push(grain.clone());
+        sabotage!(T5, return);
+        self.abort(Doom::of(&error.clone().at(grain)));
+    }
+
+    /// The method of `grain` that has made these calls returns its own error (T5).
+    pub fn note_refusal(&mut self, grain: &GrainId) {
+        sabotage!(T5Refusal, return);
+        if self.has_changed {
+            self.abort(Doom::Refused(grain.clone()));
+        }
+    }
+
+    /// Adds what an answer has carried.
+    pub fn merge(&mut self, other: Self) {
+        other.doom.into_iter().for_each(|doom| self.abort(doom));
+        other.held.into_iter().for_each(|member| self.add(member));
+        self.unheard.extend(other.unheard);
+        self.has_changed |= other.has_changed;
+    }
+
+    /// Adds a grain, or its state after a later call.
+    pub fn add(&mut self, member: Member) {
+        match self.held.iter_mut().find(|known| known.grain == member.grain) {
+            Some(known) if known.hold == member.hold && known.call_count > member.call_count => {}
+            Some(known) if known.hold == member.hold => *known = member,
+            Some(known) => {
+                sabotage!(T4, return *known = member);
+                self.abort(Doom::Passing(format!(
+                    "{} was released before the transaction ended",
+                    member.grain
+                )));
+                self.held.push(member);
+            }
+            None => self.held.push(member),
+        }
+        if self.held.len() > limits::COMMIT_PARTS {
+            self.abort(Doom::Final(format!("a transaction may have {} grains", limits::COMMIT_PARTS)));
+        }
+    }
+
+    /// Takes the parts of the commit. With `only`, other grains are checked and not changed. There are none if one grain
+    /// was only read: its lease covers that, as it does for any turn.
+    pub fn take_parts(&mut self, only: Option<&GrainId>) -> Vec<Part> {
+        let mut parts = Vec::new();
+        for member in &mut self.held {
+            let is_kept = only.is_none_or(|only| *only == member.grain);
+            let kept = |part: Part| if is_kept { part } else { Part::new(part.write(), Change::Check) };
+            parts.extend(member.parts.drain(..).map(kept));
+        }
+        sabotage!(T3, parts.retain(is_change));
+        if self.held.len() == 1 && !parts.iter().any(is_change) { Vec::new() } else { parts }
+    }
+}

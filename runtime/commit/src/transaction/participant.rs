@@ -1,0 +1,313 @@
+//! A grain in a transaction: waits for its lock, runs the holder's calls, and applies the verdict.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use millet_core::{
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, limits, sabotage,
+    store::{Change, Commit, MessageId, Part},
+};
+use millet_table::staging::{self, Undo};
+use serde::{Deserialize, Serialize};
+use tokio::{sync::oneshot, time::timeout};
+
+use super::{
+    Attempt, Scope, Verdict,
+    lock::{Asked, Step},
+    members::{Doom, Member, Members},
+    rules::{self, Ending},
+};
+use crate::{
+    Active, Cause,
+    active::{fail, unanswered},
+    loan::{Loan, OnRefusal},
+    storing::is_change,
+    wire::{Returned, encode},
+};
+
+/// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// How often a held grain looks whether its verdict can still come.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// A joined call on the wire. Its answer is `(Option<Returned>, Members)`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Join {
+    pub(super) attempt: Attempt,
+    pub(super) holds_others: bool,
+    /// How much later than the call's deadline the transaction's is.
+    pub(super) longer_ms: u64,
+    /// Method and arguments. Without them, the grain is only held.
+    pub(super) call: Option<(u32, Bytes)>,
+}
+
+/// What an attempt wants of a grain.
+pub(super) struct Wish {
+    pub(super) attempt: Attempt,
+    pub(super) holds_others: bool,
+    /// The grain waits for its verdict until then.
+    pub(super) until: BootTime,
+    pub(super) call: Option<(Envelope, Cause)>,
+    /// The message that the transaction takes from this grain's inbox.
+    pub(super) taken: Option<MessageId>,
+}
+
+/// A wish that waits for the lock.
+pub(crate) struct Joining {
+    number: u64,
+    wish: Wish,
+    answer: oneshot::Sender<Joined>,
+}
+
+/// An error means that no method has run, unless it is `Unknown`.
+pub(super) type Joined = Result<(Outcome, Members), ErrorKind>;
+
+impl Joining {
+    pub(crate) fn refuse(self, why: ErrorKind) {
+        drop(self.answer.send(Err(why)));
+    }
+}
+
+impl Active {
+    pub(crate) fn answer_join(
+        self,
+        join: Join,
+        envelope: Envelope,
+    ) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
+        let Join { attempt, holds_others, longer_ms, call } = join;
+        let (grain, deadline) = (envelope.target.clone(), envelope.deadline);
+        let until = deadline.after(Duration::from_millis(longer_ms).min(limits::MAX_DEADLINE));
+        let call = call
+            .map(|(method, args)| (Envelope { method: MethodId(method), args, ..envelope }, Cause::Joined));
+        if let Some(why) = call.as_ref().and_then(|(call, _)| self.why_not_joined(call.method)) {
+            return Box::pin(async { Err(ErrorKind::Aborted { why }) });
+        }
+        let joined = self.join(Wish { attempt, holds_others, until, call, taken: None }, deadline);
+        Box::pin(async move {
+            let (outcome, mut members) = joined.await?;
+            if let Err(CallError::Platform(error)) = &outcome {
+                members.abort(Doom::of(&error.clone().at(&grain)));
+            }
+            let answer = encode(&(Returned::of(&outcome), &members));
+            if answer.len() <= limits::MESSAGE_BYTES {
+                return Ok(answer);
+            }
+            members.take_parts(None);
+            let limit = limits::MESSAGE_BYTES;
+            members.abort(Doom::Final(format!(
+                "the answer and changes of a call to {grain} may have {limit} bytes"
+            )));
+            Ok(encode(&(None::<Returned>, members)))
+        })
+    }
+
+    fn why_not_joined(&self, method: MethodId) -> Option<String> {
+        let Some((name, marks)) = self.resident.method(method) else {
+            return Some(format!("its build has no method #{:08x}", method.0));
+        };
+        marks.transaction.is_none().then(|| {
+            format!("`{name}` was called in a transaction; mark it with #[transaction], or reach it with `ctx.send`")
+        })
+    }
+
+    /// Asks for the lock at once. The call begins before `deadline`, or not at all.
+    pub(super) fn join(&self, wish: Wish, deadline: BootTime) -> BoxFuture<'static, Joined> {
+        let left = deadline.since(self.owner().now());
+        let patience = if wish.holds_others { left.min(PATIENCE) } else { left };
+        let (number, (answer, mut answered)) = (self.node().next_number(), oneshot::channel());
+        self.ask(Box::new(Joining { number, wish, answer }));
+        let active = self.clone();
+        Box::pin(async move {
+            let answer = match timeout(patience, &mut answered).await {
+                Ok(answer) => answer,
+                Err(_) => {
+                    let withdrawn = active.state().lock.withdraw(|joining| joining.number == number);
+                    active.turn_away(withdrawn);
+                    answered.await
+                }
+            };
+            answer.unwrap_or_else(|_| Err(unanswered()))
+        })
+    }
+
+    fn ask(&self, joining: Box<Joining>) {
+        let mut state = self.state();
+        let is_full = state.lock.waiting_count() >= self.resident.settings().waiting_calls;
+        if let Some(why) = state.closed.clone().or_else(|| is_full.then(|| self.overloaded())) {
+            return joining.refuse(why);
+        }
+        let Wish { attempt, holds_others, .. } = joining.wish;
+        let concerns_holder = state.lock.holder().is_some_and(|holder| holder.age == attempt.age);
+        let asked = state.lock.ask(attempt, holds_others, joining);
+        drop(state);
+        match asked {
+            Asked::Granted => self.serve_holder(),
+            Asked::Queued if concerns_holder => self.commits.holder_has_news.notify_one(),
+            Asked::Queued => {}
+            Asked::Dies(joining) => self.turn_away([joining]),
+        }
+    }
+
+    pub(crate) fn decide(&self, attempt: Attempt, verdict: Verdict) {
+        let late = self.state().lock.decide(attempt, verdict);
+        self.commits.holder_has_news.notify_one();
+        self.turn_away(late);
+    }
+
+    fn serve_holder(&self) {
+        self.enqueue(Box::new(|loan| Box::pin(hold(loan))));
+    }
+
+    fn turn_away(&self, calls: impl IntoIterator<Item = Box<Joining>>) {
+        for joining in calls {
+            let doom = Doom::Conflict(self.owner().grain());
+            drop(joining.answer.send(Ok((fail(doom.error()), Members::doomed(doom)))));
+        }
+    }
+}
+
+/// Keeps the grain for the lock's holder (T7).
+async fn hold(mut loan: Loan<'_>) {
+    let active = loan.active.clone();
+    let step = active.state().lock.step();
+    if let Step::Run(first) = step {
+        match begin(&mut loan).await {
+            Ok(undo) => {
+                let (number, parts) = (first.number, Vec::new());
+                Held { loan: &mut loan, undo, number, call_count: 0, parts, has_handed: false }
+                    .serve(first)
+                    .await;
+            }
+            Err(why) => first.refuse(why),
+        }
+    }
+    let mut state = active.state();
+    let (dead, has_next) = (state.lock.release(), state.lock.holder().is_some());
+    drop(state);
+    active.turn_away(dead);
+    if has_next {
+        active.serve_holder();
+    }
+}
+
+async fn begin(loan: &mut Loan<'_>) -> Result<Undo, ErrorKind> {
+    let store = loan.active.node().store().cloned();
+    store
+        .and_then(|store| staging::check_store(&mut loan.fields(), &store))
+        .map_err(|why| ErrorKind::Aborted { why })?;
+    loan.begin().await
+}
+
+struct Held<'a, 'g> {
+    loan: &'a mut Loan<'g>,
+    undo: Undo,
+    number: u64,
+    call_count: u32,
+    /// As its last answer has carried them.
+    parts: Vec<Part>,
+    has_handed: bool,
+}
+
+impl Held<'_, '_> {
+    async fn serve(mut self, first: Box<Joining>) {
+        let (active, Wish { attempt, until, .. }) = (self.loan.active.clone(), &first.wish);
+        let (coordinator, until, mut step) = (attempt.age.session, *until, Step::Run(first));
+        let verdict = loop {
+            match step {
+                Step::End(verdict) => break verdict,
+                Step::Run(joining) => {
+                    let Joining { wish, answer, .. } = *joining;
+                    drop(answer.send(Ok(self.run(wish).await)));
+                    sabotage!(T7, return);
+                    if self.loan.lent.is_broken() {
+                        break Verdict::Unknown;
+                    }
+                }
+                Step::Wait => {
+                    let is_quiet =
+                        timeout(LOOK_EVERY, active.commits.holder_has_news.notified()).await.is_err();
+                    let is_orphan = || active.node().owners.until_ended(coordinator).now_or_never().is_some();
+                    if active.owner().now() >= until
+                        || active.owner().has_ended()
+                        || (is_quiet && is_orphan())
+                    {
+                        // A verdict that has come stays.
+                        let holder = active.state().lock.holder();
+                        holder.into_iter().for_each(|holder| active.decide(holder, Verdict::Unknown));
+                    }
+                }
+            }
+            step = active.state().lock.step();
+        };
+        self.end(verdict).await;
+    }
+
+    async fn run(&mut self, Wish { attempt, until, call, taken, .. }: Wish) -> (Outcome, Members) {
+        let (active, mut members) = (self.loan.active.clone(), Members::default());
+        let (grain, token, mut outcome) = (active.owner().grain(), active.owner().token(), Ok(Bytes::new()));
+        if let Some((call, cause)) = call {
+            let chain = call.chain.with(Frame { grain: grain.clone(), shared: false });
+            let refusal = if cause == Cause::Call { OnRefusal::Undo } else { OnRefusal::Fail };
+            let turn = self.loan.turn(call, cause, &self.undo, refusal);
+            (outcome, members) = Scope::new(active.clone(), attempt, until, chain).around(turn).await;
+            if !matches!(outcome, Err(CallError::Platform(_))) {
+                match self.collect(taken).await {
+                    Ok(has_changed) => members.has_changed |= has_changed,
+                    Err(why) => outcome = fail(why),
+                }
+            }
+            if let Err(CallError::App(_)) = outcome {
+                members.note_refusal(&grain);
+            }
+        }
+        self.call_count += 1;
+        let (hold, call_count, parts) = ((token.epoch, self.number), self.call_count, self.parts.clone());
+        members.add(Member { grain, session: token.session, hold, call_count, parts });
+        (active.checked(outcome).await, members)
+    }
+
+    /// Returns whether the last turn has changed anything.
+    async fn collect(&mut self, taken: Option<MessageId>) -> Result<bool, ErrorKind> {
+        let parts = self.loan.parts(&self.undo, Vec::from_iter(taken)).await?;
+        let earlier = std::mem::replace(&mut self.parts, parts);
+        self.has_handed |= self.parts.iter().any(is_change);
+        Ok(!earlier
+            .iter()
+            .filter(|part| is_change(part))
+            .eq(self.parts.iter().filter(|part| is_change(part))))
+    }
+
+    async fn end(self, verdict: Verdict) {
+        let active = self.loan.active.clone();
+        match rules::ending(verdict, self.has_handed) {
+            Ending::Keep => {
+                active.state().sent = Default::default();
+                for write in self.parts.iter().filter(|part| is_change(part)).map(Part::write) {
+                    active.mark_saved(&mut self.loan.fields(), write.slot, write.version.next());
+                }
+            }
+            Ending::Restore => self.loan.restore(&self.undo),
+            Ending::RestoreAndCheck => {
+                self.loan.restore(&self.undo);
+                Box::pin(end_if_stale(&active, &self.parts)).await;
+            }
+            Ending::End { next_opens } => {
+                if next_opens {
+                    active.owner().unsettle();
+                }
+                active.end("the outcome of its transaction has not come".into());
+            }
+        }
+    }
+}
+
+async fn end_if_stale(active: &Active, parts: &[Part]) {
+    let checks = parts.iter().map(|part| Part::new(part.write(), Change::Check)).collect();
+    let Some(commit) = Commit::new(checks).ok().filter(|_| !parts.is_empty()) else { return };
+    let checked = active.store(&commit, active.owner().now().after(PATIENCE)).await;
+    if let (Verdict::Stale, Err(error)) = (rules::verdict(&checked, false), checked) {
+        active.owner().unsettle();
+        active.end(format!("the store has refused its part of a transaction: {error}"));
+    }
+}

@@ -1,0 +1,157 @@
+//! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference that the turn uses.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use millet_core::{
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Outcome, PlatformError, sabotage,
+};
+use parking_lot::Mutex;
+
+use super::{
+    Attempt,
+    members::{Doom, Members},
+    participant::Join,
+};
+use crate::{
+    Active, Commits,
+    active::{fail, unanswered},
+    inbox::millis,
+    wire::{self, Kind, Returned},
+};
+
+tokio::task_local! {
+    static SCOPE: Arc<Scope>;
+}
+
+/// A joined turn that is running.
+pub struct Scope {
+    active: Active,
+    attempt: Attempt,
+    /// The transaction's deadline.
+    until: BootTime,
+    /// Ends with this turn's grain.
+    chain: Chain,
+    members: Mutex<Members>,
+    /// Calls that the method no longer waits for. Their answers name the grains that need a verdict.
+    dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Outcome>)>>,
+}
+
+impl Commits {
+    /// The scope, if the calling code is a joined turn of this activation.
+    pub fn scope(&self) -> Option<Arc<Scope>> {
+        SCOPE.try_with(Arc::clone).ok().filter(|scope| std::ptr::eq(&*scope.active.commits, self))
+    }
+}
+
+impl Scope {
+    pub(super) fn new(active: Active, attempt: Attempt, until: BootTime, chain: Chain) -> Arc<Self> {
+        Arc::new(Self { active, attempt, until, chain, members: Mutex::default(), dropped: Mutex::default() })
+    }
+
+    /// Runs the turn. Returns what its calls have done, too.
+    pub(super) async fn around(self: Arc<Self>, turn: impl Future<Output = Outcome>) -> (Outcome, Members) {
+        let outcome = SCOPE.scope(self.clone(), turn).await;
+        let (grains, answers): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut *self.dropped.lock()).into_iter().unzip();
+        let answers = join_all(answers).await;
+        let mut members = std::mem::take(&mut *self.members.lock());
+        for (grain, answer) in grains.iter().zip(answers) {
+            hear(&mut members, grain, answer);
+            if outcome.is_ok() {
+                members.abort(Doom::Final(format!(
+                    "a call to {grain} was dropped; await every call of a transaction"
+                )));
+            }
+            // The method cannot know what the call has done, so its own error must abort (T5).
+            members.has_changed = true;
+        }
+        (outcome, members)
+    }
+
+    /// Refuses an output that a repeat of the transaction would double, and aborts it (T8). `what` is "a tell", say.
+    pub fn refuse(&self, what: &str) -> Result<(), ErrorKind> {
+        sabotage!(T8Output, return Ok(()));
+        let grain = self.active.owner().grain();
+        Err(self.abort(Doom::Final(format!(
+            "{grain} has made {what} in a transaction, which could not be taken back; use `ctx.send`, which leaves with \
+             the commit"
+        ))))
+    }
+
+    /// Aborts the transaction, because a call of this turn could not be made.
+    pub fn fail(&self, error: &PlatformError) {
+        sabotage!(T5, return);
+        self.members.lock().doom.get_or_insert_with(|| Doom::of(error));
+    }
+
+    /// Makes a joined call. Every error of the platform is `Aborted`, and the transaction cannot commit after it.
+    ///
+    /// Cancel safety: the turn waits for a dropped call before it ends, and cannot commit.
+    pub fn call(self: Arc<Self>, call: Envelope) -> BoxFuture<'static, Outcome> {
+        Box::pin(async move {
+            if !self.active.may_leave().await {
+                self.fail(&ErrorKind::Fenced.into());
+            }
+            if let Some(doom) = &self.members.lock().doom {
+                return fail(doom.error());
+            }
+            let (grain, deadline) = (call.target.clone(), call.deadline.min(self.until));
+            let join = Join {
+                attempt: self.attempt,
+                holds_others: true,
+                longer_ms: millis(self.until.since(deadline)),
+                call: Some((call.method.0, call.args.clone())),
+            };
+            let (method, args, chain) = (wire::METHOD, wire::encode(&Kind::Join(join)), self.chain.clone());
+            let sent = self.active.node().owners.call(Envelope { method, args, deadline, chain, ..call });
+            let mut flight = Flight { scope: &self, grain: &grain, answer: None };
+            let answer = flight.answer.insert(sent).await;
+            flight.answer = None;
+            let mut members = self.members.lock();
+            match (hear(&mut members, &grain, answer), &members.doom) {
+                (Some(returned), None | Some(Doom::Refused(_))) => returned.into_outcome(),
+                (_, doom) => fail(doom.as_ref().map_or_else(unanswered, Doom::error)),
+            }
+        })
+    }
+
+    fn abort(&self, doom: Doom) -> ErrorKind {
+        let error = doom.error();
+        self.members.lock().abort(doom);
+        error
+    }
+}
+
+/// A call under way.
+struct Flight<'a> {
+    scope: &'a Scope,
+    grain: &'a GrainId,
+    answer: Option<BoxFuture<'static, Outcome>>,
+}
+
+impl Drop for Flight<'_> {
+    fn drop(&mut self) {
+        if let Some(answer) = self.answer.take() {
+            self.scope.dropped.lock().push((self.grain.clone(), answer));
+        }
+    }
+}
+
+/// Adds the answer to a [`Join`]. Returns what the method has returned, if it has.
+pub(super) fn hear(members: &mut Members, grain: &GrainId, answer: Outcome) -> Option<Returned> {
+    let answer = match answer {
+        Ok(bytes) => wire::decode(&bytes).map_err(PlatformError::new),
+        Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {
+            Err(ErrorKind::Aborted {
+                why: "its node has a build without transactions; finish the upgrade".into(),
+            }
+            .into())
+        }
+        Err(CallError::Platform(error)) => Err(error),
+        Err(CallError::App(_)) => Err(unanswered().into()),
+    };
+    let (returned, below) = answer.inspect_err(|error| members.note_failure(grain, error)).ok()?;
+    members.merge(below);
+    returned
+}

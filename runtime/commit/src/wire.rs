@@ -1,0 +1,120 @@
+//! Requests between nodes. They are calls of a method that every grain has, so they find their grain as any call does.
+//!
+//! The form is MessagePack with structs as arrays, and readers refuse a longer array. So a later build adds a request, not a
+//! field.
+
+use bytes::Bytes;
+use millet_core::{
+    AppError, BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome,
+    Refusal, RequestId, envelope::no_context,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::{
+    Active,
+    inbox::Order,
+    transaction::{Attempt, Verdict, participant::Join},
+};
+
+/// The method of these requests.
+pub const METHOD: MethodId = MethodId::of("(commit)");
+
+/// What one node asks of another's grain.
+#[derive(Serialize, Deserialize)]
+pub struct Request(pub(crate) Kind);
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Join(Join),
+    Decide(Attempt, Verdict),
+    Wake,
+    Order(Order),
+}
+
+impl Request {
+    /// Reads the arguments of [`METHOD`].
+    pub fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
+        decode(args)
+    }
+
+    /// Whether a grain that is not active is activated for it. If not, such a grain has nothing to do.
+    pub fn activates(&self) -> bool {
+        !matches!(self.0, Kind::Decide(..))
+    }
+
+    /// Carries it out. An error that the directory follows means that no method has run. The future must run to its end.
+    pub fn answer(self, active: Active, envelope: Envelope) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
+        match self.0 {
+            Kind::Join(join) => active.answer_join(join, envelope),
+            Kind::Decide(attempt, verdict) => {
+                active.decide(attempt, verdict);
+                Box::pin(async { Ok(Bytes::new()) })
+            }
+            Kind::Wake => Box::pin(async { active.wake().await.map(|()| Bytes::new()) }),
+            Kind::Order(order) => {
+                Box::pin(async move { active.carry_out(order).await.map(|count| encode(&count)) })
+            }
+        }
+    }
+}
+
+impl Kind {
+    /// A request that belongs to no turn.
+    pub(crate) fn to(self, grain: &GrainId, deadline: BootTime) -> Envelope {
+        envelope(grain, METHOD, encode(&self), deadline)
+    }
+}
+
+pub(crate) fn envelope(grain: &GrainId, method: MethodId, args: Bytes, deadline: BootTime) -> Envelope {
+    let (target, request, chain, context) = (grain.clone(), RequestId(0), Chain(None), no_context());
+    Envelope {
+        target,
+        method,
+        args,
+        request,
+        deadline,
+        chain,
+        sender: None,
+        grant: None,
+        one_way: false,
+        context,
+    }
+}
+
+/// What a method has returned. Requests with an id store it in this form.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Returned {
+    Value(Bytes),
+    Error(Bytes),
+    Refusal(Refusal),
+}
+
+impl Returned {
+    /// `None` for an error of the platform.
+    pub(crate) fn of(outcome: &Outcome) -> Option<Self> {
+        match outcome {
+            Ok(value) => Some(Self::Value(value.clone())),
+            Err(CallError::App(AppError::Encoded(error))) => Some(Self::Error(error.clone())),
+            Err(CallError::App(AppError::Refusal(refusal))) => Some(Self::Refusal(refusal.clone())),
+            Err(CallError::Platform(_)) => None,
+        }
+    }
+
+    pub(crate) fn into_outcome(self) -> Outcome {
+        match self {
+            Self::Value(value) => Ok(value),
+            Self::Error(error) => Err(CallError::App(AppError::Encoded(error))),
+            Self::Refusal(refusal) => Err(CallError::App(AppError::Refusal(refusal))),
+        }
+    }
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> Bytes {
+    let mut bytes = Vec::with_capacity(128);
+    rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
+    bytes.into()
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ErrorKind> {
+    millet_directory::NodeCall::decode(bytes)
+}

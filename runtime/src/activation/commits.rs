@@ -1,0 +1,62 @@
+//! An activation's part in sends, transactions and shared commits. The package `millet-commit` has their rules.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use millet_commit::{Active, Commits, Node, Resident, Settings};
+use millet_core::{
+    ErrorKind, MethodId,
+    marks::{Fingerprint, Marks},
+};
+use millet_table::Owner as _;
+
+use super::{Activation, Runnable, cold::System, flags::Flag, phase::Phase};
+use crate::{EndReason, Hosted as _};
+
+impl<G: Runnable> Activation<G> {
+    /// `None` unless it has used any of these, and after its end.
+    #[inline]
+    pub(crate) fn commits(&self) -> Option<Arc<Commits>> {
+        if self.flags.has(Flag::Commits) { self.inner.lock().cold.as_ref()?.commits.clone() } else { None }
+    }
+
+    /// Makes them if need be. After its end they refuse all work.
+    pub(crate) fn active(self: &Arc<Self>) -> Active {
+        let mut inner = self.inner.lock();
+        if matches!(inner.phase, Phase::New | Phase::Gone) {
+            let closed = Commits::default();
+            closed.close(&ErrorKind::Fenced);
+            return Active::new(self.clone(), Arc::new(closed));
+        }
+        self.flags.set(Flag::Commits);
+        Active::new(self.clone(), inner.cold().commits.get_or_insert_default().clone())
+    }
+}
+
+impl<G: Runnable> Resident for Activation<G> {
+    fn node(&self) -> &Arc<Node> {
+        &self.host.deps.commits
+    }
+    fn settings(&self) -> Settings {
+        let options = &self.host.options;
+        Settings {
+            waiting_calls: options.mailbox.saturating_mul(2),
+            requests_kept: options.requests_kept,
+            message_tries: options.message_tries,
+        }
+    }
+    fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
+        Some((self.host.method(id)?.name, Marks::of::<G::Service>(id)))
+    }
+    fn fingerprint(&self, method: MethodId, args: Bytes) -> Result<Fingerprint, ErrorKind> {
+        G::Service::fingerprint(method, args)
+    }
+    fn lend(self: Arc<Self>) {
+        self.push_system(System::Lend);
+    }
+    fn end(self: Arc<Self>, why: &ErrorKind) {
+        self.fail(why);
+        tracing::warn!(grain = %self.id(), error = %why, "save failed; the activation ends");
+        self.push_system(System::End(EndReason::SaveFailed, None));
+    }
+}

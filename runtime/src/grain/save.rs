@@ -1,0 +1,47 @@
+//! Saves that a turn asks for before its end.
+
+use millet_core::PlatformError;
+use millet_table::{
+    field::Field as _,
+    saving::save_now,
+    writing::{failed, write},
+};
+
+use crate::{Ctx, Grain, Persistent, Storable, state::saving::staged};
+
+impl<T: Storable> Persistent<T> {
+    /// Saves now, in any mode, even if nothing changed. An error ends the activation, so return from the turn: no more
+    /// output leaves, and the caller gets `Unknown`.
+    ///
+    /// The turn of a transaction, of a sent message or of a `#[once]` method has one commit, at its end. There this only
+    /// puts the state into that commit, and `clear` stores the default value.
+    ///
+    /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
+    pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        if ctx.is_lent {
+            self.mark_changed();
+            return Ok(());
+        }
+        ctx.note_act();
+        staged(&*ctx.act).await?;
+        save_now(&*ctx.act, self, ctx.deadline())
+            .await
+            .map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
+    }
+
+    /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
+    pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        if ctx.is_lent {
+            self.reset();
+            return self.save(ctx).await;
+        }
+        ctx.note_act();
+        staged(&*ctx.act).await?;
+        let cleared = write(&*ctx.act, self.slot(), self.version(), None, ctx.deadline()).await;
+        let version = cleared
+            .map_err(|kind| PlatformError::new(failed(&*ctx.act, self.slot(), kind)).at(&ctx.grain()))?;
+        self.reset();
+        self.saved(version, None);
+        Ok(())
+    }
+}

@@ -1,0 +1,84 @@
+//! Sends: calls that are stored with the turn's commit, and take effect exactly once (G9).
+
+use std::{
+    marker::PhantomData,
+    time::{Duration, SystemTime},
+};
+
+use bytes::Bytes;
+use millet_commit::inbox::Message;
+use millet_core::{ErrorKind, GrainId, Key, Method, PlatformError, store::MessageId};
+
+use crate::{Ctx, Grain, Hosted, calling::rings::millis};
+
+/// A service that takes sends. Generated code implements it.
+pub trait Receiver: Hosted {
+    /// Has a function for each method that can be sent.
+    type Sender<'a>: From<Sending<'a, Self>>;
+}
+
+/// Sends of one turn to one grain: what generated senders wrap.
+pub struct Sending<'a, S> {
+    turn: &'a (dyn Turn + 'a),
+    to: Result<GrainId, ErrorKind>,
+    due_ms: u64,
+    _service: PhantomData<S>,
+}
+
+trait Turn: Sync {
+    fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind>;
+}
+
+impl<S: Hosted> Sending<'_, S> {
+    /// Adds a call of `M` to the turn's commit.
+    ///
+    /// # Errors
+    /// `BadKey`. `TooLarge` above 1 MiB. `BadArgument` in a `&self` method, for a pool, and beyond 4,000 sends in a turn.
+    pub fn send<M: Method<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
+        Ok(self.turn.add(self.to.clone()?, self.due_ms, M::INFO.name, M::encode_args(&args)?)?)
+    }
+}
+
+impl<G: Grain> Ctx<G> {
+    /// Sends to a grain: `ctx.send::<MailService>(player).deliver(gift)?`. The message is stored with this turn's commit,
+    /// and its turn takes effect exactly once, after this grain's earlier sends to it. Nobody gets its answer.
+    pub fn send<S: Receiver>(&self, key: impl Into<Key>) -> S::Sender<'_> {
+        self.send_at::<S>(key, SystemTime::UNIX_EPOCH)
+    }
+
+    /// As [`send`](Self::send), for a message that waits so long. Messages with a time run in the order of their times.
+    pub fn send_after<S: Receiver>(&self, key: impl Into<Key>, delay: Duration) -> S::Sender<'_> {
+        self.sending(key.into(), self.act.host.deps.clock.wall_ms().saturating_add(millis(delay))).into()
+    }
+
+    /// As [`send_after`](Self::send_after), with a time of the receiver's wall clock.
+    pub fn send_at<S: Receiver>(&self, key: impl Into<Key>, time: SystemTime) -> S::Sender<'_> {
+        self.sending(key.into(), time.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)).into()
+    }
+
+    fn sending<S: Hosted>(&self, key: Key, due_ms: u64) -> Sending<'_, S> {
+        let to = match key.kind() == S::KEYS {
+            true => self.act.host.deps.binding::<S>().ty.clone().map(|ty| GrainId::new(ty, key)),
+            false => Err(ErrorKind::BadKey {
+                why: format!("{} has keys of kind {:?}, not {key}", S::NAME, S::KEYS),
+            }),
+        };
+        Sending { turn: self, to, due_ms: due_ms.min(MessageId::NEVER_MS - 1), _service: PhantomData }
+    }
+}
+
+impl<G: Grain> Turn for Ctx<G> {
+    fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind> {
+        if self.shared {
+            let why = "a `&self` method has no commit, so it cannot send; make it `&mut self`".into();
+            return Err(ErrorKind::BadArgument { why });
+        }
+        let deps = &self.act.host.deps;
+        let mut message = Message::new(self.grain(), method, args, deps.clock.wall_ms());
+        message.request = deps.fresh_request().0;
+        if !self.is_repeated() {
+            message.context = self.context().to_vec();
+        }
+        self.act.active().send(to, due_ms, &message).inspect(|()| self.note_act())
+    }
+}

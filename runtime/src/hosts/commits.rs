@@ -1,0 +1,56 @@
+//! Hands a request of `millet-commit` to its grain's activation.
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use millet_commit::{Active, wire::Request};
+use millet_core::{Envelope, ErrorKind, PlatformError};
+
+use crate::{
+    Grain, Placement, WireReply,
+    activation::{Activation, flags::Flag, host::Host},
+    deps::Deps,
+};
+
+#[inline(never)]
+pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireReply) {
+    let found =
+        Request::decode(&envelope.args).and_then(|request| Ok((find(host, envelope, &request)?, request)));
+    match found {
+        Ok((Some(active), request)) => start(&host.deps, request, active, envelope, reply),
+        Ok((None, _)) => reply.send(Ok(Default::default())),
+        Err(kind) => reply.send(Err(PlatformError::new(kind).at(&envelope.target).into())),
+    }
+}
+
+fn find<G: Grain>(
+    host: &Host<G>,
+    envelope: &Envelope,
+    request: &Request,
+) -> Result<Option<Active>, ErrorKind> {
+    let key = &envelope.target.key;
+    if !request.activates() {
+        return Ok(host.catalog.find(key).map(|act| act.active()));
+    }
+    if let Placement::Pool(_) = host.options.placement {
+        return Err(ErrorKind::BadKey {
+            why: "the workers of a pool have no transactions and no inbox".into(),
+        });
+    }
+    host.may_activate(key)?;
+    let mut found = None;
+    host.begin_with(key, &mut |act: &Arc<Activation<G>>| {
+        found = (!act.flags.has(Flag::Lost)).then(|| act.active())
+    });
+    found.map(Some).ok_or(ErrorKind::Fenced)
+}
+
+fn start(deps: &Deps, request: Request, active: Active, envelope: &Envelope, reply: WireReply) {
+    let (grain, may_wait) = (envelope.target.clone(), request.activates());
+    let answer = request.answer(active, envelope.clone());
+    let mut answer = answer
+        .map(move |answer| reply.send(answer.map_err(|kind| PlatformError::new(kind).at(&grain).into())));
+    if may_wait || (&mut answer).now_or_never().is_none() {
+        deps.spawner.spawn("commit-request", Box::pin(answer));
+    }
+}

@@ -1,0 +1,101 @@
+//! Lends a grain to `millet-commit`, which decides what becomes of each turn's changes and answer.
+
+use std::sync::Arc;
+
+use millet_commit::{Cause, Lent};
+use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
+use millet_table::{Owner as _, field::Visitor};
+use tokio::sync::oneshot;
+use tracing::{Instrument as _, Span};
+
+use super::{
+    traced,
+    turn::{ended, has_panicked, may_start},
+};
+use crate::{
+    Ctx, Dispatch as _, EndReason, Grain, Hosted as _,
+    activation::{Activation, flags::Flag, panics::answer_panic},
+    calling::{
+        message::{Header, Trail},
+        wire_reply::unanswered,
+    },
+    state::saving,
+    unwind::caught,
+};
+
+/// Runs the oldest work that waits for the grain. An error ends the activation.
+pub(super) fn lend<'a, G: Grain>(
+    act: &'a Arc<Activation<G>>,
+    g: &'a mut G,
+) -> BoxFuture<'a, Result<(), EndReason>> {
+    Box::pin(async move {
+        may_start(act).await?;
+        let mut lent = LentGrain { act, g, has_panicked: false };
+        let served = caught(async {
+            act.active().serve(&mut lent).await;
+            saving::arm_purge(act, lent.g);
+        });
+        if let Err(panic) = served.await {
+            // A transaction may have its changes (T2).
+            act.unsettle();
+            answer_panic(act, panic, "persist");
+            lent.has_panicked = true;
+        }
+        ended(act, lent.has_panicked).map_or(Ok(()), Err)
+    })
+}
+
+struct LentGrain<'a, G: Grain> {
+    act: &'a Arc<Activation<G>>,
+    g: &'a mut G,
+    has_panicked: bool,
+}
+
+impl<G: Grain> Lent for LentGrain<'_, G> {
+    fn visit(&mut self, see: Visitor<'_>) {
+        saving::visit(self.g, see);
+    }
+
+    /// The activation goes on showing this turn until the loan ends: to others, the grain is busy with it.
+    fn run(&mut self, call: Envelope, cause: Cause) -> BoxFuture<'_, Outcome> {
+        Box::pin(async move {
+            let (act, Envelope { method, args, request, deadline, chain, context, .. }) = (self.act, call);
+            let now = may_start(act).await.map_err(|_| PlatformError::new(ErrorKind::Fenced))?;
+            if now >= deadline {
+                return Err(PlatformError::new(ErrorKind::DeadlineExceeded { blocker: None }).into());
+            }
+            let trail = Trail::new(chain, Some(context).filter(|context| !context.is_empty()));
+            let mut header = Header { deadline, trail, ..Header::background(now, request) };
+            match cause {
+                Cause::Call => act.show_turn(method, now),
+                Cause::Joined | Cause::Message => act.mark_turn(method, &mut header, now),
+            }
+            let name = act.host.method(method).map_or("", |info| info.name);
+            let span = traced::begin(act, &mut header, name).map_or_else(Span::none, |span| *span);
+            let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header), oneshot::channel());
+            let turn = async {
+                match G::Service::decode(method, args, reply.into()) {
+                    Ok(msg) => G::Service::write(self.g, &ctx, msg).await,
+                    Err((kind, reply)) => reply.send(Err(PlatformError::new(kind).into())),
+                }
+            };
+            self.has_panicked |= has_panicked(&ctx, caught(turn).instrument(span).await, name);
+            if self.has_panicked && cause == Cause::Message {
+                act.flags.set(Flag::Excused);
+            }
+            answer.try_recv().unwrap_or_else(|_| Err(PlatformError::new(unanswered()).into()))
+        })
+    }
+
+    fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>> {
+        if saving::is_dirty(self.g) {
+            Box::pin(saving::flush(self.act, self.g))
+        } else {
+            Box::pin(saving::staged(&**self.act))
+        }
+    }
+
+    fn is_broken(&self) -> bool {
+        self.has_panicked || self.act.flags.has(Flag::SaveFailed)
+    }
+}
