@@ -227,6 +227,15 @@ pub trait StateStore: Send + Sync + 'static {
         unsupported("due")
     }
 
+    /// As `due`, for the grains that have a message at [`MessageId::NEVER_MS`]. It may include others that have messages.
+    fn parked<'a>(
+        &'a self,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        self.due(MessageId::NEVER_MS, after, limit)
+    }
+
     /// The names of a type's states, sorted. It may include names whose states are all gone.
     fn slots<'a>(&'a self, _ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
         unsupported("slots")
