@@ -10,7 +10,7 @@
 //! - [`stream`]: numbered messages, at their owner and in a gateway's copy.
 //! - [`hub`]: a member's place in such a copy.
 //! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
-//! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call.
+//! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call. `repeats`: and repeat.
 //! - [`proxy`]: the address of a client behind a proxy.
 //!
 //! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
@@ -26,6 +26,7 @@ pub mod login;
 pub mod protocol;
 pub mod proxy;
 mod reason;
+mod repeats;
 pub mod routes;
 pub mod stream;
 pub mod wire;

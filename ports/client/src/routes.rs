@@ -3,10 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
-use millet_core::{AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo};
+use millet_core::{
+    AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo, marks::Marks,
+};
 use serde_json::Value;
 
-use crate::{Reason, login::Hook, protocol::StreamName};
+use crate::{Reason, login::Hook, protocol::StreamName, repeats::Repeat};
 
 /// Converts between clients' JSON and what one method takes and gives.
 pub trait Codec: Send + Sync {
@@ -37,6 +39,7 @@ pub(crate) struct Route {
     keys: KeyKind,
     pub(crate) method: MethodId,
     pub(crate) mark: ClientMark,
+    pub(crate) repeat: Option<Repeat>,
     pub(crate) codec: Box<dyn Codec>,
 }
 
@@ -51,6 +54,8 @@ impl Route {
 pub struct Routes {
     /// By interface, then by method.
     routes: BTreeMap<&'static str, BTreeMap<&'static str, Arc<Route>>>,
+    /// Why a route may be repeated, by interface and method, as clients are told.
+    pub(crate) repeatable: BTreeMap<&'static str, BTreeMap<&'static str, &'static str>>,
     pub(crate) hooks: Vec<Hook>,
     /// A type whose key is the user's id has integer keys.
     has_numbered_users: bool,
@@ -67,7 +72,21 @@ impl Routes {
     pub fn add(
         &mut self,
         service: &ServiceInfo,
+        method: (&'static str, ClientMark),
+        codec: Box<dyn Codec>,
+    ) -> Result<(), ErrorKind> {
+        self.add_with(service, method, &[], codec)
+    }
+
+    /// As [`Routes::add`], for a service with these `Service::MARKS`.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn add_with(
+        &mut self,
+        service: &ServiceInfo,
         (name, mark): (&'static str, ClientMark),
+        marks: &[(MethodId, Marks)],
         codec: Box<dyn Codec>,
     ) -> Result<(), ErrorKind> {
         let (ty, keys) = (GrainType::of_service(service.name)?, service.keys);
@@ -75,7 +94,12 @@ impl Routes {
             keys == KeyKind::Int && !matches!(mark, ClientMark::Any | ClientMark::Open);
         match mark {
             ClientMark::Own | ClientMark::Any | ClientMark::Open => {
-                let route = Route { ty, keys, method: MethodId::of(name), mark, codec };
+                let method = MethodId::of(name);
+                let repeat = Repeat::of(service, marks, method);
+                if let Some(repeat) = repeat {
+                    self.repeatable.entry(service.name).or_default().insert(name, repeat.name());
+                }
+                let route = Route { ty, keys, method, mark, repeat, codec };
                 self.routes.entry(service.name).or_default().insert(name, Arc::new(route));
             }
             ClientMark::Joined | ClientMark::Left => {

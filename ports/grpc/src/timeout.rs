@@ -15,10 +15,15 @@ pub fn of(headers: &HeaderMap) -> Result<Duration, ErrorKind> {
 
 /// As [`of`], but `None` without the header.
 pub fn in_header(headers: &HeaderMap) -> Result<Option<Duration>, ErrorKind> {
+    Ok(of_stream(headers)?.map(|d| d.min(limits::MAX_DEADLINE)))
+}
+
+/// As [`in_header`], but of any length.
+pub fn of_stream(headers: &HeaderMap) -> Result<Option<Duration>, ErrorKind> {
     let Some(value) = headers.get("grpc-timeout") else { return Ok(None) };
     let text = value.to_str().unwrap_or("");
     match parse(text) {
-        Some(d) => Ok(Some(d.min(limits::MAX_DEADLINE))),
+        Some(d) => Ok(Some(d)),
         None => {
             let shown: String = text.chars().take(40).collect();
             let why = format!("grpc-timeout {shown:?} is not 1 to 8 digits and one of H, M, S, m, u, n");

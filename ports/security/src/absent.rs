@@ -116,6 +116,10 @@ impl Tokens {
     pub fn bearer(&self, _: Option<&[u8]>) -> Result<Bearer, Denied> {
         match *self {}
     }
+
+    pub(crate) fn identify(&self, _: Option<&[u8]>) -> Result<(Bearer, millet_grpc::Principal), Denied> {
+        match *self {}
+    }
 }
 
 /// This build has no certificate that could expire.

@@ -15,6 +15,7 @@ use futures::{
 };
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION};
 use millet_core::{CallError, ErrorKind};
+use millet_grpc::Principal;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
@@ -47,9 +48,13 @@ impl Access {
     /// # Errors
     /// The reason for the refusal. It is also logged each time the count of refusals doubles.
     pub fn bearer(&self, headers: &HeaderMap) -> Result<Option<Bearer>, Denied> {
+        Ok(self.identify(headers)?.map(|(bearer, _)| bearer))
+    }
+
+    fn identify(&self, headers: &HeaderMap) -> Result<Option<(Bearer, Principal)>, Denied> {
         let Some(inner) = &self.0 else { return Ok(None) };
         let shown = headers.get(AUTHORIZATION).map(http::HeaderValue::as_bytes);
-        inner.tokens.get().bearer(shown).map(Some).inspect_err(|denied| {
+        inner.tokens.get().identify(shown).map(Some).inspect_err(|denied| {
             let count = inner.denied.fetch_add(1, Ordering::Relaxed) + 1;
             if count.is_power_of_two() {
                 tracing::warn!(listener = inner.listener, count, "a caller was not let in: {denied}");
@@ -83,21 +88,21 @@ pub async fn turned_away<E>(request: Request<Body>, status: Status) -> Result<Re
     Ok(status.into_http())
 }
 
-/// Whether this caller may call this path of the API.
-fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<(), Status> {
+/// Whether this caller may call this path of the API, and who it is.
+fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<Option<Principal>, Status> {
     if path.starts_with(HEALTH) {
-        return Ok(());
+        return Ok(None);
     }
-    match access.bearer(headers) {
+    match access.identify(headers) {
         Err(why) => Err(unauthenticated(why)),
-        Ok(Some(bearer)) if !bearer.role.calls() && !REFLECTION.iter().any(|r| path.starts_with(r)) => {
+        Ok(Some((bearer, _))) if !bearer.role.calls() && !REFLECTION.iter().any(|r| path.starts_with(r)) => {
             let method: String = path.trim_start_matches('/').replace('/', ".").chars().take(128).collect();
             let text = format!(
                 "not allowed to call {method}: the token is for looking only; use one with the role call"
             );
             Err(status_with(ErrorKind::PermissionDenied { method }, &text))
         }
-        Ok(_) => Ok(()),
+        Ok(known) => Ok(known.map(|(_, principal)| principal)),
     }
 }
 
@@ -131,9 +136,14 @@ where
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<B>) -> Self::Future {
+    fn call(&mut self, mut request: Request<B>) -> Self::Future {
         match decide(&self.access, request.headers(), request.uri().path()) {
-            Ok(()) => Either::Left(self.inner.call(request)),
+            Ok(principal) => {
+                if let Some(principal) = principal {
+                    request.extensions_mut().insert(principal);
+                }
+                Either::Left(self.inner.call(request))
+            }
             Err(status) => Either::Right(turned_away(request.map(Body::new), status).boxed()),
         }
     }

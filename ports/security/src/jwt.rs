@@ -99,7 +99,7 @@ impl Signed {
         }
     }
 
-    /// Authenticates `token`, whose SHA-256 is `digest`, at `now` in seconds since 1970.
+    /// Authenticates `token`, whose SHA-256 is `digest`, at `now` in seconds since 1970. The name is the whole `sub`.
     pub fn bearer(&self, token: &[u8], digest: [u8; 32], now: u64) -> Result<Bearer, Denied> {
         let known = self.good.lock().get(&digest).cloned();
         let claims = match known {
@@ -126,7 +126,7 @@ impl Signed {
             return Err(Denied::Early);
         }
         let role = claims.role.as_deref().and_then(Role::parse).ok_or(Denied::Roleless)?;
-        Ok(Bearer { role, name: claims.sub.chars().filter(|c| !c.is_control()).take(64).collect() })
+        Ok(Bearer { role, name: claims.sub })
     }
 
     /// Like [`read`], subject to the limit on failed checks.

@@ -4,6 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use aws_lc_rs::{constant_time::verify_slices_are_equal, digest};
 use millet_core::{Clock, text};
+use millet_grpc::Principal;
 
 pub(super) use super::{Bearer, Denied, Role};
 use super::{
@@ -53,6 +54,11 @@ impl Tokens {
     /// # Errors
     /// The reason for the refusal.
     pub fn bearer(&self, authorization: Option<&[u8]>) -> Result<Bearer, Denied> {
+        self.identify(authorization).map(|(bearer, _)| bearer)
+    }
+
+    /// As [`Tokens::bearer`], with the caller's identity.
+    pub(crate) fn identify(&self, authorization: Option<&[u8]>) -> Result<(Bearer, Principal), Denied> {
         let token = authorization.ok_or(Denied::Missing)?;
         let (scheme, token) = token.split_at_checked(BEARER.len()).ok_or(Denied::Missing)?;
         if !scheme.eq_ignore_ascii_case(BEARER) {
@@ -66,9 +72,15 @@ impl Tokens {
                 found = Some(bearer);
             }
         }
+        let principal = |name: &str| Principal(if name.is_empty() { digest } else { hash(name.as_bytes()) });
         match (found, &self.signed) {
-            (Some(bearer), _) => Ok(bearer.clone()),
-            (None, Some(signed)) => signed.bearer(token, digest, self.clock.wall_ms() / 1_000),
+            (Some(bearer), _) => Ok((bearer.clone(), principal(&bearer.name))),
+            (None, Some(signed)) => {
+                let Bearer { role, name: whole } =
+                    signed.bearer(token, digest, self.clock.wall_ms() / 1_000)?;
+                let name = whole.chars().filter(|c| !c.is_control()).take(LONGEST_NAME).collect();
+                Ok((Bearer { role, name }, principal(&whole)))
+            }
             (None, None) => Err(Denied::Unknown),
         }
     }

@@ -29,6 +29,7 @@ const BACKOFF: Backoff = Backoff::from_millis(50, 2_000);
 const SETTLE: Duration = Duration::from_secs(1);
 
 pub(super) struct Call {
+    pub(super) request: Option<String>,
     pub(super) route: String,
     pub(super) body: String,
     /// Dropping it says that the outcome is unknown.
@@ -196,8 +197,8 @@ impl Driver {
             json!({ "user": user, "secrets": self.secrets, "positions": positions, "rooms_version": version })
         });
         let body = json!({ "token": self.options.token, "resume": resume }).to_string();
-        self.login =
-            (resume.is_some() || self.options.token.is_some()).then(|| line.request("millet.login", &body));
+        self.login = (resume.is_some() || self.options.token.is_some())
+            .then(|| line.request(None, "millet.login", &body));
         if self.secrets.len() == limits::SECRETS {
             self.secrets.remove(limits::SECRETS / 2);
         }
@@ -206,7 +207,7 @@ impl Driver {
 
     fn send(&mut self, line: &mut Line, call: Call) {
         if !call.reply.is_closed() {
-            self.sent.push((line.request(&call.route, &call.body), call));
+            self.sent.push((line.request(call.request.as_deref(), &call.route, &call.body), call));
         }
     }
 

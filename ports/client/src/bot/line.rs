@@ -73,9 +73,13 @@ impl Line {
     }
 
     /// The request leaves while [`Line::next`] is awaited.
-    pub(super) fn request(&mut self, route: &str, body: &str) -> Id {
+    pub(super) fn request(&mut self, request: Option<&str>, route: &str, body: &str) -> Id {
         self.requests = self.requests.wrapping_add(1);
-        Data::Request(self.requests.into(), route.as_bytes()).put(&mut self.output, body);
+        let data = Data::Request(self.requests.into(), route.as_bytes());
+        match request {
+            Some(request) => wire::put_with_request_id(&mut self.output, request, data, body),
+            None => data.put(&mut self.output, body),
+        }
         self.requests.into()
     }
 

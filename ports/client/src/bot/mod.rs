@@ -1,6 +1,7 @@
 //! A client in Rust, for tests and load. It logs in, resumes and moves as the SDK does (docs/clients/protocol.md).
 //!
-//! It drops no duplicates, so a test sees what the gateway has sent. `line` is one connection, `driver` the session.
+//! It drops no duplicates and repeats no call that may have run, so a test sees what the gateway has sent.
+//! `line` is one connection, `driver` the session.
 
 mod driver;
 mod line;
@@ -12,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use self::driver::{Call, Driver};
-use crate::Socket;
+use crate::{Socket, wire::ROUTE_BYTES};
 
 /// A call ends after this time at the latest.
 const CALL: Duration = Duration::from_secs(30);
@@ -109,10 +110,27 @@ impl Bot {
     ///
     /// Cancel safety: the call may run or not.
     pub async fn call(&self, route: &str, args: Value) -> Result<Value, Failure> {
+        self.send(None, route, args).await
+    }
+
+    /// As [`Bot::call`], under a request id: a `#[once]` method gives a repeat the first answer.
+    ///
+    /// # Errors
+    /// Also `bad_request` for an id over 255 bytes.
+    ///
+    /// Cancel safety: the call may run or not.
+    pub async fn call_as(&self, request: &str, route: &str, args: Value) -> Result<Value, Failure> {
+        if request.len() > ROUTE_BYTES {
+            return Err(Failure::new("bad_request", "a request id has at most 255 bytes", Ran::No));
+        }
+        self.send(Some(request.into()), route, args).await
+    }
+
+    async fn send(&self, request: Option<String>, route: &str, args: Value) -> Result<Value, Failure> {
         let (reply, answer) = oneshot::channel();
         let call = async {
             self.0
-                .send(Call { route: route.into(), body: args.to_string(), reply })
+                .send(Call { request, route: route.into(), body: args.to_string(), reply })
                 .await
                 .map_err(|_| Failure::offline())?;
             answer.await.unwrap_or_else(|_| Err(Failure::new("lost", "the connection broke", Ran::Unknown)))

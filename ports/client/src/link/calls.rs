@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId, Outcome, Ran};
+use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId, Outcome, Ran, RequestId};
 use serde_json::json;
 
 use super::{Link, Now};
@@ -23,6 +23,8 @@ pub(crate) struct Outgoing {
     pub(crate) target: GrainId,
     pub(crate) method: MethodId,
     pub(crate) args: Bytes,
+    /// `None`: the driver draws one.
+    pub(crate) request: Option<RequestId>,
     pub(crate) deadline: BootTime,
     pub(crate) context: Vec<(String, String)>,
 }
@@ -34,6 +36,7 @@ struct Call {
     route: Arc<Route>,
     target: GrainId,
     args: Bytes,
+    request: Option<RequestId>,
     /// For leaving while it waits, for its turn afterwards.
     deadline: BootTime,
     /// A client without a login has chosen its key (E32).
@@ -120,6 +123,7 @@ impl Link {
             target: call.target.clone(),
             method: call.route.method,
             args: call.args.clone(),
+            request: call.request,
             deadline: call.deadline,
             context: self.context(&call),
         };
@@ -177,7 +181,15 @@ impl Link {
         }
     }
 
-    pub(super) fn request(&mut self, id: Option<Id>, route: &str, body: &str, now: Now) {
+    /// Takes a call. `chosen` is the request id that the client has given it.
+    pub(super) fn request(
+        &mut self,
+        id: Option<Id>,
+        chosen: Option<&[u8]>,
+        route: &str,
+        body: &str,
+        now: Now,
+    ) {
         let user = self.session.and(self.user.clone());
         let allowed = if user.is_some() {
             Ok(())
@@ -187,6 +199,18 @@ impl Link {
         let (route, key) = match allowed.and_then(|()| self.policy.routes.find(route, user.as_deref())) {
             Ok(found) => found,
             Err(reason) => return self.refuse(id, reason),
+        };
+        let request = match (chosen, &user, route.repeat) {
+            (None, ..) => None,
+            (Some(_), None, _) => return self.refuse(id, Reason::NotLoggedIn),
+            (Some(chosen @ [_, ..]), Some(user), Some(repeat)) => {
+                Some(repeat.request(user, route.method.0, chosen, body))
+            }
+            (Some(_), ..) => {
+                let why =
+                    "a request id has 1 to 255 bytes, and needs a method that is once or idempotent".into();
+                return self.fail_with(id, &ErrorKind::BadArgument { why });
+            }
         };
         let has_strange_key = user.is_none() && key != OPEN_KEY;
         match route.grain(key).and_then(|target| Ok((target, route.codec.arguments(body)?))) {
@@ -199,6 +223,7 @@ impl Link {
                     route,
                     target,
                     args,
+                    request,
                     deadline,
                     has_strange_key,
                     named: None,
@@ -246,6 +271,9 @@ impl Link {
     fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
         let (ran, message) = match kind.ran() {
             Ran::No if kind.is_retryable() => ("no", "the call has not run; try again"),
+            Ran::No if matches!(kind, ErrorKind::Aborted { .. }) => {
+                ("no", "the transaction was taken back; nothing has changed")
+            }
             Ran::No => ("no", "the call has not run"),
             Ran::Yes => ("yes", "the call has failed while it ran"),
             Ran::Unknown => ("unknown", "the call may have run; read back before repeating it"),

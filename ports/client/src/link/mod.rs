@@ -77,6 +77,8 @@ pub(crate) struct Link {
     pub(crate) is_ours: bool,
     /// It also reads packets that are cut into several WebSocket messages.
     pub(crate) takes_pieces: bool,
+    /// It has asked which routes it may repeat.
+    repeats: bool,
     admission: Admission,
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
@@ -133,6 +135,7 @@ impl Link {
             handshake: Handshake::Expected,
             is_ours: false,
             takes_pieces: false,
+            repeats: false,
             admission: Admission::default(),
             user: None,
             session: None,
@@ -375,6 +378,7 @@ impl Link {
     }
 
     fn data(&mut self, packet: &[u8], now: Now) -> Result<(), Reason> {
+        let (chosen, packet) = if self.is_ours { wire::take_request_id(packet)? } else { (None, packet) };
         let (id, route, body) = match Data::read(packet)? {
             (Data::Request(id, route), body) => (Some(id), route, body),
             (Data::Notify(route), body) => (None, route, body),
@@ -390,7 +394,7 @@ impl Link {
                 // The calls before it are still made.
                 self.input_ended(Reason::Closed, now);
             }
-            (route, Some(body)) => self.request(id, route, &body, now),
+            (route, Some(body)) => self.request(id, chosen, route, &body, now),
         }
         Ok(())
     }

@@ -126,6 +126,10 @@ impl Link {
         let (rooms, version) = self.streams.tell_rooms();
         (session["rooms"], session["positions"]) = (rooms, self.streams.positions());
         (session["rooms_version"], session["grace_ms"]) = (version.into(), pending.grace_ms.into());
+        if self.repeats {
+            // Only after a login: a stranger gets no list of names (E28), and no large answer (E32).
+            session["repeatable"] = json!(self.policy.routes.repeatable);
+        }
         match pending.asked {
             Asked::Handshake => self.answer_handshake(&user, now),
             Asked::Request(id) => self.answer(id, &session.to_string()),
@@ -148,6 +152,7 @@ impl Link {
             text.and_then(|text| serde_json::from_str(&text).ok()).ok_or(Reason::BadHandshake)?;
         self.is_ours = hello["sys"]["millet"].is_object();
         self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
+        self.repeats = hello["sys"]["millet"]["repeats"] == true;
         match hello["user"]["token"].as_str() {
             Some(token) => {
                 let shown = Credentials { token: Some(token.into()), resume: None, user: None };

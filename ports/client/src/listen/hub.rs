@@ -134,7 +134,7 @@ impl Hub {
             target: call.target,
             method: call.method,
             args: call.args,
-            request: RequestId(self.deps.entropy.next_u128()),
+            request: call.request.unwrap_or_else(|| RequestId(self.deps.entropy.next_u128())),
             deadline: call.deadline,
             chain: Chain(None),
             sender: Some(Sender { session: self.session(), epoch: None }),
@@ -155,6 +155,7 @@ impl Hub {
             target,
             method: R::METHOD,
             args: request.encode(),
+            request: None,
             deadline,
             context: Vec::new(),
         };

@@ -110,6 +110,8 @@ pub enum Data<'a> {
 
 /// The bits for a compressed route and a compressed body.
 const COMPRESSED: u8 = 0x11;
+/// The flag of a request id. The id follows in the form of a route, and then the call's own flag.
+const REQUEST_ID: u8 = 0x40;
 
 impl<'a> Data<'a> {
     /// Splits a data packet into this and the body.
@@ -147,6 +149,19 @@ impl<'a> Data<'a> {
             &[&[flag], id, length.as_slice(), route.unwrap_or_default(), body.as_bytes()],
         );
     }
+}
+
+/// Splits a data packet into its request id, if it has one, and what [`Data::read`] takes.
+pub(crate) fn take_request_id(packet: &[u8]) -> Result<(Option<&[u8]>, &[u8]), Reason> {
+    let Some(mut rest) = packet.strip_prefix(&[REQUEST_ID]) else { return Ok((None, packet)) };
+    Ok((Some(take_route(&mut rest).ok_or(Reason::BadPacket)?), rest))
+}
+
+/// Adds a data packet with a request id, which has at most [`ROUTE_BYTES`].
+pub(crate) fn put_with_request_id(out: &mut Vec<u8>, request: &str, data: Data<'_>, body: &str) {
+    let (mut plain, length) = (Vec::new(), u8::try_from(request.len()).unwrap_or(u8::MAX));
+    data.put(&mut plain, body);
+    put_packet(out, Kind::Data, &[&[REQUEST_ID, length], request.as_bytes(), &plain[HEAD_BYTES..]]);
 }
 
 fn take_id(from: &mut &[u8]) -> Option<Id> {
