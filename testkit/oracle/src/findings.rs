@@ -115,8 +115,19 @@ impl<'a> Findings<'a> {
 
     /// Something that is no grain broke it.
     pub(crate) fn violated_elsewhere(&mut self, invariant: Invariant, of: &str, what: impl Into<String>) {
+        self.violated_with(invariant, of, what, std::iter::empty());
+    }
+
+    /// The same, with a timeline that the checker makes.
+    pub(crate) fn violated_with(
+        &mut self,
+        invariant: Invariant,
+        of: &str,
+        what: impl Into<String>,
+        timeline: impl Iterator<Item = String>,
+    ) {
         if self.count(invariant) {
-            self.keep(invariant, of.to_owned(), &[], what.into(), Vec::new());
+            self.keep(invariant, of.to_owned(), &[], what.into(), timeline.collect());
         }
     }
 

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
+use crate::bank::{BankLimits, Record};
 pub use crate::{
     invariant::Invariant,
     play::{Play, PlayerLimits, Step, Turn},
@@ -139,6 +140,8 @@ pub struct Limits {
     pub pausing_kinds: Vec<String>,
     /// For C1, C2 and C4, which a run with players must give something to check.
     pub players: PlayerLimits,
+    /// For B1 to B9, which a run with the bank must give something to check.
+    pub bank: Option<BankLimits>,
 }
 
 impl Default for Limits {
@@ -154,6 +157,7 @@ impl Default for Limits {
             holding_kinds: Vec::new(),
             pausing_kinds: Vec::new(),
             players: PlayerLimits::default(),
+            bank: None,
         }
     }
 }
@@ -421,6 +425,11 @@ pub enum Observed {
     Player {
         /// What one of them did or saw.
         play: Play,
+    },
+    /// A record of the bank.
+    Bank {
+        /// What a caller did or saw.
+        record: Record,
     },
     /// For the reader of a timeline.
     Note {

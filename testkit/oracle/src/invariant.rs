@@ -51,11 +51,29 @@ pub enum Invariant {
     Streams,
     /// C4: a user's grain hears JOINED and LEFT of every session, in this order.
     Presence,
+    /// B1: a message whose sender has committed takes effect (G9).
+    SendsArrive,
+    /// B2: it takes effect once, and only if its sender has committed.
+    SendsOnce,
+    /// B3: messages keep their sender's order, and none runs before its time.
+    SendsInOrder,
+    /// B4: a message arrives within the recovery time.
+    SendsInTime,
+    /// B5: a transaction is stored whole or not at all, and the sums are right (G10).
+    Atomic,
+    /// B6: turns and transactions have one order, which agrees with real time.
+    Serializable,
+    /// B7: after the recovery time, every account answers.
+    Unlocked,
+    /// B8: a repeated request has no effect, and gets the first answer (G11).
+    RequestsOnce,
+    /// B9: no output shows a change that is then lost.
+    OutputsStored,
 }
 
 impl Invariant {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 31] = [
         Self::SingleActivation,
         Self::AcceptedWrites,
         Self::GrainLeases,
@@ -78,6 +96,28 @@ impl Invariant {
         Self::OneSession,
         Self::Streams,
         Self::Presence,
+        Self::SendsArrive,
+        Self::SendsOnce,
+        Self::SendsInOrder,
+        Self::SendsInTime,
+        Self::Atomic,
+        Self::Serializable,
+        Self::Unlocked,
+        Self::RequestsOnce,
+        Self::OutputsStored,
+    ];
+
+    /// Those that only a run with the bank can judge.
+    pub const OF_BANK: [Self; 9] = [
+        Self::SendsArrive,
+        Self::SendsOnce,
+        Self::SendsInOrder,
+        Self::SendsInTime,
+        Self::Atomic,
+        Self::Serializable,
+        Self::Unlocked,
+        Self::RequestsOnce,
+        Self::OutputsStored,
     ];
 
     /// Those that only a run with players can judge.
@@ -108,6 +148,15 @@ impl Invariant {
             Self::OneSession => "C1  one session a user",
             Self::Streams => "C2  order, and no silent gap",
             Self::Presence => "C4  gone means gone",
+            Self::SendsArrive => "B1  no send lost",
+            Self::SendsOnce => "B2  no send doubled",
+            Self::SendsInOrder => "B3  sends in order",
+            Self::SendsInTime => "B4  sends in time",
+            Self::Atomic => "B5  transactions are atomic",
+            Self::Serializable => "B6  strictly serializable",
+            Self::Unlocked => "B7  nothing stays locked",
+            Self::RequestsOnce => "B8  requests take effect once",
+            Self::OutputsStored => "B9  outputs show stored changes",
         }
     }
 }

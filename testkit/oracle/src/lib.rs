@@ -1,16 +1,17 @@
 //! The oracle of the proof: one history format for simulation and torture, and the checkers that read it.
 //!
-//! - `history`, `play`, `reader`, `writer`: the format, as JSON lines.
+//! - `history`, `play`, `bank`, `reader`, `writer`: the format, as JSON lines.
 //! - `run`: a history put together.
 //! - `checks`: one file per family of invariants; `wgl` and
 //!   `frontier` search the order of a register's operations.
 //! - `verdict`, `report`, `findings`, `timeline`, `failover`, `spread`: the judgement, and how it is shown.
 //!
 //! Invariants are those of the guarantees page, numbered I1 to I12, and its promises to players C1, C2 and C4.
-//! W1 to W3 are the workload's own. I6 (reminders at least once) and I7 (confirmed pushes) are not checked.
+//! W1 to W3 are the workload's own, and B1 to B9 the bank's (G9 to G11). I7 (confirmed pushes) is not checked.
 //!
 //! The crate knows nothing of Millet itself: its types are the history's own.
 
+pub mod bank;
 mod checks;
 mod failover;
 mod findings;

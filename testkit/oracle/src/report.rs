@@ -79,6 +79,7 @@ impl Verdict {
         for invariant in Invariant::ALL {
             let Some(tally) = self.invariants.get(&invariant) else { continue };
             let grade = match tally.grade() {
+                Grade::Idle if Invariant::OF_BANK.contains(&invariant) => continue,
                 Grade::Idle => "–",
                 Grade::Pass => "PASS",
                 Grade::Invalid => "INVALID",

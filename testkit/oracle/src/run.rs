@@ -4,6 +4,7 @@
 use std::{collections::HashMap, io::BufRead};
 
 use crate::{
+    bank::Record,
     history::{Call, Epoch, Fault, Header, Line, Observed, OpId, Phase, Play, Served, Value, Workload},
     reader::{HistoryError, Reader},
     time::Micros,
@@ -135,6 +136,8 @@ pub struct Run {
     pub settled: Vec<Settled>,
     /// What players did and saw, in the order of the lines.
     pub plays: Vec<(Micros, Play)>,
+    /// The records of the bank, in the order of the lines.
+    pub bank: Vec<(Micros, Record)>,
     /// Notes for timelines.
     pub notes: Vec<(Micros, String)>,
     /// The time of the end line; without it the run did not finish.
@@ -222,6 +225,7 @@ impl Run {
                 self.settled.push(Settled { leaders, state_hashes, orphan_leases });
             }
             Observed::Player { play } => self.plays.push((at, play)),
+            Observed::Bank { record } => self.bank.push((at, record)),
             Observed::Note { text } => self.notes.push((at, text)),
         }
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    bank::{End, Record},
     checks::{self, effects, overlaps, short_of, surroundings::Effects},
     failover::failovers,
     findings::{Findings, Grade, KEPT, Tally, Violation},
@@ -64,6 +65,14 @@ pub fn check(run: &Run) -> Verdict {
             Outcome::Ok { .. } => &mut ops.ok,
             Outcome::Fail(_) => &mut ops.fail,
             Outcome::Unknown(_) | Outcome::Pending => &mut ops.unknown,
+        } += 1;
+    }
+    for (_, record) in &run.bank {
+        let Record::Ended(_, _, end) = record else { continue };
+        *match end {
+            End::Answered(_) | End::Refused(_) => &mut ops.ok,
+            End::Failed(_) => &mut ops.fail,
+            End::Unknown(_) => &mut ops.unknown,
         } += 1;
     }
     Verdict {

@@ -1,6 +1,7 @@
 //! Every checker refuses the history it is for, and names what is wrong; the same history without the
 //! fault passes.
 
+mod bank;
 mod players;
 
 use crate::common::{History, accepted, account, by, entry, epoch, invalid, refused};

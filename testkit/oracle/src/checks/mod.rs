@@ -1,5 +1,6 @@
 //! The checkers: each a function from a run to findings, linear in the operations but for `register`.
 
+mod bank;
 mod converge;
 mod epochs;
 mod ids;
@@ -31,6 +32,7 @@ pub(crate) fn all(findings: &mut Findings<'_>) {
     ids::check(findings);
     transfers::check(findings);
     players::check(findings);
+    bank::check(findings);
     converge::check(findings);
     surroundings::check(findings);
 }

@@ -35,7 +35,8 @@ pub(super) fn check(f: &mut Findings<'_>) {
         f.invalid(Invariant::Coverage, "the history has no end line: the run did not finish");
     }
     let of_players = Invariant::OF_PLAYERS.iter().filter(|_| run.header.limits.players.count > 0);
-    for required in run.header.limits.requires.iter().chain(of_players) {
+    let of_bank = Invariant::OF_BANK.iter().filter(|_| run.header.limits.bank.is_some());
+    for required in run.header.limits.requires.iter().chain(of_players).chain(of_bank) {
         if f.tallies.get(required).is_none_or(|t| t.grade() == Grade::Idle) {
             f.invalid(*required, "nothing was there to check");
         }
