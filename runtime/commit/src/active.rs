@@ -1,76 +1,18 @@
-//! What this crate keeps for one activation, and the queue of work that needs its grain.
+//! The handle through which the runtime and every feature reach an activation.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError,
-    marks::Marks,
-    store::{Outgoing, Version},
-};
+use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, marks::Marks};
 use millet_table::Owner;
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{Notify, oneshot};
+use parking_lot::MutexGuard;
 
-use crate::{
-    Lent, Node, Resident,
-    inbox::driver::Driver,
-    loan::Loan,
-    once::Requests,
-    pipeline::Pipeline,
-    transaction::{lock::Lock, participant::Joining},
-};
-
-/// Made when an activation first needs it.
-#[derive(Default)]
-pub struct Commits {
-    state: Mutex<State>,
-    /// The transaction that holds the grain has another call, or an outcome.
-    pub(crate) holder_has_news: Notify,
-    /// Held from a read of the inbox until what was taken from it is stored.
-    pub(crate) inbox: tokio::sync::Mutex<()>,
-}
-
-#[derive(Default)]
-pub(crate) struct State {
-    jobs: VecDeque<Job>,
-    /// Calls of marked methods that have left the mailbox and have no answer yet.
-    open_calls: usize,
-    /// Why the activation takes no more work.
-    pub(crate) closed: Option<ErrorKind>,
-    /// What the running turn has sent, and its bytes.
-    pub(crate) sent: (Vec<Outgoing>, usize),
-    /// Of the state `INBOX_SLOT`, once the activation has opened it.
-    pub(crate) inbox_version: Option<Version>,
-    /// `None` until it is opened, and while a loan has it.
-    pub(crate) requests: Option<Box<Requests>>,
-    pub(crate) driver: Driver,
-    pub(crate) pipeline: Pipeline,
-    pub(crate) lock: Lock<Box<Joining>>,
-}
-
-type Job = Box<dyn for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, ()> + Send>;
+use crate::{Commits, Lent, Node, Resident, errors::fail, state::State};
 
 /// An activation with its [`Commits`].
 #[derive(Clone)]
 pub struct Active {
     pub(crate) resident: Arc<dyn Resident>,
     pub(crate) commits: Arc<Commits>,
-}
-
-impl Commits {
-    /// The activation has ended. What waits for its grain, now or later, gets this error.
-    pub fn close(&self, why: &ErrorKind) {
-        let mut state = self.state();
-        state.closed = Some(why.clone());
-        let (jobs, joining) = (std::mem::take(&mut state.jobs), state.lock.close());
-        drop(state);
-        drop(jobs);
-        joining.into_iter().for_each(|joining| joining.refuse(why.clone()));
-    }
-
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
-    }
 }
 
 impl Active {
@@ -90,7 +32,7 @@ impl Active {
     pub fn serve(self, lent: &mut dyn Lent) -> BoxFuture<'_, ()> {
         let job = self.state().jobs.pop_front();
         match job {
-            Some(job) => job(Loan::new(self, lent)),
+            Some(job) => job(lent),
             None => Box::pin(std::future::ready(())),
         }
     }
@@ -119,27 +61,6 @@ impl Active {
                 outcome => outcome,
             }
         })
-    }
-
-    /// Puts work in line for the grain at once. The future gives its result, or why the activation has ended.
-    pub(crate) fn borrow<T: Send + 'static>(
-        &self,
-        work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, T> + Send + 'static,
-    ) -> BoxFuture<'static, Result<T, ErrorKind>> {
-        let (commits, (done, result)) = (self.commits.clone(), oneshot::channel());
-        self.enqueue(Box::new(|loan| Box::pin(async { drop(done.send(work(loan).await)) })));
-        Box::pin(async move {
-            result.await.map_err(|_| commits.state().closed.clone().unwrap_or_else(unanswered))
-        })
-    }
-
-    pub(crate) fn enqueue(&self, job: Job) {
-        let mut state = self.state();
-        if state.closed.is_none() {
-            state.jobs.push_back(job);
-            drop(state);
-            self.resident.clone().lend();
-        }
     }
 
     /// The exit check (R12). It waits while the session is frozen.
@@ -178,12 +99,4 @@ impl Active {
     pub(crate) fn node(&self) -> &Arc<Node> {
         self.resident.node()
     }
-}
-
-pub(crate) fn fail(kind: ErrorKind) -> Outcome {
-    Err(PlatformError::new(kind).into())
-}
-
-pub(crate) fn unanswered() -> ErrorKind {
-    ErrorKind::Unknown { why: "the activation ended without an answer".into() }
 }

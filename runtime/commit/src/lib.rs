@@ -2,25 +2,30 @@
 //! share a commit. It knows an activation only as a [`Resident`], and calls methods in wire form. So it is compiled once,
 //! and a grain that uses none of it pays nothing.
 //!
-//! - `transaction`, `inbox`, `once`: the three features.
-//! - `active`: what they keep for one activation. `loan`: its grain, which they borrow between two plain turns.
+//! - `transaction`, `inbox`, `once`: the three features. `answering` gives them the requests of other nodes.
+//! - `loan`: the grain, which they borrow between two plain turns.
 //! - `pipeline`: an activation's commits, one after another, and the outputs that wait for them. `storing`: one commit.
-//! - `wire`: requests between nodes. `node`, `counters`: what a node's activations share.
-//! - `resident`: what the runtime implements.
+//! - `active`, `state`: one activation. `resident`: what the runtime implements. `node`: what activations share.
+//! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
 
 mod active;
-mod counters;
+mod answering;
+mod errors;
 pub mod inbox;
 mod loan;
+mod message;
 mod node;
 mod once;
-pub mod pipeline;
+mod pipeline;
 mod resident;
+pub mod rules;
+mod state;
 mod storing;
 pub mod transaction;
+mod upgrade;
 pub mod wire;
 
-pub use active::{Active, Commits};
-pub use counters::Counter;
-pub use node::Node;
+pub use active::Active;
+pub use node::{Node, counters::Counter};
 pub use resident::{Cause, Lent, Resident, Settings};
+pub use state::Commits;

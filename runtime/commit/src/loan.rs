@@ -1,19 +1,16 @@
 //! A borrowed grain: runs turns that can be taken back, and collects what they change.
 
 use millet_core::{
-    CallError, Envelope, ErrorKind, Outcome,
+    BoxFuture, ErrorKind,
     store::{MessageId, Part},
 };
 use millet_table::{
     field::{StateOrTable as _, Visitor},
     staging::Undo,
 };
+use tokio::sync::oneshot;
 
-use crate::{
-    Active, Cause, Lent,
-    active::fail,
-    once::{Lookup, Requests},
-};
+use crate::{Active, Lent, errors::unanswered, state::Requests};
 
 pub(crate) struct Loan<'a> {
     pub(crate) active: Active,
@@ -22,19 +19,36 @@ pub(crate) struct Loan<'a> {
     pub(crate) requests: Option<Box<Requests>>,
 }
 
-/// What a method's own error means.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnRefusal {
-    /// It is an answer like any other.
-    Keep,
-    /// It is an answer, and the turn's changes are taken back.
-    Undo,
-    /// The turn has failed.
-    Fail,
+impl Active {
+    /// Puts work in line for the grain at once. The future gives its result, or why the activation has ended.
+    pub(crate) fn borrow<T: Send + 'static>(
+        &self,
+        work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, T> + Send + 'static,
+    ) -> BoxFuture<'static, Result<T, ErrorKind>> {
+        let (commits, (begin, mut begun), (done, result)) =
+            (self.commits.clone(), oneshot::channel(), oneshot::channel());
+        self.enqueue(|loan| {
+            let _ = begin.send(());
+            Box::pin(async { drop(done.send(work(loan).await)) })
+        });
+        // R13
+        let mut why = move || commits.state().closed.clone().filter(|_| begun.try_recv().is_err());
+        Box::pin(async move { result.await.map_err(|_| why().unwrap_or_else(unanswered)) })
+    }
+
+    /// As `borrow`, for work without a result.
+    pub(crate) fn enqueue(&self, work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, ()> + Send + 'static) {
+        let (active, mut state) = (self.clone(), self.state());
+        if state.closed.is_none() {
+            state.jobs.push_back(Box::new(|lent| work(Loan::new(active, lent))));
+            drop(state);
+            self.resident.clone().lend();
+        }
+    }
 }
 
 impl<'a> Loan<'a> {
-    pub(crate) fn new(active: Active, lent: &'a mut dyn Lent) -> Self {
+    fn new(active: Active, lent: &'a mut dyn Lent) -> Self {
         let requests = active.state().requests.take();
         Self { active, lent, requests }
     }
@@ -46,34 +60,6 @@ impl<'a> Loan<'a> {
         }
         let undo = self.active.node().store().map(drop).and_then(|()| Undo::take(&mut self.fields()));
         undo.map_err(|why| ErrorKind::Aborted { why })
-    }
-
-    /// Runs a method, unless its request has a stored answer. The changes of a failed turn stay for the caller.
-    pub(crate) async fn turn(
-        &mut self,
-        call: Envelope,
-        cause: Cause,
-        undo: &Undo,
-        refusal: OnRefusal,
-    ) -> Outcome {
-        let request = match self.look_up(&call).await? {
-            Lookup::Answered(outcome) => return outcome,
-            Lookup::New(request) => Some(request),
-            Lookup::Unmarked => None,
-        };
-        let outcome = self.lent.run(call, cause).await;
-        match (&outcome, refusal) {
-            (Err(CallError::Platform(_)), _) | (Err(_), OnRefusal::Fail) => return outcome,
-            (Err(_), OnRefusal::Undo) => self.restore(undo),
-            (Ok(_), _) | (Err(_), OnRefusal::Keep) => {}
-        }
-        if self.lent.is_broken() {
-            return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
-        }
-        if let Some(request) = request {
-            self.remember(request, &outcome).await?;
-        }
-        outcome
     }
 
     /// Takes back all changes and sends since `undo`.

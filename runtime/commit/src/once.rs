@@ -9,19 +9,21 @@ use millet_core::{
     BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, limits, sabotage, store::MessageId,
 };
 use millet_table::{
-    Owner, PagedTable,
+    Owner,
     field::{StateOrTable as _, Visitor},
     loading,
     slots::Slot,
+    staging::Undo,
+    stored::panic_as_error,
 };
-use serde::{Deserialize, Serialize};
 
 use crate::{
     Active, Cause, Counter,
-    active::fail,
-    inbox::{Message, millis},
-    loan::{Loan, OnRefusal},
-    pipeline::reason,
+    errors::{fail, reason},
+    loan::Loan,
+    message::Message,
+    rules::millis,
+    state::{Record, RequestKey, Requests},
     wire::{Returned, decode, encode},
 };
 
@@ -37,28 +39,27 @@ const ID_BYTES: usize = 512;
 /// Repeats are rare, and come soon.
 const CACHE_BYTES: usize = 4096;
 
-pub(crate) type Requests = PagedTable<RequestKey, Record>;
-/// The method, and the request's id in Base64.
-type RequestKey = (u32, String);
 /// The row whose time is that of the next round of forgetting.
 const ROUND: RequestKey = (0, String::new());
 
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Record {
-    until_ms: u64,
-    /// Of the arguments.
-    digest: u64,
-    /// A [`Returned`], in Base64.
-    answer: String,
+/// What a method's own error means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnRefusal {
+    /// It is an answer like any other.
+    Keep,
+    /// It is an answer, and the turn's changes are taken back.
+    Undo,
+    /// The turn has failed.
+    Fail,
 }
 
-pub(crate) enum Lookup {
+enum Lookup {
     Unmarked,
     New(NewRequest),
     Answered(Outcome),
 }
 
-pub(crate) struct NewRequest {
+struct NewRequest {
     key: RequestKey,
     digest: u64,
 }
@@ -88,13 +89,43 @@ impl Loan<'_> {
         self.active.checked(outcome).await
     }
 
+    /// Runs a method, unless its request has a stored answer. The changes of a failed turn stay for the caller.
+    pub(crate) async fn turn(
+        &mut self,
+        call: Envelope,
+        cause: Cause,
+        undo: &Undo,
+        refusal: OnRefusal,
+    ) -> Outcome {
+        let request = match self.look_up(&call).await? {
+            Lookup::Answered(outcome) => return self.lent.replay(&call, cause, outcome),
+            Lookup::New(request) => Some(request),
+            Lookup::Unmarked => None,
+        };
+        let outcome = self.lent.run(call, cause).await;
+        match (&outcome, refusal) {
+            (Err(CallError::Platform(_)), _) | (Err(_), OnRefusal::Fail) => return outcome,
+            (Err(_), OnRefusal::Undo) => self.restore(undo),
+            (Ok(_), _) | (Err(_), OnRefusal::Keep) => {}
+        }
+        if self.lent.is_broken() {
+            return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
+        }
+        if let Some(request) = request {
+            self.remember(request, &outcome).await?;
+        }
+        outcome
+    }
+
     /// Finds the stored answer of a call.
-    pub(crate) async fn look_up(&mut self, call: &Envelope) -> Result<Lookup, PlatformError> {
+    async fn look_up(&mut self, call: &Envelope) -> Result<Lookup, PlatformError> {
         let resident = &self.active.resident;
         let Some((name, _)) = resident.method(call.method).filter(|(_, marks)| marks.once.is_some()) else {
             return Ok(Lookup::Unmarked);
         };
-        let fingerprint = resident.fingerprint(call.method, call.args.clone())?;
+        let fingerprint = panic_as_error(|| Ok(resident.fingerprint(call.method, call.args.clone())));
+        let fingerprint =
+            fingerprint.map_err(|_| ErrorKind::BadArgument { why: "reading it panicked".into() })??;
         let id = fingerprint.id.unwrap_or_else(|| call.request.0.to_be_bytes().into());
         if !(1..=ID_BYTES).contains(&id.len()) {
             let why = format!("the id of a request to `{name}` has 1 to {ID_BYTES} bytes, not {}", id.len());
@@ -119,7 +150,7 @@ impl Loan<'_> {
     }
 
     /// Adds the answer to the turn's changes.
-    pub(crate) fn remember(
+    fn remember(
         &mut self,
         request: NewRequest,
         outcome: &Outcome,

@@ -33,6 +33,8 @@ pub trait Lent: Send {
     fn visit(&mut self, see: Visitor<'_>);
     /// Runs a method after the entry check. It saves nothing, and the outcome has not passed the exit check.
     fn run(&mut self, call: Envelope, cause: Cause) -> BoxFuture<'_, Outcome>;
+    /// Shows the node's hooks a request that has this stored answer. They may refuse it.
+    fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome;
     /// Waits for commits that are under way, and saves write-behind states.
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>>;
     /// Whether a turn has panicked or a save has failed, so that the activation ends after this loan.

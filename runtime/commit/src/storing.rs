@@ -13,11 +13,11 @@ use millet_table::{
     field::Fields,
     loading,
     slots::Slot,
-    staging::{self, Undo},
+    staging::{self, Changed, Undo},
     writing::{answered, is_definite},
 };
 
-use crate::{Active, Counter};
+use crate::{Active, Counter, rules::is_change};
 
 /// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
 const FULL_PATIENCE: Duration = Duration::from_secs(2);
@@ -34,7 +34,9 @@ impl Active {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
         let store = self.node().store().map_err(unfit)?;
         staging::purge_refilled(owner, fields).await?;
-        let mut parts = staging::parts(owner, fields, store, undo).map_err(unfit)?;
+        let changed =
+            undo.map_or(if sent.is_empty() { Changed::Through } else { Changed::Automatic }, Changed::Since);
+        let mut parts = staging::parts(owner, fields, store, changed).map_err(unfit)?;
         // Messages need a part whose version rises. Those that are taken need the one that every reader of the inbox opens.
         if !taken.is_empty() || (!sent.is_empty() && !parts.iter().any(is_change)) {
             let version = self.open_inbox().await?;
@@ -90,7 +92,7 @@ impl Active {
         if matches!(result, Ok(()) | Err(StoreError::Unknown(_))) {
             sent().for_each(|sent| node.wake_at(&sent.to, sent.due_ms));
         }
-        result
+        result.inspect_err(|error| node.note_refusal(commit, error))
     }
 
     async fn try_until(&self, commit: &Commit, until: BootTime) -> Result<(), StoreError> {
@@ -122,8 +124,4 @@ impl Active {
             _ => error,
         })
     }
-}
-
-pub(crate) fn is_change(part: &Part) -> bool {
-    *part.change() != Change::Check
 }

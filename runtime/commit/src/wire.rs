@@ -5,16 +5,12 @@
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome,
-    Refusal, RequestId, envelope::no_context,
+    AppError, BootTime, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, Refusal,
+    RequestId, envelope::no_context, store::MessageId,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::{
-    Active,
-    inbox::Order,
-    transaction::{Attempt, Verdict, participant::Join},
-};
+use crate::rules::{Attempt, Verdict};
 
 /// The method of these requests.
 pub const METHOD: MethodId = MethodId::of("(commit)");
@@ -31,6 +27,37 @@ pub(crate) enum Kind {
     Order(Order),
 }
 
+/// A joined call on the wire. Its answer is `(Option<Returned>, Members)`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Join {
+    pub(crate) attempt: Attempt,
+    pub(crate) holds_others: bool,
+    /// How much later than the call's deadline the transaction's is.
+    pub(crate) longer_ms: u64,
+    /// Method and arguments. Without them, the grain is only held.
+    pub(crate) call: Option<(u32, Bytes)>,
+}
+
+/// What to do with the messages of an inbox whose ids are in a range.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Order {
+    /// What happens to them.
+    pub verb: Verb,
+    /// The lowest id.
+    pub first: MessageId,
+    /// The highest id.
+    pub last: MessageId,
+}
+
+/// See [`Order`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Verb {
+    /// Parked ones go to the end of the inbox, with new ids. Others stay.
+    Retry,
+    /// They are removed.
+    Drop,
+}
+
 impl Request {
     /// Reads the arguments of [`METHOD`].
     pub fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
@@ -40,21 +67,6 @@ impl Request {
     /// Whether a grain that is not active is activated for it. If not, such a grain has nothing to do.
     pub fn activates(&self) -> bool {
         !matches!(self.0, Kind::Decide(..))
-    }
-
-    /// Carries it out. An error that the directory follows means that no method has run. The future must run to its end.
-    pub fn answer(self, active: Active, envelope: Envelope) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
-        match self.0 {
-            Kind::Join(join) => active.answer_join(join, envelope),
-            Kind::Decide(attempt, verdict) => {
-                active.decide(attempt, verdict);
-                Box::pin(async { Ok(Bytes::new()) })
-            }
-            Kind::Wake => Box::pin(async { active.wake().await.map(|()| Bytes::new()) }),
-            Kind::Order(order) => {
-                Box::pin(async move { active.carry_out(order).await.map(|count| encode(&count)) })
-            }
-        }
     }
 }
 

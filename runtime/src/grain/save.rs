@@ -7,19 +7,22 @@ use millet_table::{
     writing::{failed, write},
 };
 
-use crate::{Ctx, Grain, Persistent, Storable, state::saving::staged};
+use crate::{
+    Ctx, Grain, Persistent, Storable,
+    state::saving::{has_sent, staged},
+};
 
 impl<T: Storable> Persistent<T> {
     /// Saves now, in any mode, even if nothing changed. An error ends the activation, so return from the turn: no more
     /// output leaves, and the caller gets `Unknown`.
     ///
-    /// The turn of a transaction, of a sent message or of a `#[once]` method has one commit, at its end. There this only
-    /// puts the state into that commit, and `clear` stores the default value.
+    /// The turn of a transaction, of a sent message or of a `#[once]` method has one commit, at its end. So has a turn
+    /// from its first send on. There this only puts the state into that commit, and `clear` stores the default value.
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        if ctx.is_lent {
-            self.mark_changed();
+        if ctx.is_lent || has_sent(&ctx.act) {
+            self.join_commit();
             return Ok(());
         }
         ctx.note_act();
@@ -31,7 +34,7 @@ impl<T: Storable> Persistent<T> {
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        if ctx.is_lent {
+        if ctx.is_lent || has_sent(&ctx.act) {
             self.reset();
             return self.save(ctx).await;
         }

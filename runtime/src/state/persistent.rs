@@ -44,6 +44,7 @@ pub struct Persistent<T> {
     kept: Option<Box<Kept>>,
     mode: Packed,
     dirty: bool,
+    awaits_commit: bool,
 }
 
 /// A [`Mode`] in four bytes: there are millions of idle states.
@@ -74,6 +75,7 @@ impl<T: Default> Persistent<T> {
             kept: None,
             mode: Packed::THROUGH,
             dirty: false,
+            awaits_commit: false,
         }
     }
 
@@ -105,8 +107,8 @@ impl<T> Persistent<T> {
         self
     }
 
-    pub(crate) fn mark_changed(&mut self) {
-        self.dirty = true;
+    pub(crate) fn join_commit(&mut self) {
+        (self.dirty, self.awaits_commit) = (true, true);
     }
 
     /// Whether it differs from what the store has, as far as is known.
@@ -159,6 +161,9 @@ impl<T: Storable> Field for Persistent<T> {
     fn version(&self) -> Version {
         self.version
     }
+    fn awaits_commit(&self) -> bool {
+        self.awaits_commit
+    }
     fn digest(&self) -> Option<Digest> {
         self.digest
     }
@@ -181,7 +186,7 @@ impl<T: Storable> Field for Persistent<T> {
                 (self.value, self.kept) = (loaded.value, loaded.kept.map(Box::new));
             }
         }
-        self.dirty = false;
+        (self.dirty, self.awaits_commit) = (false, false);
         Ok(())
     }
     fn load_unsaved(&mut self, json: &[u8]) -> Result<(), String> {
@@ -190,7 +195,7 @@ impl<T: Storable> Field for Persistent<T> {
         Ok(())
     }
     fn saved(&mut self, version: Version, digest: Option<Digest>) {
-        (self.version, self.digest, self.dirty) = (version, digest, false);
+        (self.version, self.digest, self.dirty, self.awaits_commit) = (version, digest, false, false);
     }
     fn table(&mut self) -> Option<&mut Rows> {
         None

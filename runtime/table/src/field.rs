@@ -19,6 +19,10 @@ pub trait Field {
     fn mode(&self) -> Mode;
     /// Whether it may differ from the store.
     fn dirty(&self) -> bool;
+    /// Whether its grain has asked for it to be in the turn's commit, whatever its mode.
+    fn awaits_commit(&self) -> bool {
+        false
+    }
     /// The version that it last loaded or saved.
     fn version(&self) -> Version;
     /// Of the value that the store has at that version, if it is known.

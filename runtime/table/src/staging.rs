@@ -75,8 +75,18 @@ impl Before {
     }
 }
 
-/// A part for each field in `store`: its change, or else a check. With `undo`, every field that differs from it counts as
-/// changed. Without, the write-through fields that were touched do.
+/// Which touched fields go into a commit, beside those whose `save` was called.
+#[derive(Clone, Copy)]
+pub enum Changed<'a> {
+    /// The write-through ones.
+    Through,
+    /// Write-behind ones too.
+    Automatic,
+    /// All that differ from what they were.
+    Since(&'a Undo),
+}
+
+/// A part for each field in `store`: its change, or else a check.
 ///
 /// # Errors
 /// A field cannot be encoded, or has changed and is in another store.
@@ -84,11 +94,11 @@ pub fn parts(
     owner: &dyn Owner,
     fields: Fields<'_>,
     store: &Arc<dyn StateStore>,
-    undo: Option<&Undo>,
+    changed: Changed<'_>,
 ) -> Result<Vec<Part>, String> {
     let (grain, mut parts) = (owner.grain(), Vec::new());
     try_each(fields, |field| {
-        let (change, rows) = change_of(field, undo)?;
+        let (change, rows) = change_of(field, changed)?;
         if Arc::ptr_eq(&field.slot().store, store) {
             parts.push(
                 Part::new(owner.write(&grain, field.slot().name, field.version()), change).with_rows(rows),
@@ -143,9 +153,15 @@ pub async fn purge_refilled(owner: &dyn Owner, fields: Fields<'_>) -> Result<(),
     Ok(())
 }
 
-fn change_of(field: &mut dyn Field, undo: Option<&Undo>) -> Result<(Change, Vec<RowChange>), String> {
+fn change_of(field: &mut dyn Field, changed: Changed<'_>) -> Result<(Change, Vec<RowChange>), String> {
     let unchanged = Ok((Change::Check, Vec::new()));
-    if !field.dirty() || (undo.is_none() && field.mode() != Mode::Through) {
+    let (is_due, undo) = match changed {
+        _ if field.awaits_commit() => (true, None),
+        Changed::Through => (field.mode() == Mode::Through, None),
+        Changed::Automatic => (field.mode() != Mode::Manual, None),
+        Changed::Since(undo) => (true, Some(undo)),
+    };
+    if !field.dirty() || !is_due {
         return unchanged;
     }
     if let Some(table) = field.table() {

@@ -1,47 +1,28 @@
 //! Works an inbox off. An activation that was woken answers for its inbox: if it ends early, its node wakes the next one.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
-use bytes::Bytes;
 use millet_core::{
-    AppError, CallError, ErrorKind, GrainId, MethodId, Ran, limits, sabotage,
-    store::{Incoming, MessageId, Outgoing, Page, StoreError},
+    ErrorKind, GrainId, limits,
+    store::{Incoming, MessageId, Page},
 };
-use millet_table::{staging::Undo, writing::answered};
+use millet_table::writing::answered;
 use parking_lot::Mutex;
 
-use super::{
-    Message, Parked,
-    plan::{Pass, Step},
-};
+use super::batch::{UNREADABLE, Work};
 use crate::{
-    Active, Cause, Counter,
-    loan::{Loan, OnRefusal},
-    once::FORGET,
-    pipeline::reason,
+    Active, Node,
+    message::Message,
+    rules::plan::{Failures, Pass},
+    state::Driver,
 };
 
-/// After so much time with messages, the grain's callers have a turn.
-const BATCH_TIME: std::time::Duration = std::time::Duration::from_millis(20);
+/// So many pages of messages that stay can be passed. A full inbox of small messages has ten.
+const PAGES: usize = 16;
 /// Before the wake that follows an interrupted pass.
 const PAUSE_MS: u64 = 200;
 /// The inboxes with failures that a node remembers. Beyond them, tries are counted from the start again.
 const FAILING_INBOXES: usize = 16_384;
-/// Stands for the method of a message that this build cannot read.
-const UNREADABLE: &str = "(unreadable)";
-
-#[derive(Default)]
-pub(crate) struct Driver {
-    is_running: bool,
-    is_woken: bool,
-}
-
-/// A pass, with the messages that it has not come to.
-struct Work {
-    pass: Pass,
-    left: VecDeque<(MessageId, Message)>,
-    has_taken: bool,
-}
 
 impl Active {
     pub(crate) async fn wake(self) -> Result<(), ErrorKind> {
@@ -72,7 +53,7 @@ impl Active {
     async fn drive(self) {
         let (node, grain) = (self.node(), self.owner().grain());
         while self.was_woken() {
-            if let Err(error) = self.pass(&grain).await {
+            if let Err(error) = self.passes(&grain).await {
                 tracing::debug!(%grain, %error, "a pass over an inbox was interrupted");
                 self.state().driver = Driver::default();
                 return node.wake_at(&grain, node.clock.wall_ms() + PAUSE_MS);
@@ -86,195 +67,79 @@ impl Active {
         driver.is_running
     }
 
-    async fn pass(&self, grain: &GrainId) -> Result<(), ErrorKind> {
-        let (node, _reading) = (self.node(), self.commits.inbox.lock().await);
-        let Page { items, has_more } = self.read_inbox(MessageId::default()).await?;
-        let ids: Vec<_> = items.iter().map(|message| message.id).collect();
-        let failures = node.failures.lock().get(grain).cloned().unwrap_or_default();
-        let now_ms = node.clock.wall_ms();
-        let pass = Pass::new(failures, &ids, self.resident.settings().message_tries, now_ms);
+    /// Passes over the first page, and over later ones while all messages stay.
+    async fn passes(&self, grain: &GrainId) -> Result<(), ErrorKind> {
+        let (_reading, mut start) = (self.commits.inbox.lock().await, MessageId::default());
+        for _ in 0..PAGES {
+            let page = self.read_inbox(start).await?;
+            let Some(blocked) = self.senders_before(start).await? else { break };
+            let now_ms = self.node().clock.wall_ms();
+            let rest = following(&page).filter(|rest| rest.due_ms <= now_ms);
+            let has_taken = self.pass(grain, start, page, blocked, now_ms).await?;
+            let Some(rest) = rest else { break };
+            if has_taken {
+                self.state().driver.is_woken = true;
+                break;
+            }
+            start = rest;
+        }
+        Ok(())
+    }
+
+    /// `None` if one of these messages cannot be read.
+    async fn senders_before(&self, end: MessageId) -> Result<Option<BTreeSet<GrainId>>, ErrorKind> {
+        let (mut senders, mut rest) = (BTreeSet::new(), Some(MessageId::default()));
+        while let Some(start) = rest.filter(|start| *start < end) {
+            let page = self.read_inbox(start).await?;
+            for stored in page.items.iter().filter(|stored| stored.id < end) {
+                let Some(message) = Message::decode(&stored.body) else { return Ok(None) };
+                senders.insert(message.from);
+            }
+            rest = following(&page);
+        }
+        Ok(Some(senders))
+    }
+
+    /// Returns whether a message has left.
+    async fn pass(
+        &self,
+        grain: &GrainId,
+        start: MessageId,
+        page: Page<Incoming>,
+        blocked: BTreeSet<GrainId>,
+        now_ms: u64,
+    ) -> Result<bool, ErrorKind> {
+        let (node, ids) = (self.node(), Vec::from_iter(page.items.iter().map(|message| message.id)));
+        let mut failures = node.failures.lock().get(grain).cloned().unwrap_or_default();
+        failures.keep_to(start, &ids, page.has_more);
+        let pass = Pass::new(failures, blocked, self.resident.settings().message_tries, now_ms);
         // The first message that is not due says when to look again.
         let due_count = ids.partition_point(|id| id.due_ms <= now_ms);
-        let left = items.into_iter().take(due_count + 1).map(|Incoming { id, body }| {
+        let left = page.items.into_iter().take(due_count + 1).map(|Incoming { id, body }| {
             (id, Message::decode(&body).unwrap_or_else(|| Message::new(grain.clone(), UNREADABLE, body, 0)))
         });
         let work = Arc::new(Mutex::new(Work { pass, left: left.collect(), has_taken: false }));
         let ended = self.work_off(&work).await;
-        let work = work.lock();
-        let (failures, next_ms) = work.pass.clone().end();
-        let mut failing = node.failures.lock();
-        failing.remove(grain);
-        if !failures.is_empty() {
-            if failing.len() >= FAILING_INBOXES {
-                failing.pop_last();
-            }
-            failing.insert(grain.clone(), failures);
-        }
-        drop(failing);
-        self.state().driver.is_woken |= has_more && work.has_taken && due_count == ids.len();
+        let (failures, next_ms) = work.lock().pass.clone().end();
+        remember(node, grain, failures);
         next_ms.into_iter().for_each(|at_ms| node.wake_at(grain, at_ms));
-        ended
-    }
-
-    async fn work_off(&self, work: &Arc<Mutex<Work>>) -> Result<(), ErrorKind> {
-        loop {
-            let Some(next) = work.lock().next(self) else { return Ok(()) };
-            if next.is_transaction {
-                Box::pin(self.transact_message(work, next)).await?;
-            } else {
-                let work = work.clone();
-                self.borrow(|loan| Box::pin(async move { loan.batch(&work, next).await })).await??;
-            }
-        }
-    }
-
-    async fn transact_message(&self, work: &Mutex<Work>, next: Next) -> Result<(), ErrorKind> {
-        let call =
-            next.message.to_call(&self.owner().grain(), self.owner().now().after(limits::DEFAULT_DEADLINE));
-        match self.transact(call, Some(next.id)).await {
-            Ok(_) => work.lock().taken(next.id),
-            Err(CallError::Platform(error)) if error.ran() == Ran::Unknown || error.kind().is_followed() => {
-                return Err(error.into_parts().0);
-            }
-            Err(error) => work.lock().failed(self, &next, &describe(error)),
-        }
-        Ok(())
+        ended.map(|()| work.lock().has_taken)
     }
 }
 
-/// A message that does not stay.
-struct Next {
-    id: MessageId,
-    message: Message,
-    step: Step,
-    is_transaction: bool,
+/// Where the next page begins, if there is one.
+fn following(page: &Page<Incoming>) -> Option<MessageId> {
+    let last = page.items.last().filter(|_| page.has_more)?.id;
+    Some(MessageId { number: last.number + 1, ..last })
 }
 
-impl Work {
-    fn next(&mut self, active: &Active) -> Option<Next> {
-        loop {
-            let (id, message) = self.left.pop_front()?;
-            let (step, method) =
-                (self.pass.step(id, &message.from), active.resident.method(MethodId::of(&message.method)));
-            let (step, is_transaction) = match (step, method) {
-                (Step::Skip, _) => continue,
-                (step @ Step::Park(_), _) => (step, false),
-                (step, Some((_, marks))) => (step, marks.transaction.is_some()),
-                (step, None) if message.method == FORGET => (step, false),
-                (_, None) if self.pass.waits_for_method(id, &message.from, message.sent_ms) => continue,
-                (_, None) => {
-                    (Step::Park(format!("the receiver's build has no method `{}`", message.method)), false)
-                }
-            };
-            return Some(Next { id, message, step, is_transaction });
+fn remember(node: &Node, grain: &GrainId, failures: Failures) {
+    let mut failing = node.failures.lock();
+    failing.remove(grain);
+    if !failures.is_empty() {
+        if failing.len() >= FAILING_INBOXES {
+            failing.pop_last();
         }
-    }
-
-    /// The next message, if it can share a commit.
-    fn next_in_batch(&mut self, active: &Active) -> Option<Next> {
-        let next = self.next(active)?;
-        if next.step == Step::Run && !next.is_transaction {
-            return Some(next);
-        }
-        self.left.push_front((next.id, next.message));
-        None
-    }
-
-    fn taken(&mut self, id: MessageId) {
-        self.pass.taken(id);
-        self.has_taken = true;
-    }
-
-    fn failed(&mut self, active: &Active, Next { id, message, .. }: &Next, why: &str) {
-        let (grain, from) = (active.owner().grain(), &message.from);
-        tracing::debug!(%grain, %from, method = message.method, why, "the turn of a message has failed");
-        active.node().count(Counter::MessageFailures, 1);
-        self.pass.failed(*id, from, why, active.node().clock.wall_ms());
-    }
-}
-
-impl Loan<'_> {
-    /// Runs `first` and the messages that can share its commits, and waits for these.
-    async fn batch(mut self, work: &Mutex<Work>, first: Next) -> Result<(), ErrorKind> {
-        let (active, mut undo) = (self.active.clone(), self.begin().await?);
-        let (until, mut next, mut staged) = (active.owner().now().after(BATCH_TIME), Some(first), Vec::new());
-        while let Some(message) = next {
-            let may_share = message.step == Step::Run;
-            match self.take(&message, &mut undo).await {
-                Ok(()) => staged.push(message),
-                Err(_) if active.owner().has_ended() || active.state().pipeline.failure.is_some() => break,
-                Err(why) => work.lock().failed(&active, &message, &why),
-            }
-            let goes_on = may_share
-                && !self.lent.is_broken()
-                && active.owner().now() < until
-                && !active.commits.is_crowded();
-            next = goes_on.then(|| work.lock().next_in_batch(&active)).flatten();
-        }
-        let stored = active.commits.stored().await;
-        let (failure, mut work) = (active.state().pipeline.failure.clone(), work.lock());
-        match (failure.as_deref(), &staged[..]) {
-            (None, _) => staged.iter().for_each(|message| note_taken(&active, &mut work, message)),
-            (Some(error @ StoreError::Full(_)), [one]) => work.failed(&active, one, &error.to_string()),
-            (Some(StoreError::Full(_)), _) => staged.iter().for_each(|message| work.pass.suspect(message.id)),
-            (Some(_), _) => {}
-        }
-        stored.and(if self.lent.is_broken() || active.owner().has_ended() {
-            Err(ErrorKind::Fenced)
-        } else {
-            Ok(())
-        })
-    }
-
-    /// Stages the message's effect with its removal (T10), or takes its turn back (T12).
-    async fn take(&mut self, Next { id, message, step, .. }: &Next, undo: &mut Undo) -> Result<(), String> {
-        let (grain, now) = (self.active.owner().grain(), self.active.owner().now());
-        let ran = match step {
-            Step::Park(why) => {
-                let body = parked(message, why, self.active.node().clock.wall_ms());
-                self.active.state().sent.0.push(Outgoing { to: grain, due_ms: MessageId::NEVER_MS, body });
-                Ok(())
-            }
-            _ if message.method == FORGET => {
-                Box::pin(self.forget(&message.args)).await.map_err(CallError::Platform)
-            }
-            _ => {
-                let call = message.to_call(&grain, now.after(limits::DEFAULT_DEADLINE));
-                self.turn(call, Cause::Message, undo, OnRefusal::Fail).await.map(drop)
-            }
-        };
-        let ran = ran.inspect_err(|_| self.restore(undo));
-        sabotage!(T12, let ran = Ok(()));
-        ran.map_err(describe)?;
-        sabotage!(T10, {
-            self.stage(undo, Vec::new()).await.map_err(reason)?;
-            self.active.commits.stored().await.map_err(reason)?
-        });
-        self.stage(undo, vec![*id]).await.map_err(reason)
-    }
-}
-
-fn note_taken(active: &Active, work: &mut Work, Next { id, message, step, .. }: &Next) {
-    work.taken(*id);
-    if let Step::Park(why) = step {
-        active.node().count(Counter::Parked, 1);
-        let (grain, from, method) = (active.owner().grain(), &message.from, &message.method);
-        tracing::warn!(%grain, %from, method, why, "a message was parked; see `milletctl inbox list`");
-    }
-}
-
-fn parked(message: &Message, why: &str, at_ms: u64) -> Bytes {
-    match message.method == UNREADABLE {
-        true => message.args.clone(),
-        false => Message { parked: Some(Parked { at_ms, why: why.to_owned() }), ..message.clone() }.encode(),
-    }
-}
-
-/// A turn's error, for an operator.
-fn describe(error: CallError<AppError>) -> String {
-    match &error {
-        CallError::App(AppError::Encoded(bytes)) => crate::wire::decode::<serde_json::Value>(bytes)
-            .map_or_else(|_| error.to_string(), |json| format!("refused: {json}")),
-        CallError::App(_) | CallError::Platform(_) => error.to_string(),
+        failing.insert(grain.clone(), failures);
     }
 }

@@ -1,21 +1,19 @@
-//! Sends (G9). The sender's commit adds a `message` to the receiver's inbox, and its node wakes the receiver (`waking`).
-//! The receiver's `driver` reads the inbox, runs what its `plan` allows, and removes each message in the commit that stores
-//! its effect. `orders` are an operator's.
+//! Sends (G9). The sender's commit adds a message to the receiver's inbox, and its node wakes the receiver. The receiver's
+//! `driver` reads the inbox. Its `batch` runs messages, and removes each in the commit that stores its effect. `orders`
+//! are an operator's.
 
-pub(crate) mod driver;
-mod message;
+mod batch;
+mod driver;
 mod orders;
-pub mod plan;
-pub(crate) mod waking;
-
-use std::time::Duration;
 
 use millet_core::{ErrorKind, GrainId, limits, store::Outgoing};
 
 use crate::{Active, Commits};
-pub use message::{Message, Parked};
-pub use orders::{Order, Verb};
-pub use waking::HORIZON;
+pub use crate::{
+    message::{Message, Parked},
+    node::waking::HORIZON,
+    wire::{Order, Verb},
+};
 
 /// One message, with its context. It leaves room for the reason of a parked one.
 const MESSAGE_BYTES: usize = 1024 * 1024;
@@ -27,7 +25,7 @@ impl Active {
     ///
     /// # Errors
     /// `TooLarge` for the message or the turn's messages together. `BadArgument` if they are too many, or the receiver can
-    /// have no inbox.
+    /// have no inbox. `Overloaded` while that is known to be full.
     pub fn send(&self, to: GrainId, due_ms: u64, message: &Message) -> Result<(), ErrorKind> {
         let (node, body, bad) = (self.node(), message.encode(), |why| ErrorKind::BadArgument { why });
         node.store().map_err(bad)?;
@@ -35,6 +33,9 @@ impl Active {
             return Err(bad(format!(
                 "the workers of {pool} store nothing, so they have no sends; use a call or a tell"
             )));
+        }
+        if to != message.from {
+            node.check_room(&to)?;
         }
         let (sent, bytes) = &mut self.state().sent;
         for (what, bytes, limit) in [
@@ -61,8 +62,4 @@ impl Commits {
     pub fn has_sent(&self) -> bool {
         !self.state().sent.0.is_empty()
     }
-}
-
-pub(crate) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

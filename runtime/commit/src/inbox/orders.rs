@@ -4,34 +4,13 @@ use millet_core::{
     CallError, ErrorKind, GrainId, PlatformError, limits,
     store::{MessageId, Outgoing},
 };
-use serde::{Deserialize, Serialize};
 
-use super::Message;
 use crate::{
     Active, Node,
-    active::unanswered,
-    wire::{Kind, decode},
+    errors::unanswered,
+    message::Message,
+    wire::{Kind, Order, Verb, decode},
 };
-
-/// What to do with the messages of an inbox whose ids are in a range.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct Order {
-    /// What happens to them.
-    pub verb: Verb,
-    /// The lowest id.
-    pub first: MessageId,
-    /// The highest id.
-    pub last: MessageId,
-}
-
-/// See [`Order`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Verb {
-    /// Parked ones go to the end of the inbox, with new ids. Others stay.
-    Retry,
-    /// They are removed.
-    Drop,
-}
 
 impl Node {
     /// Has a grain carry out an order for one page of messages. Returns their number.

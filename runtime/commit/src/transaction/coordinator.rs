@@ -10,14 +10,18 @@ use millet_core::{
     wait::Backoff,
 };
 
-use super::{
-    Age, Attempt, Verdict,
-    members::{Doom, Members},
-    participant::{Join, Joined, Wish},
-    rules,
-    scope::hear,
+use super::scope::hear;
+use crate::{
+    Active, Cause, Counter,
+    errors::fail,
+    rules::{
+        Age, Attempt, Verdict, ending, is_change,
+        members::{Doom, Members},
+        millis,
+    },
+    state::{Joined, Wish},
+    wire::{Join, Kind},
 };
-use crate::{Active, Cause, Counter, active::fail, inbox::millis, storing::is_change, wire::Kind};
 
 /// Between attempts that have met a fault. After a conflict the next one waits in a lock's queue instead.
 const BACKOFF: Backoff = Backoff::from_millis(5, 250);
@@ -153,7 +157,7 @@ impl Coordinator {
             Ok(commit) => self.root.store(&commit, self.call.deadline).await,
             Err(error) => Err(error),
         };
-        let verdict = rules::verdict(&stored, has_changes);
+        let verdict = ending::verdict(&stored, has_changes);
         self.tell_others(
             &members,
             if outcome.is_ok() || verdict == Verdict::Stale { verdict } else { Verdict::Aborted },

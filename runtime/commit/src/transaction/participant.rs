@@ -9,65 +9,29 @@ use millet_core::{
     store::{Change, Commit, MessageId, Part},
 };
 use millet_table::staging::{self, Undo};
-use serde::{Deserialize, Serialize};
 use tokio::{sync::oneshot, time::timeout};
 
-use super::{
-    Attempt, Scope, Verdict,
-    lock::{Asked, Step},
-    members::{Doom, Member, Members},
-    rules::{self, Ending},
-};
+use super::Scope;
 use crate::{
     Active, Cause,
-    active::{fail, unanswered},
-    loan::{Loan, OnRefusal},
-    storing::is_change,
-    wire::{Returned, encode},
+    errors::{fail, unanswered},
+    loan::Loan,
+    once::OnRefusal,
+    rules::{
+        Attempt, Verdict,
+        ending::{self, Ending},
+        is_change,
+        lock::{Asked, Step},
+        members::{Doom, Member, Members},
+    },
+    state::{Joined, Joining, Wish},
+    wire::{Join, Returned, encode},
 };
 
 /// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How often a held grain looks whether its verdict can still come.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-
-/// A joined call on the wire. Its answer is `(Option<Returned>, Members)`.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Join {
-    pub(super) attempt: Attempt,
-    pub(super) holds_others: bool,
-    /// How much later than the call's deadline the transaction's is.
-    pub(super) longer_ms: u64,
-    /// Method and arguments. Without them, the grain is only held.
-    pub(super) call: Option<(u32, Bytes)>,
-}
-
-/// What an attempt wants of a grain.
-pub(super) struct Wish {
-    pub(super) attempt: Attempt,
-    pub(super) holds_others: bool,
-    /// The grain waits for its verdict until then.
-    pub(super) until: BootTime,
-    pub(super) call: Option<(Envelope, Cause)>,
-    /// The message that the transaction takes from this grain's inbox.
-    pub(super) taken: Option<MessageId>,
-}
-
-/// A wish that waits for the lock.
-pub(crate) struct Joining {
-    number: u64,
-    wish: Wish,
-    answer: oneshot::Sender<Joined>,
-}
-
-/// An error means that no method has run, unless it is `Unknown`.
-pub(super) type Joined = Result<(Outcome, Members), ErrorKind>;
-
-impl Joining {
-    pub(crate) fn refuse(self, why: ErrorKind) {
-        drop(self.answer.send(Err(why)));
-    }
-}
 
 impl Active {
     pub(crate) fn answer_join(
@@ -156,7 +120,7 @@ impl Active {
     }
 
     fn serve_holder(&self) {
-        self.enqueue(Box::new(|loan| Box::pin(hold(loan))));
+        self.enqueue(|loan| Box::pin(hold(loan)));
     }
 
     fn turn_away(&self, calls: impl IntoIterator<Item = Box<Joining>>) {
@@ -262,9 +226,14 @@ impl Held<'_, '_> {
             }
         }
         self.call_count += 1;
-        let (hold, call_count, parts) = ((token.epoch, self.number), self.call_count, self.parts.clone());
+        let (hold, call_count, parts) = ((token.epoch, self.number), self.call_count, self.handed_parts());
         members.add(Member { grain, session: token.session, hold, call_count, parts });
         (active.checked(outcome).await, members)
+    }
+
+    fn handed_parts(&self) -> Vec<Part> {
+        let store = self.loan.active.node().store().expect("a grain is held only with a store");
+        self.parts.iter().map(|part| part.clone().handed_over(&**store)).collect()
     }
 
     /// Returns whether the last turn has changed anything.
@@ -280,7 +249,7 @@ impl Held<'_, '_> {
 
     async fn end(self, verdict: Verdict) {
         let active = self.loan.active.clone();
-        match rules::ending(verdict, self.has_handed) {
+        match ending::of(verdict, self.has_handed) {
             Ending::Keep => {
                 active.state().sent = Default::default();
                 for write in self.parts.iter().filter(|part| is_change(part)).map(Part::write) {
@@ -306,7 +275,7 @@ async fn end_if_stale(active: &Active, parts: &[Part]) {
     let checks = parts.iter().map(|part| Part::new(part.write(), Change::Check)).collect();
     let Some(commit) = Commit::new(checks).ok().filter(|_| !parts.is_empty()) else { return };
     let checked = active.store(&commit, active.owner().now().after(PATIENCE)).await;
-    if let (Verdict::Stale, Err(error)) = (rules::verdict(&checked, false), checked) {
+    if let (Verdict::Stale, Err(error)) = (ending::verdict(&checked, false), checked) {
         active.owner().unsettle();
         active.end(format!("the store has refused its part of a transaction: {error}"));
     }

@@ -1,4 +1,5 @@
-//! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference that the turn uses.
+//! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference of its activation,
+//! also one that is kept in a field.
 
 use std::sync::Arc;
 
@@ -8,16 +9,15 @@ use millet_core::{
 };
 use parking_lot::Mutex;
 
-use super::{
-    Attempt,
-    members::{Doom, Members},
-    participant::Join,
-};
 use crate::{
     Active, Commits,
-    active::{fail, unanswered},
-    inbox::millis,
-    wire::{self, Kind, Returned},
+    errors::{fail, unanswered},
+    rules::{
+        Attempt,
+        members::{Doom, Members},
+        millis,
+    },
+    wire::{self, Join, Kind, Returned},
 };
 
 tokio::task_local! {

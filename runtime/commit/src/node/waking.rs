@@ -9,7 +9,8 @@ use millet_core::{BoxFuture, CallError, GrainId, PlatformError, limits, map::Has
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::{Counter, Node, transaction::members::Doom, wire::Kind};
+use super::{Counter, Node};
+use crate::{rules::members::Doom, wire::Kind};
 
 /// A node remembers wakes up to this far ahead. Sweeps must come more often, and find the later messages in time.
 pub const HORIZON: Duration = Duration::from_secs(60);

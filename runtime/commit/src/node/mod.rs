@@ -1,7 +1,11 @@
-//! What the activations of one node share.
+//! What the activations of one node share: `counters`, the `waking` of receivers, and which inboxes are `full`.
+
+pub(crate) mod counters;
+mod full;
+pub(crate) mod waking;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -12,10 +16,9 @@ use millet_core::{Clock, GrainId, store::StateStore, world::Spawner};
 use millet_directory::Owners;
 use parking_lot::Mutex;
 
-use crate::{
-    Counter,
-    inbox::{plan::Failures, waking::Wakes},
-};
+use crate::rules::plan::Failures;
+use counters::Counter;
+use waking::Wakes;
 
 /// One node.
 pub struct Node {
@@ -23,7 +26,8 @@ pub struct Node {
     pub(crate) spawner: Arc<dyn Spawner>,
     pub(crate) owners: Arc<dyn Owners>,
     store: Option<Arc<dyn StateStore>>,
-    pub(crate) wakes: Wakes,
+    wakes: Wakes,
+    full: Mutex<BTreeSet<GrainId>>,
     /// Not with their activations, which a failure may end.
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
     numbers: AtomicU64,
@@ -38,8 +42,8 @@ impl Node {
         owners: Arc<dyn Owners>,
         store: Option<Arc<dyn StateStore>>,
     ) -> Arc<Self> {
-        let (wakes, failures, numbers, counts) = Default::default();
-        Arc::new(Self { clock, spawner, owners, store, wakes, failures, numbers, counts })
+        let (wakes, full, failures, numbers, counts) = Default::default();
+        Arc::new(Self { clock, spawner, owners, store, wakes, full, failures, numbers, counts })
     }
 
     /// The store that has the inboxes and takes the commits. The error says what the node lacks.

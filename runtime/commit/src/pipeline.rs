@@ -4,8 +4,6 @@
 //! No output leaves before all that was staged earlier is stored. A commit that fails ends the activation, and fails
 //! everything behind it.
 
-pub mod group;
-
 use std::collections::VecDeque;
 
 use millet_core::{
@@ -15,29 +13,17 @@ use millet_core::{
 use millet_table::field::Fields;
 use tokio::sync::oneshot;
 
-use crate::{Active, Commits, active::unanswered, storing::is_change};
-use group::Group;
+use crate::{
+    Active, Commits,
+    errors::{reason, unanswered},
+    rules::{group::Group, is_change},
+    state::{Output, Pipeline, Stage},
+};
 
 /// With more commits than these waiting or under way, the next turn waits.
 const COMMITS: usize = 2;
 /// With so many outputs behind one commit, the next turn waits.
 const OUTPUTS: usize = 4096;
-
-/// Runs when a commit has ended.
-pub type Output = Box<dyn FnOnce(Result<(), &ErrorKind>) + Send>;
-
-#[derive(Default)]
-pub(crate) struct Pipeline {
-    /// A task sends them for as long as there are any.
-    stages: VecDeque<Stage>,
-    pub(crate) failure: Option<Box<StoreError>>,
-}
-
-struct Stage {
-    /// `None` once it is under way.
-    group: Option<Group>,
-    outputs: Vec<Output>,
-}
 
 impl Commits {
     /// Whether memory has changes that the store may lack.
@@ -174,12 +160,4 @@ impl Active {
 fn not_saved(error: &StoreError) -> ErrorKind {
     let verb = if matches!(error, StoreError::Unknown(_)) { "may not be" } else { "was not" };
     ErrorKind::Unknown { why: format!("the turn's commit {verb} saved: {error}") }
-}
-
-/// An error as a part of another's text, without its advice.
-pub(crate) fn reason(error: ErrorKind) -> String {
-    match error {
-        ErrorKind::Aborted { why } | ErrorKind::Unknown { why } | ErrorKind::Unavailable { what: why } => why,
-        error => error.to_string(),
-    }
 }

@@ -58,12 +58,34 @@ impl Message {
         wire::decode(body.strip_prefix(&[FORMAT])?).ok()
     }
 
-    pub(super) fn to_call(&self, receiver: &GrainId, deadline: BootTime) -> Envelope {
+    pub(crate) fn to_call(&self, receiver: &GrainId, deadline: BootTime) -> Envelope {
         let mut call = wire::envelope(receiver, MethodId::of(&self.method), self.args.clone(), deadline);
         call.request = RequestId(self.request);
         if !self.context.is_empty() {
             call.context = Arc::new(self.context.clone());
         }
         call
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millet_core::GrainType;
+
+    use super::*;
+
+    #[test]
+    fn golden_message() {
+        let from = GrainId::new(GrainType::new("a.B").unwrap(), 7);
+        let (context, parked) = (vec![("k".into(), "v".into())], Some(Parked { at_ms: 6, why: "no".into() }));
+        let message = Message {
+            request: u128::from_be_bytes(*b"0123456789abcdef"),
+            context,
+            parked,
+            ..Message::new(from, "pay", "x".into(), 5)
+        };
+        let stored = b"\x01\x97\x92\xa3a.B\x81\xa3Int\x07\xa3pay\xc4\x01x\x05\xc4\x100123456789abcdef\x91\x92\xa1k\xa1v\x92\x06\xa2no";
+        assert_eq!(message.encode(), &stored[..]);
+        assert_eq!(Message::decode(stored), Some(message));
     }
 }

@@ -1,12 +1,10 @@
 //! The grains that an attempt has met, with their changes, and why it may not commit (T3 to T5). Pure.
 
-use millet_core::{
-    Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage,
-    store::{Change, Part},
-};
+use millet_core::{Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage, store::Part};
 use serde::{Deserialize, Serialize};
 
-use crate::{pipeline::reason, storing::is_change};
+use super::is_change;
+use crate::errors::reason;
 
 /// What a joined call and all calls below it have done. Its answer carries this.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
@@ -141,7 +139,7 @@ impl Members {
         let mut parts = Vec::new();
         for member in &mut self.held {
             let is_kept = only.is_none_or(|only| *only == member.grain);
-            let kept = |part: Part| if is_kept { part } else { Part::new(part.write(), Change::Check) };
+            let kept = |part: Part| if is_kept { part } else { part.to_check() };
             parts.extend(member.parts.drain(..).map(kept));
         }
         sabotage!(T3, parts.retain(is_change));

@@ -1,7 +1,7 @@
 //! Which messages of an inbox run, wait or are parked (T10, T12). Pure.
 //!
-//! A pass takes the inbox's first page. It never goes on to a second: a slow commit may have added a message to the first
-//! meanwhile, and its sender's next one would overtake it.
+//! A pass takes one page. Before it takes any but the first, it reads the inbox from the start again: a slow commit may
+//! have added a message there, which its sender's next one must not overtake.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::millis;
 
 /// After a failed try. Eight tries take half a minute, which outlasts a failover.
 const BACKOFF: Backoff = Backoff::from_millis(250, 30_000);
-/// So long after its time a message waits for a build that has its method.
+/// So long a message waits for a build that has its method.
 const METHOD_PATIENCE_MS: u64 = 60 * 60 * 1000;
 /// Between two looks at such a message.
 const METHOD_PAUSE_MS: u64 = 10_000;
@@ -26,6 +26,8 @@ pub struct Failures(BTreeMap<MessageId, Failure>);
 struct Failure {
     count: u32,
     next_ms: u64,
+    /// When this node first lacked its method.
+    unknown_since_ms: Option<u64>,
     /// Set when it is to be parked.
     last_error: Option<String>,
 }
@@ -55,6 +57,13 @@ pub enum Step {
 }
 
 impl Failures {
+    /// Forgets the messages that a page which begins at `start` shows to be gone.
+    pub fn keep_to(&mut self, start: MessageId, page: &[MessageId], has_more: bool) {
+        self.0.retain(|id, _| {
+            *id < start || (has_more && Some(id) > page.last()) || page.binary_search(id).is_ok()
+        });
+    }
+
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -62,10 +71,10 @@ impl Failures {
 }
 
 impl Pass {
-    /// A pass over the messages `page`, of which each may fail `tries` times.
-    pub fn new(mut failures: Failures, page: &[MessageId], tries: u32, now_ms: u64) -> Self {
-        failures.0.retain(|id, _| page.binary_search(id).is_ok());
-        Self { failures, tries, now_ms, blocked: BTreeSet::new(), next_ms: None }
+    /// A pass in which a message may have failed `tries` times. `blocked` are the senders of the messages before its page.
+    pub fn new(failures: Failures, blocked: BTreeSet<GrainId>, tries: u32, now_ms: u64) -> Self {
+        sabotage!(T10Start, let blocked = BTreeSet::new());
+        Self { failures, tries, now_ms, blocked, next_ms: None }
     }
 
     /// The step for the next message.
@@ -111,8 +120,9 @@ impl Pass {
     }
 
     /// This build lacks the message's method. Returns whether the message still waits for another build.
-    pub fn waits_for_method(&mut self, id: MessageId, from: &GrainId, sent_ms: u64) -> bool {
-        let waits = self.now_ms.saturating_sub(sent_ms.max(id.due_ms)) < METHOD_PATIENCE_MS;
+    pub fn waits_for_method(&mut self, id: MessageId, from: &GrainId) -> bool {
+        let since_ms = *self.failures.0.entry(id).or_default().unknown_since_ms.get_or_insert(self.now_ms);
+        let waits = self.now_ms.saturating_sub(since_ms) < METHOD_PATIENCE_MS;
         if waits {
             self.block(from, self.now_ms + METHOD_PAUSE_MS);
         }

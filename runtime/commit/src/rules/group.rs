@@ -8,7 +8,7 @@ use millet_core::{
     store::{Change, Commit, MessageId, Outgoing, Part, StoreError, Version},
 };
 
-use crate::storing::is_change;
+use super::is_change;
 
 /// A commit that can take further turns.
 #[derive(Default, Debug)]

@@ -34,7 +34,7 @@ pub enum Ending {
 }
 
 /// `has_handed`: an answer of the grain has carried a change.
-pub fn ending(verdict: Verdict, has_handed: bool) -> Ending {
+pub fn of(verdict: Verdict, has_handed: bool) -> Ending {
     let next_opens = true;
     sabotage!(T1, let has_handed = false);
     sabotage!(T2, let next_opens = false);

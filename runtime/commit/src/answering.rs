@@ -1,0 +1,26 @@
+//! Hands a request of another node to the feature that it is for.
+
+use bytes::Bytes;
+use millet_core::{BoxFuture, Envelope, ErrorKind};
+
+use crate::{
+    Active,
+    wire::{Kind, Request, encode},
+};
+
+impl Request {
+    /// Carries it out. An error that the directory follows means that no method has run. The future must run to its end.
+    pub fn answer(self, active: Active, envelope: Envelope) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
+        match self.0 {
+            Kind::Join(join) => active.answer_join(join, envelope),
+            Kind::Decide(attempt, verdict) => {
+                active.decide(attempt, verdict);
+                Box::pin(async { Ok(Bytes::new()) })
+            }
+            Kind::Wake => Box::pin(async { active.wake().await.map(|()| Bytes::new()) }),
+            Kind::Order(order) => {
+                Box::pin(async move { active.carry_out(order).await.map(|count| encode(&count)) })
+            }
+        }
+    }
+}

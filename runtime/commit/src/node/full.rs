@@ -1,0 +1,63 @@
+//! Remembers inboxes that have stayed full. A send to one fails in its turn, which costs less than a refused commit.
+
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use millet_core::{
+    ErrorKind, GrainId, limits,
+    store::{Commit, MessageId, StoreError},
+};
+use millet_table::writing::answered;
+
+use super::Node;
+
+/// Between two looks at a full inbox.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// After so many, a commit tries again: messages other than the first may have left.
+const LOOKS: usize = 60;
+/// The inboxes that a node remembers.
+const INBOXES: usize = 256;
+
+impl Node {
+    pub(crate) fn check_room(&self, receiver: &GrainId) -> Result<(), ErrorKind> {
+        if !self.full.lock().contains(receiver) {
+            return Ok(());
+        }
+        let what = format!("the inbox of {receiver} has {} messages", limits::INBOX_MESSAGES);
+        Err(ErrorKind::Overloaded { retry_after: LOOK_EVERY, what })
+    }
+
+    /// Notes the inbox that a commit was refused for, if that was the reason.
+    pub(crate) fn note_refusal(self: &Arc<Self>, commit: &Commit, error: &StoreError) {
+        let Some(grain) =
+            commit.growing_inboxes().into_iter().find(|to| StoreError::full_inbox(to) == *error)
+        else {
+            return;
+        };
+        let mut full = self.full.lock();
+        if full.len() < INBOXES && full.insert(grain.clone()) {
+            drop(full);
+            self.spawner
+                .spawn("full-inbox", Box::pin(forget_when_it_moves(Arc::downgrade(self), grain.clone())));
+        }
+    }
+}
+
+async fn forget_when_it_moves(node: Weak<Node>, grain: GrainId) {
+    let first = first_message(&node, &grain).await;
+    for _ in 0..LOOKS {
+        tokio::time::sleep(LOOK_EVERY).await;
+        if first.is_none() || first_message(&node, &grain).await != first {
+            break;
+        }
+    }
+    node.upgrade().inspect(|node| _ = node.full.lock().remove(&grain));
+}
+
+async fn first_message(node: &Weak<Node>, grain: &GrainId) -> Option<MessageId> {
+    let store = node.upgrade()?.store().ok()?.clone();
+    let page = answered(async { store.inbox(grain, MessageId::default(), 1).await }).await;
+    Some(page.ok()?.items.first()?.id)
+}

@@ -1,0 +1,125 @@
+//! What this crate keeps for one activation, behind one mutex.
+
+use std::collections::VecDeque;
+
+use millet_core::{
+    BootTime, BoxFuture, Envelope, ErrorKind, Outcome,
+    store::{MessageId, Outgoing, StoreError, Version},
+};
+use millet_table::PagedTable;
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, oneshot};
+
+use crate::{
+    Cause, Lent,
+    rules::{Attempt, group::Group, lock::Lock, members::Members},
+};
+
+/// Made when an activation first needs it.
+#[derive(Default)]
+pub struct Commits {
+    state: Mutex<State>,
+    /// The transaction that holds the grain has another call, or an outcome.
+    pub(crate) holder_has_news: Notify,
+    /// Held from a read of the inbox until what was taken from it is stored.
+    pub(crate) inbox: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub(crate) jobs: VecDeque<Job>,
+    /// Calls of marked methods that have left the mailbox and have no answer yet.
+    pub(crate) open_calls: usize,
+    /// Why the activation takes no more work.
+    pub(crate) closed: Option<ErrorKind>,
+    /// What the running turn has sent, and its bytes.
+    pub(crate) sent: (Vec<Outgoing>, usize),
+    /// Of the state `INBOX_SLOT`, once the activation has opened it.
+    pub(crate) inbox_version: Option<Version>,
+    /// `None` until it is opened, and while a loan has it.
+    pub(crate) requests: Option<Box<Requests>>,
+    pub(crate) driver: Driver,
+    pub(crate) pipeline: Pipeline,
+    pub(crate) lock: Lock<Box<Joining>>,
+}
+
+pub(crate) type Job = Box<dyn for<'a> FnOnce(&'a mut dyn Lent) -> BoxFuture<'a, ()> + Send>;
+
+impl Commits {
+    /// The activation has ended. What waits for its grain, now or later, gets this error.
+    pub fn close(&self, why: &ErrorKind) {
+        let mut state = self.state();
+        state.closed = Some(why.clone());
+        let (jobs, joining) = (std::mem::take(&mut state.jobs), state.lock.close());
+        drop(state);
+        drop(jobs);
+        joining.into_iter().for_each(|joining| joining.refuse(why.clone()));
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+}
+
+/// Runs when a commit has ended.
+pub(crate) type Output = Box<dyn FnOnce(Result<(), &ErrorKind>) + Send>;
+
+#[derive(Default)]
+pub(crate) struct Pipeline {
+    /// A task sends them for as long as there are any.
+    pub(crate) stages: VecDeque<Stage>,
+    pub(crate) failure: Option<Box<StoreError>>,
+}
+
+pub(crate) struct Stage {
+    /// `None` once it is under way.
+    pub(crate) group: Option<Group>,
+    pub(crate) outputs: Vec<Output>,
+}
+
+#[derive(Default)]
+pub(crate) struct Driver {
+    pub(crate) is_running: bool,
+    pub(crate) is_woken: bool,
+}
+
+/// What an attempt wants of a grain.
+pub(crate) struct Wish {
+    pub(crate) attempt: Attempt,
+    pub(crate) holds_others: bool,
+    /// The grain waits for its verdict until then.
+    pub(crate) until: BootTime,
+    pub(crate) call: Option<(Envelope, Cause)>,
+    /// The message that the transaction takes from this grain's inbox.
+    pub(crate) taken: Option<MessageId>,
+}
+
+/// A wish that waits for the lock.
+pub(crate) struct Joining {
+    pub(crate) number: u64,
+    pub(crate) wish: Wish,
+    pub(crate) answer: oneshot::Sender<Joined>,
+}
+
+/// An error means that no method has run, unless it is `Unknown`.
+pub(crate) type Joined = Result<(Outcome, Members), ErrorKind>;
+
+impl Joining {
+    pub(crate) fn refuse(self, why: ErrorKind) {
+        drop(self.answer.send(Err(why)));
+    }
+}
+
+pub(crate) type Requests = PagedTable<RequestKey, Record>;
+/// The method, and the request's id in Base64.
+pub(crate) type RequestKey = (u32, String);
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Record {
+    pub(crate) until_ms: u64,
+    /// Of the arguments.
+    pub(crate) digest: u64,
+    /// A [`Returned`], in Base64.
+    pub(crate) answer: String,
+}

@@ -1,0 +1,33 @@
+//! For `#[transaction(after_upgrade)]`: whether the cluster has transactions yet. The built-in store refuses commits until
+//! all its members have a build that reads them (R24), and never afterwards.
+
+use millet_core::{
+    BootTime, BoxFuture,
+    store::{Change, Commit, INBOX_SLOT, Part, StoreError, Version},
+};
+use millet_table::{Owner, STORE_BACKOFF, writing::answered};
+
+use crate::Node;
+
+impl Node {
+    /// Whether the store says for certain that it takes no commits yet. It is asked with one that changes nothing.
+    pub fn awaits_upgrade<'a>(&'a self, owner: &'a dyn Owner, until: BootTime) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Ok(store) = self.store() else { return false };
+            let check = Part::new(owner.write(&owner.grain(), INBOX_SLOT, Version(0)), Change::Check);
+            let (Ok(commit), mut backoff) = (Commit::new(vec![check]), STORE_BACKOFF) else { return false };
+            loop {
+                match answered(async { store.commit(commit.clone()).await }).await {
+                    Err(StoreError::Unsupported(_)) => return true,
+                    Err(StoreError::Unavailable(_) | StoreError::Unknown(_)) => {}
+                    // A check that fails has been understood, too.
+                    Ok(()) | Err(_) => break,
+                }
+                if !owner.pause(backoff.pause(), until).await {
+                    return false;
+                }
+            }
+            false
+        })
+    }
+}
