@@ -230,6 +230,8 @@ settings! {
         /// The maximum bytes of all queued messages, in mailboxes or bound for other nodes; 0: 256 MiB, or an eighth of
         /// the process's memory limit if that is less.
         max_mailbox_bytes: u64 = 0_u64;
+        /// The node warns of a turn that takes this long, once in 10 s for each grain type; 0: never.
+        slow_turn_ms: u64 = 1000_u64;
         /// Whether the node moves leased grains to nodes with fewer: `off`, `on`, or `dry-run` (only logs the moves).
         rebalance: String = "off";
         /// The maximum number of grains that rebalancing moves off this node per second.

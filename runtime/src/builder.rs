@@ -4,6 +4,7 @@ use std::{
     any::{Any, TypeId},
     collections::HashMap,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use millet_core::{
@@ -14,6 +15,7 @@ use millet_core::{
     world::{Entropy, Spawner},
 };
 use millet_directory::{Known, Owners, Placement};
+use millet_hooks::{TurnHook, run::Hooks};
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -53,6 +55,8 @@ pub struct RuntimeBuilder {
     stores: HashMap<String, Arc<dyn StateStore>>,
     site: Site,
     mailbox_bytes: usize,
+    hooks: Vec<Box<dyn TurnHook>>,
+    slow_turn: Option<Duration>,
 }
 
 struct Registered {
@@ -113,6 +117,8 @@ impl RuntimeBuilder {
             stores: HashMap::new(),
             site: Site::default(),
             mailbox_bytes: limits::MAILBOX_BYTES,
+            hooks: Vec::new(),
+            slow_turn: None,
         }
     }
 
@@ -127,6 +133,20 @@ impl RuntimeBuilder {
     #[must_use]
     pub fn mailbox_bytes(mut self, bytes: usize) -> Self {
         self.mailbox_bytes = bytes;
+        self
+    }
+
+    /// Runs `hook` around the turns of the program's grains, inside the hooks that were given before.
+    #[must_use]
+    pub fn hook(mut self, hook: impl TurnHook) -> Self {
+        self.hooks.push(Box::new(hook));
+        self
+    }
+
+    /// Warns of turns that take this long. Zero, the default, warns of none.
+    #[must_use]
+    pub fn slow_turn(mut self, limit: Duration) -> Self {
+        self.slow_turn = Some(limit).filter(|limit| !limit.is_zero());
         self
     }
 
@@ -225,6 +245,8 @@ impl RuntimeBuilder {
                 owners.clone(),
                 self.stores.get("default").cloned(),
             ),
+            hooks: Hooks::new(self.hooks, clock.clone()),
+            slow_turn: self.slow_turn,
             room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
             site,
             arrivals: Default::default(),

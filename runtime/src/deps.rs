@@ -40,6 +40,8 @@ pub(crate) struct Deps {
     pub(crate) commits: Arc<millet_commit::Node>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
+    pub(crate) hooks: Option<Arc<millet_hooks::run::Hooks>>,
+    pub(crate) slow_turn: Option<std::time::Duration>,
     pub(crate) site: Site,
     /// `None` on a node without bounds.
     pub(crate) room: Option<Arc<Room>>,

@@ -142,12 +142,25 @@ impl<G: Runnable> Activation<G> {
         self.push_system(System::Look(look)).then_some(shown)
     }
 
-    /// Notes that the turn of a message starts; some are timed.
+    /// Notes that the turn of a message starts. True if it is timed.
     #[inline(always)]
-    pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) {
+    pub(crate) fn mark_turn(&self, method: MethodId, header: &mut Header, now: BootTime) -> bool {
         self.show_turn(method, now);
-        if self.host.meter.turn(method) {
+        let is_timed = self.host.meter.turn(method);
+        if is_timed {
             header.waited = Waited::of(now.since(header.sent));
+        }
+        is_timed
+    }
+
+    /// Warns if the turn that ends now was slow. A shared turn counts from the start of the last that has joined it.
+    #[cold]
+    pub(crate) fn warn_if_slow(&self, method: &'static str, now: BootTime) {
+        #[expect(clippy::cast_possible_truncation, reason = "the low half")]
+        let since = self.turn.load(Ordering::Relaxed) as u32;
+        let took = Duration::from_millis(self.host.deps.ms(now).wrapping_sub(since).into());
+        if self.host.slow_turns.is_slow(took) {
+            self.host.slow_turns.report(&self.id(), method, took, false, now);
         }
     }
 

@@ -10,6 +10,8 @@ use std::{
 };
 
 use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
+use millet_hooks::run::Hooks;
+use millet_metrics::slow::SlowTurns;
 use parking_lot::Mutex;
 
 use super::{
@@ -32,6 +34,9 @@ pub(crate) struct Host<G: Runnable> {
     pub(crate) deps: Arc<Deps>,
     pub(crate) catalog: Catalog<G>,
     pub(crate) meter: Meter,
+    /// With hooks every turn is timed, so turns that are not timed never look for them.
+    pub(crate) hooks: Option<Arc<Hooks>>,
+    pub(crate) slow_turns: SlowTurns,
     numbers: AtomicU32,
     has_empty_activate: AtomicBool,
     pub(crate) slots: Mutex<Vec<(String, Arc<Slot>)>>,
@@ -50,15 +55,19 @@ impl<G: Runnable> Host<G> {
     pub(crate) fn new(ty: GrainType, options: GrainOptions, deps: Arc<Deps>) -> Arc<Self> {
         let idle_ms = options.idle_after.map(|d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX).max(1));
         let catalog = Catalog::new(deps.entropy.next_u64());
+        let is_system = ty.as_str().starts_with("millet.");
+        let hooks = deps.hooks.clone().filter(|_| !is_system);
         Arc::new_cyclic(|me| Self {
             me: me.clone(),
-            is_bounded: !options.placement.is_local() && !ty.as_str().starts_with("millet."),
+            is_bounded: !options.placement.is_local() && !is_system,
+            slow_turns: SlowTurns::new(deps.slow_turn.filter(|_| !is_system)),
             ty,
             options,
             idle_ms,
             deps,
             catalog,
-            meter: Meter::new(<G::Service as Service>::METHODS),
+            meter: Meter::new(<G::Service as Service>::METHODS).timing_all(hooks.is_some()),
+            hooks,
             numbers: AtomicU32::new(0),
             has_empty_activate: AtomicBool::new(false),
             slots: Mutex::default(),

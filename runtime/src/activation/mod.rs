@@ -20,8 +20,6 @@ pub(crate) mod failures;
 pub(crate) mod fence;
 pub(crate) mod flags;
 pub(crate) mod host;
-#[doc(hidden)]
-pub mod mailbox;
 pub(crate) mod off_turn;
 pub(crate) mod options;
 pub(crate) mod orders;
@@ -46,6 +44,7 @@ use std::{
 use cold::{Cold, EndGuard, Leftovers};
 use flags::Flags;
 use host::Host;
+use millet_collections::mailbox;
 use millet_collections::slab::SlabKey;
 use millet_core::{
     BoxFuture, Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner,

@@ -60,6 +60,10 @@ impl<G: Runnable> Activation<G> {
         else {
             return;
         };
+        if self.host.slow_turns.is_slow(blocker.busy_for) {
+            let now = self.host.deps.clock.boottime();
+            self.host.slow_turns.report(&blocker.grain, blocker.what, blocker.busy_for, true, now);
+        }
         others.add(
             "waiting-messages",
             Box::pin(async move {

@@ -3,6 +3,10 @@
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
 use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
+use millet_hooks::{
+    Cause, Turn,
+    run::{HookedTurn, Hooks},
+};
 
 use super::receipt::Receipt;
 use crate::{
@@ -48,6 +52,7 @@ struct Parts {
     context: Option<Context>,
     charge: Option<Arc<Charge>>,
     receipt: Option<Arc<Receipt>>,
+    hooked: Option<Arc<HookedTurn>>,
 }
 
 impl Trail {
@@ -55,7 +60,7 @@ impl Trail {
     #[inline]
     pub(crate) fn new(chain: Chain, context: Option<Context>) -> Self {
         let is_needed = chain.0.is_some() || context.is_some();
-        Self(is_needed.then(|| Arc::new(Parts { chain, context, charge: None, receipt: None })))
+        Self(is_needed.then(|| Arc::new(Parts { chain, context, charge: None, receipt: None, hooked: None })))
     }
 
     #[inline]
@@ -91,6 +96,11 @@ impl Trail {
         self.own().receipt = Some(receipt);
     }
 
+    #[inline]
+    pub(crate) fn hooked(&self) -> Option<&Arc<HookedTurn>> {
+        self.0.as_ref()?.hooked.as_ref()
+    }
+
     fn own(&mut self) -> &mut Parts {
         Arc::make_mut(self.0.get_or_insert_default())
     }
@@ -122,6 +132,20 @@ impl Header {
     /// Whether the reply wakes a connection task that serves other calls as well.
     pub(crate) fn wakes_a_lane(&self) -> bool {
         self.is_routed && !self.one_way
+    }
+
+    /// Asks the hooks whether this call or tell may run.
+    #[cold]
+    pub(crate) fn ask_hooks(
+        &mut self,
+        hooks: &Arc<Hooks>,
+        grain: GrainId,
+        method: &'static str,
+    ) -> Result<(), ErrorKind> {
+        let cause = if self.one_way { Cause::Tell } else { Cause::Call };
+        let turn = Turn::new(grain, method, cause, self.request, self.trail.context().cloned());
+        self.trail.own().hooked = Some(Arc::new(hooks.before(turn)?));
+        Ok(())
     }
 
     /// The header of a turn that has no caller: a timer, a continuation, `activate`.

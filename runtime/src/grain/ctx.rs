@@ -111,7 +111,8 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// As `note_act`, for what a transaction could not take back (T8).
-    pub(super) fn note_lasting(&self, what: &str) -> Result<(), ErrorKind> {
+    #[doc(hidden)]
+    pub fn note_lasting(&self, what: &str) -> Result<(), ErrorKind> {
         self.note_act();
         self.act.commits().and_then(|commits| commits.scope()).map_or(Ok(()), |scope| scope.refuse(what))
     }

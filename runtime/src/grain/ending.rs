@@ -2,6 +2,7 @@
 
 use std::{
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -9,9 +10,10 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::Commits;
 use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, Outcome, PlatformError, Sender,
-    envelope::no_context, marks::Marks, passed,
+    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome, PlatformError,
+    Sender, envelope::no_context, marks::Marks, passed,
 };
+use millet_hooks::{End, run::HookedTurn};
 use millet_table::Owner as _;
 
 use crate::{
@@ -90,7 +92,7 @@ impl<G: Grain> Ctx<G> {
     async fn save_and_reply<M: Method>(&self, g: &mut G, reply: Reply<M>, answer: Answer<M>) {
         if self.act.flags.has(Flag::SaveFailed) {
             let why = "a save of this turn failed; its state is loaded again".into();
-            return reply.send(Err(self.error(ErrorKind::Unknown { why })));
+            return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
         }
         if self.is_lent {
             self.stopwatch(M::INFO.id)(&self.act);
@@ -102,7 +104,7 @@ impl<G: Grain> Ctx<G> {
                 ErrorKind::Unknown { why } => why,
                 kind => format!("a save of this turn failed: {kind}"),
             };
-            return reply.send(Err(self.error(ErrorKind::Unknown { why })));
+            return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
         }
         self.reply_when_stored(reply, answer).await;
     }
@@ -124,7 +126,8 @@ impl<G: Grain> Ctx<G> {
             None => self.reply(reply, answer),
             Some(commits) => self.hold(
                 &commits,
-                M::INFO.id,
+                &M::INFO,
+                End::of(&answer),
                 Box::new(|error| reply.send(error.map_or(answer, |error| Err(error.into())))),
             ),
         }
@@ -135,15 +138,19 @@ impl<G: Grain> Ctx<G> {
     fn hold(
         &self,
         commits: &Commits,
-        method: MethodId,
+        method: &MethodInfo,
+        end: End,
         reply: Box<dyn FnOnce(Option<PlatformError>) + Send>,
     ) -> Ending<'_> {
-        let (act, timer) = (self.act.clone(), self.stopwatch(method));
+        let (act, timer, hooked) = (self.act.clone(), self.stopwatch(method.id), self.hooked().cloned());
+        act.warn_if_slow(method.name, act.now());
         commits.when_stored(Box::new(move |stored| {
             timer(&act);
             let error =
                 stored.err().cloned().or_else(|| (!act.may_write_now()).then(|| output_dropped(&act.id())));
+            let end = error.as_ref().map_or(end, End::from);
             run_caught(&act, "drop", || reply(error.map(|kind| PlatformError::new(kind).at(&act.id()))));
+            hooked.inspect(|turn| turn.end(&end));
         }));
         Ending(commits.is_crowded().then(|| commits.stored().map(drop).boxed()))
     }
@@ -171,7 +178,7 @@ impl<G: Grain> Ctx<G> {
             Ok(args) => {
                 self.hand_over_encoded(M::INFO.id, args, Box::new(|outcome| reply.send_encoded(outcome)))
             }
-            Err(kind) => reply.send(Err(self.error(kind))),
+            Err(kind) => self.answer(reply, Err(self.error(kind))),
         }
     }
 
@@ -192,13 +199,15 @@ impl<G: Grain> Ctx<G> {
             context,
         };
         let outcome = self.act.active().take_over(call, Marks::of::<G::Service>(method));
-        let (act, timer) = (self.act.clone(), self.stopwatch(method));
+        let (act, timer, hooked) = (self.act.clone(), self.stopwatch(method), self.hooked().cloned());
         let answer = outcome.map(move |outcome| {
             timer(&act);
+            let end = End::of(&outcome);
             match outcome {
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
                 outcome => reply(outcome.map_err(|error| error.at(&act.id()))),
             }
+            hooked.inspect(|turn| turn.end(&end));
         });
         self.act.host.deps.spawner.spawn("marked-call", Box::pin(answer));
     }
@@ -213,7 +222,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
-    /// turn is timed.
+    /// turn is timed. A turn with hooks ends in `wait_and_reply`.
     #[inline]
     fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
         let waited = self.header.waited.read();
@@ -221,22 +230,41 @@ impl<G: Grain> Ctx<G> {
             return true;
         }
         let now = self.act.host.deps.clock.boottime();
+        if now > self.header.sent.after(LONG) {
+            self.act.warn_if_slow(M::INFO.name, now);
+            if DEPTH.get() > 0 {
+                self.act.host.meter.note_pace(M::INFO.id, now.since(self.header.sent));
+            }
+        }
         if let Some(waited) = waited {
             self.act.host.meter.ended(M::INFO.id, waited, now.since(self.header.sent));
-        }
-        if now > self.header.sent.after(LONG) && DEPTH.get() > 0 {
-            self.act.host.meter.note_pace(M::INFO.id, now.since(self.header.sent));
+            if self.act.host.hooks.is_some() {
+                return false;
+            }
         }
         self.act.lease_status_at(now) == LeaseStatus::Valid
     }
 
     /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
     async fn wait_and_reply<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) {
-        reply.send(if self.act.may_leave(self.header.deadline).await {
+        let answer = if self.act.may_leave(self.header.deadline).await {
             answer
         } else {
             Err(self.error(output_dropped(&self.act.id())))
-        });
+        };
+        self.answer(reply, answer);
+    }
+
+    /// Replies, and then tells the hooks: no code of theirs runs between the exit check and the reply.
+    fn answer<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) {
+        let Some(turn) = self.hooked() else { return reply.send(answer) };
+        let end = End::of(&answer);
+        reply.send(answer);
+        turn.end(&end);
+    }
+
+    pub(crate) fn hooked(&self) -> Option<&Arc<HookedTurn>> {
+        self.header.trail.hooked()
     }
 
     fn error<E>(&self, kind: ErrorKind) -> CallError<E> {

@@ -40,6 +40,15 @@ impl<S: Hosted> Sending<'_, S> {
 }
 
 impl<G: Grain> Ctx<G> {
+    /// As [`send`](Self::send), for a receiver whose type this code does not know. The message carries no request
+    /// context.
+    ///
+    /// # Errors
+    /// As [`Sending::send`].
+    pub fn send_encoded(&self, to: GrainId, method: &str, args: Bytes) -> Result<(), PlatformError> {
+        Ok(self.add_with(to, 0, method, args, &[])?)
+    }
+
     /// Sends to a grain: `ctx.send::<MailService>(player).deliver(gift)?`. The message is stored with this turn's commit,
     /// and its turn takes effect exactly once, after this grain's earlier sends to it. Nobody gets its answer.
     pub fn send<S: Receiver>(&self, key: impl Into<Key>) -> S::Sender<'_> {
@@ -69,6 +78,19 @@ impl<G: Grain> Ctx<G> {
 
 impl<G: Grain> Turn for Ctx<G> {
     fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind> {
+        self.add_with(to, due_ms, method, args, if self.is_repeated() { &[] } else { self.context() })
+    }
+}
+
+impl<G: Grain> Ctx<G> {
+    fn add_with(
+        &self,
+        to: GrainId,
+        due_ms: u64,
+        method: &str,
+        args: Bytes,
+        context: &[(String, String)],
+    ) -> Result<(), ErrorKind> {
         if self.shared {
             let why = "a `&self` method has no commit, so it cannot send; make it `&mut self`".into();
             return Err(ErrorKind::BadArgument { why });
@@ -76,9 +98,7 @@ impl<G: Grain> Turn for Ctx<G> {
         let deps = &self.act.host.deps;
         let mut message = Message::new(self.grain(), method, args, deps.clock.wall_ms());
         message.request = deps.fresh_request().0;
-        if !self.is_repeated() {
-            message.context = self.context().to_vec();
-        }
+        message.context = context.to_vec();
         self.act.active().send(to, due_ms, &message).inspect(|()| self.note_act())
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millet_commit::{Cause, Lent};
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
+use millet_hooks::{End, Turn, run::HookedTurn};
 use millet_table::{Owner as _, field::Visitor};
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
@@ -51,6 +52,20 @@ struct LentGrain<'a, G: Grain> {
     has_panicked: bool,
 }
 
+impl<G: Grain> LentGrain<'_, G> {
+    /// The hooks have seen a call in the mailbox already, and hear its end when it is answered.
+    fn ask_hooks(&self, call: &Envelope, cause: Cause) -> Result<Option<HookedTurn>, PlatformError> {
+        let (hooks, cause) = match (&self.act.host.hooks, cause) {
+            (None, _) | (_, Cause::Call) => return Ok(None),
+            (Some(hooks), Cause::Joined) => (hooks, millet_hooks::Cause::Joined),
+            (Some(hooks), Cause::Message) => (hooks, millet_hooks::Cause::Message),
+        };
+        let method = self.act.host.method(call.method).map_or("", |info| info.name);
+        let turn = Turn::new(self.act.id(), method, cause, call.request, Some(call.context.clone()));
+        Ok(Some(hooks.before(turn)?))
+    }
+}
+
 impl<G: Grain> Lent for LentGrain<'_, G> {
     fn visit(&mut self, see: Visitor<'_>) {
         saving::visit(self.g, see);
@@ -59,16 +74,18 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
     /// The activation goes on showing this turn until the loan ends: to others, the grain is busy with it.
     fn run(&mut self, call: Envelope, cause: Cause) -> BoxFuture<'_, Outcome> {
         Box::pin(async move {
-            let (act, Envelope { method, args, request, deadline, chain, context, .. }) = (self.act, call);
+            let act = self.act;
             let now = may_start(act).await.map_err(|_| PlatformError::new(ErrorKind::Fenced))?;
-            if now >= deadline {
+            if now >= call.deadline {
                 return Err(PlatformError::new(ErrorKind::DeadlineExceeded { blocker: None }).into());
             }
+            let hooked = self.ask_hooks(&call, cause)?;
+            let Envelope { method, args, request, deadline, chain, context, .. } = call;
             let trail = Trail::new(chain, Some(context).filter(|context| !context.is_empty()));
             let mut header = Header { deadline, trail, ..Header::background(now, request) };
             match cause {
                 Cause::Call => act.show_turn(method, now),
-                Cause::Joined | Cause::Message => act.mark_turn(method, &mut header, now),
+                Cause::Joined | Cause::Message => _ = act.mark_turn(method, &mut header, now),
             }
             let name = act.host.method(method).map_or("", |info| info.name);
             let span = traced::begin(act, &mut header, name).map_or_else(Span::none, |span| *span);
@@ -83,8 +100,16 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
             if self.has_panicked && cause == Cause::Message {
                 act.flags.set(Flag::Excused);
             }
-            answer.try_recv().unwrap_or_else(|_| Err(PlatformError::new(unanswered()).into()))
+            act.warn_if_slow(name, act.now());
+            let outcome = answer.try_recv().unwrap_or_else(|_| Err(PlatformError::new(unanswered()).into()));
+            hooked.inspect(|turn| turn.end(&End::of(&outcome)));
+            outcome
         })
+    }
+
+    fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome {
+        self.ask_hooks(call, cause)?.inspect(|turn| turn.end(&End::of(&stored)));
+        stored
     }
 
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>> {

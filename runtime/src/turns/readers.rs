@@ -102,7 +102,14 @@ fn join<G: Grain>(
             let now = act.host.deps.clock.boottime();
             match act.lease_status_at(now).admits(now, message.header.deadline) {
                 Ok(()) => {
-                    act.mark_turn(G::Service::info(&message.msg).id, &mut message.header, now);
+                    let info = G::Service::info(&message.msg);
+                    if act.mark_turn(info.id, &mut message.header, now)
+                        && let Some(hooks) = &act.host.hooks
+                        && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
+                    {
+                        act.refuse(message, denial);
+                        continue;
+                    }
                     joining.push(message);
                 }
                 Err(why) => {

@@ -12,7 +12,7 @@
 //! | it activates a sharded grain that is ready at once | `start_call` → `first_turn` | `activate` |
 //! | that grain has states or an `activate` | `start_created` → `first_run` | none |
 //! | it activates any other grain | `start_here` → `first_run` | `lease` |
-//! | it fails the entry check | `start_here` → `run` | none |
+//! | it fails the entry check, or the node has hooks | `start_here` → `run` | none |
 //! | it is nested beyond `INLINE_DEPTH` | `start_here` → `later`, spawned | none |
 //! | call from a peer's connection | `start_here` → `later`, in a `RunGroup` | `remote-64`, `remote-256` |
 //! | other encoded call of a short method | `start_here` → `later`, spawned | none |
@@ -366,7 +366,14 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                     break why_lease_ended(act);
                 }
                 let info = G::Service::info(&message.msg);
-                act.mark_turn(info.id, &mut message.header, now);
+                if act.mark_turn(info.id, &mut message.header, now)
+                    && let Some(hooks) = &act.host.hooks
+                    && let Err(denial) = message.header.ask_hooks(hooks, act.id(), info.name)
+                {
+                    act.between_turns();
+                    act.refuse(message, denial);
+                    continue;
+                }
                 schedule.started(info.name, now, message.header.one_way, message.header.wakes_a_lane());
                 let panicked = if info.shared {
                     let lead = pin!(read_turn(act, &g, message));

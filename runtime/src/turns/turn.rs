@@ -8,6 +8,7 @@ use std::{
 };
 
 use millet_core::{BootTime, ErrorKind};
+use millet_hooks::End;
 use tracing::{Instrument as _, Span};
 
 use super::{schedule::LastTurn, traced};
@@ -62,6 +63,7 @@ pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, nam
         ctx.activation().flags.set(Flag::Excused);
     }
     answer_panic(ctx.activation(), panic, name);
+    ctx.hooked().inspect(|turn| turn.end(&End::Panicked));
     true
 }
 
@@ -99,10 +101,12 @@ pub(super) fn exclusive_turn<G: Grain>(
     })
 }
 
-/// Whether a message that finds its grain idle may start at once. `now` was read just before.
+/// Whether a message that finds its grain idle may start at once, which asks no hook. `now` was read just before.
 #[inline]
 pub(super) fn may_run<G: Grain>(act: &Activation<G>, message: &Message<G::Service>, now: BootTime) -> bool {
-    act.flags.is_empty() && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
+    act.flags.is_empty()
+        && act.host.hooks.is_none()
+        && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
 }
 
 /// Answers a message that failed the entry check. Returns the message instead if the activation has ended.

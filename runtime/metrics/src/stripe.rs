@@ -7,7 +7,7 @@ use std::{
 };
 
 /// The number of copies. With more threads than this, some share one.
-pub(crate) const STRIPES: usize = 16;
+pub const STRIPES: usize = 16;
 
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
@@ -17,7 +17,7 @@ thread_local! {
 
 /// The index of this thread's copy, below [`STRIPES`].
 #[inline]
-pub(crate) fn stripe() -> usize {
+pub fn stripe() -> usize {
     let mine = MINE.get();
     if mine < STRIPES {
         return mine;
@@ -35,4 +35,4 @@ fn draw() -> usize {
 /// Keeps a value alone on its cache line and on the adjacent line, which the processor prefetches.
 #[derive(Default)]
 #[repr(align(128))]
-pub(crate) struct Apart<T>(pub(crate) T);
+pub struct Apart<T>(pub T);

@@ -1,27 +1,38 @@
 //! Counters of one runtime that belong to no grain type; those of a type are in `meter`. Read with
-//! [`crate::Runtime::stats`]; exported by the node.
+//! `Runtime::stats`; exported by the node.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// The counters of one runtime.
 #[derive(Default)]
-pub(crate) struct Counters {
+pub struct Counters {
     /// Tells that were refused because too many were on their way to other nodes.
-    pub(crate) overloaded: Counter,
-    pub(crate) saves: Counter,
-    pub(crate) saves_failed: Counter,
-    pub(crate) dirty_dropped: Counter,
-    pub(crate) tells_lost: Counter,
-    pub(crate) spawns_refused: Counter,
-    pub(crate) declined: Counter,
-    pub(crate) shed: Counter,
-    pub(crate) migrated_in: Counter,
-    pub(crate) images_lost: Counter,
-    pub(crate) rebalance_planned: Counter,
+    pub overloaded: Counter,
+    /// See [`RuntimeStats::saves`].
+    pub saves: Counter,
+    /// See [`RuntimeStats::saves_failed`].
+    pub saves_failed: Counter,
+    /// See [`RuntimeStats::dirty_dropped`].
+    pub dirty_dropped: Counter,
+    /// See [`RuntimeStats::tells_lost`].
+    pub tells_lost: Counter,
+    /// See [`RuntimeStats::spawns_refused`].
+    pub spawns_refused: Counter,
+    /// See [`RuntimeStats::declined`].
+    pub declined: Counter,
+    /// See [`RuntimeStats::shed`].
+    pub shed: Counter,
+    /// See [`RuntimeStats::migrated_in`].
+    pub migrated_in: Counter,
+    /// See [`RuntimeStats::images_lost`].
+    pub images_lost: Counter,
+    /// See [`RuntimeStats::rebalance_planned`].
+    pub rebalance_planned: Counter,
 }
 
 impl Counters {
     /// The figures so far; those of the grain types are still to be added.
-    pub(crate) fn read(&self) -> RuntimeStats {
+    pub fn read(&self) -> RuntimeStats {
         RuntimeStats {
             overloaded: self.overloaded.get(),
             tells_overloaded: self.overloaded.get(),
@@ -40,14 +51,19 @@ impl Counters {
     }
 }
 
+/// A number that only rises.
 #[derive(Debug, Default)]
-pub(crate) struct Counter(AtomicU64);
+pub struct Counter(AtomicU64);
 
 impl Counter {
-    pub(crate) fn add(&self, n: u64) {
+    /// Raises it by `n`.
+    #[inline]
+    pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
-    pub(crate) fn get(&self) -> u64 {
+    /// The count so far.
+    #[inline]
+    pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }

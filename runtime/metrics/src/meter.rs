@@ -10,12 +10,9 @@ use std::{
 
 use millet_core::{Distribution, GrainType, Histogram, MethodId, MethodInfo};
 
-use super::{
-    pace::{LONG, Pace},
-    stats::Counter,
-};
 use crate::{
-    RuntimeStats,
+    pace::{LONG, Pace},
+    stats::{Counter, RuntimeStats},
     stripe::{Apart, STRIPES, stripe},
 };
 
@@ -80,9 +77,11 @@ pub struct MethodFigures {
 }
 
 /// The counters and histograms of one grain type.
-pub(crate) struct Meter {
+pub struct Meter {
     methods: &'static [MethodInfo],
     slots: Slots,
+    /// A turn is timed if its number has none of these bits.
+    untimed_bits: u64,
     /// Lines of counters per stripe. They hold a counter per method, and one for background turns.
     lines: usize,
     /// By stripe, then by slot.
@@ -91,41 +90,51 @@ pub(crate) struct Meter {
     times: Box<[Apart<Histogram>]>,
     /// By slot.
     paces: Box<[Pace]>,
-    pub(crate) activated: Counter,
-    pub(crate) activations_failed: Counter,
-    pub(crate) fenced_outputs: Counter,
-    pub(crate) expired: Counter,
-    pub(crate) overloaded: Counter,
-    pub(crate) panics: Counter,
+    /// See [`TypeFigures::activated`].
+    pub activated: Counter,
+    /// See [`TypeFigures::activations_failed`].
+    pub activations_failed: Counter,
+    /// See [`TypeFigures::fenced_outputs`].
+    pub fenced_outputs: Counter,
+    /// See [`TypeFigures::expired`].
+    pub expired: Counter,
+    /// See [`TypeFigures::overloaded`].
+    pub overloaded: Counter,
+    /// See [`TypeFigures::panics`].
+    pub panics: Counter,
 }
 
 /// How long a timed message waited, in steps of 64 ns, plus one. Zero means not timed. Four bytes fit into `Header` and
 /// cover four minutes, longer than any call waits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Waited(u32);
+pub struct Waited(u32);
 
 impl Waited {
-    pub(crate) fn of(waited: Duration) -> Self {
+    /// Rounds down to a step.
+    #[inline]
+    pub fn of(waited: Duration) -> Self {
         let steps = waited.as_nanos() / u128::from(STEP_NS);
         Self(u32::try_from(steps).unwrap_or(u32::MAX).saturating_add(1))
     }
 
     /// `None` if the turn is not timed.
     #[inline]
-    pub(crate) fn read(self) -> Option<Duration> {
+    pub fn read(self) -> Option<Duration> {
         let steps = self.0.checked_sub(1)?;
         Some(Duration::from_nanos(u64::from(steps) * STEP_NS))
     }
 }
 
 impl Meter {
-    pub(crate) fn new(methods: &'static [MethodInfo]) -> Self {
+    /// For a type with these methods.
+    pub fn new(methods: &'static [MethodInfo]) -> Self {
         let slots = Slots::new(methods);
         let lines = methods.len() / LINE + 1;
         let histograms = STRIPES * (COMMON + methods.len());
         Self {
             methods,
             slots,
+            untimed_bits: TIMED - 1,
             lines,
             turns: (0..STRIPES * lines).map(|_| Apart::default()).collect(),
             times: (0..histograms).map(|_| Apart::default()).collect(),
@@ -139,39 +148,45 @@ impl Meter {
         }
     }
 
+    /// Times every turn if `is_on`.
+    #[must_use]
+    pub fn timing_all(self, is_on: bool) -> Self {
+        if is_on { Self { untimed_bits: 0, ..self } } else { self }
+    }
+
     /// Counts the start of a turn; true if it is to be timed.
     #[inline]
-    pub(crate) fn turn(&self, method: MethodId) -> bool {
+    pub fn turn(&self, method: MethodId) -> bool {
         let before = self.counter(stripe(), self.slots.of(method)).fetch_add(1, Ordering::Relaxed);
-        before.is_multiple_of(TIMED)
+        before & self.untimed_bits == 0
     }
 
     /// Whether the method may run on its caller's stack.
     #[inline]
-    pub(crate) fn is_short(&self, method: MethodId) -> bool {
+    pub fn is_short(&self, method: MethodId) -> bool {
         self.paces[self.slots.of(method)].is_short()
     }
 
     /// Notes how long a turn ran before it ended or first waited.
-    pub(crate) fn note_pace(&self, method: MethodId, took: Duration) {
+    pub fn note_pace(&self, method: MethodId, took: Duration) {
         self.paces[self.slots.of(method)].note(took);
     }
 
     /// As `note_pace`, for a time that need not hold a turn at all.
-    pub(crate) fn note_if_long(&self, method: MethodId, took: Duration) {
+    pub fn note_if_long(&self, method: MethodId, took: Duration) {
         if took > LONG {
             self.note_pace(method, took);
         }
     }
 
     /// Counts the start of a background turn.
-    pub(crate) fn background(&self) {
+    pub fn background(&self) {
         self.counter(stripe(), self.methods.len()).fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a timed turn at its exit check. `took` counts from the arrival of its message.
     #[cold]
-    pub(crate) fn ended(&self, method: MethodId, waited: Duration, took: Duration) {
+    pub fn ended(&self, method: MethodId, waited: Duration, took: Duration) {
         let first = stripe() * (COMMON + self.methods.len());
         let time = |histogram: usize, took: Duration| self.times[first + histogram].0.record(took);
         time(WAITED, waited);
@@ -183,7 +198,7 @@ impl Meter {
     }
 
     /// Adds this type's counts to the runtime's totals.
-    pub(crate) fn add_to(&self, stats: &mut RuntimeStats) {
+    pub fn add_to(&self, stats: &mut RuntimeStats) {
         let turns = self.turns.iter().flat_map(|line| &line.0).map(|n| n.load(Ordering::Relaxed));
         stats.turns += turns.sum::<u64>();
         stats.activated += self.activated.get();
@@ -195,7 +210,7 @@ impl Meter {
     }
 
     /// All figures of this type. The host supplies `activations` and `quarantined`.
-    pub(crate) fn read(&self, ty: &GrainType, activations: u64, quarantined: u64) -> TypeFigures {
+    pub fn read(&self, ty: &GrainType, activations: u64, quarantined: u64) -> TypeFigures {
         let methods = self.methods.iter().enumerate().map(|(slot, info)| MethodFigures {
             name: info.name,
             calls: self.turns_of(slot),

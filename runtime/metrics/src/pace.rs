@@ -9,26 +9,26 @@ use std::{
 };
 
 /// A turn that computes or blocks for longer than this is long.
-pub(crate) const LONG: Duration = Duration::from_millis(1);
+pub const LONG: Duration = Duration::from_millis(1);
 /// The short turns that a method owes at first. A long turn adds one for each [`STEP_US`] that it took.
 const SHORT_TURNS: u32 = 64;
 const STEP_US: u128 = 100;
 
 /// How many short turns a method still owes.
-pub(super) struct Pace(AtomicU32);
+pub(crate) struct Pace(AtomicU32);
 
 impl Pace {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(AtomicU32::new(SHORT_TURNS))
     }
 
     #[inline]
-    pub(super) fn is_short(&self) -> bool {
+    pub(crate) fn is_short(&self) -> bool {
         self.0.load(Ordering::Relaxed) == 0
     }
 
     /// Notes how long a turn ran without waiting.
-    pub(super) fn note(&self, took: Duration) {
+    pub(crate) fn note(&self, took: Duration) {
         if took > LONG {
             let steps = u32::try_from(took.as_micros() / STEP_US).unwrap_or(u32::MAX);
             self.0.fetch_max(steps.saturating_add(SHORT_TURNS), Ordering::Relaxed);

@@ -1,5 +1,5 @@
 //! A queue with one reader: senders push to a vector, and the reader swaps it for an empty one. The owner provides the
-//! lock. `queues` decides whether a message may wait, and which task it wakes.
+//! lock. The runtime decides whether a message may wait, and which task it wakes.
 //!
 //! A deep mailbox keeps its messages in chunks. One vector would copy them all under the lock whenever it grows, and hold
 //! their memory until the last has run. The tests compare it with one plain queue.
@@ -35,7 +35,7 @@ impl<T> Mailbox<T> {
 
     /// As `push`, for a caller that has checked the limit.
     #[inline(always)]
-    pub(crate) fn append(&mut self, message: T) {
+    pub fn append(&mut self, message: T) {
         if self.newest.len() == CHUNK {
             self.begin_chunk();
         }
@@ -45,7 +45,7 @@ impl<T> Mailbox<T> {
     /// Writes to the places of the next messages, once in [`AHEAD`] messages. A reader that keeps up on another core
     /// has their cache lines. Fetched together they cost one wait, and otherwise one for each message.
     #[inline]
-    pub(crate) fn claim_ahead(&mut self) {
+    pub fn claim_ahead(&mut self) {
         if self.newest.len().is_multiple_of(AHEAD) && self.older.is_empty() {
             self.newest
                 .spare_capacity_mut()
@@ -88,7 +88,7 @@ impl<T> Mailbox<T> {
     }
 
     /// What waits, oldest first.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+    pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.older.iter().flatten().chain(&self.newest)
     }
 

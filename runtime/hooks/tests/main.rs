@@ -1,0 +1,3 @@
+//! Hooks and the warning for slow turns, as a program sees them.
+
+mod turns;
