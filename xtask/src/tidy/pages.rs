@@ -21,9 +21,12 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
     ("docs/testing.md", "samples/"),
+    ("docs/sends.md", "samples/bank/src"),
+    ("docs/transactions.md", "samples/bank/src"),
     ("docs/reminders.md", "samples/guide/src"),
     ("docs/placement.md", "samples/guide/src"),
     ("docs/migration.md", "samples/guide/src"),
+    ("docs/hooks.md", "runtime/hooks/tests"),
 ];
 
 /// Checks every page.

@@ -1,5 +1,6 @@
 //! The models, explored to their bounds; and each rule switched off, which must be seen.
 
+mod commit;
 mod grain;
 mod session;
 mod shard;
