@@ -19,6 +19,8 @@ pub use millet_config as config;
 pub use millet_directory::Directory;
 pub use millet_edge as edge;
 #[doc(inline)]
+pub use millet_runtime::hooks;
+#[doc(inline)]
 pub use millet_security as security;
 #[doc(inline)]
 pub use millet_world as world;

@@ -4,21 +4,28 @@
 //! whenever all nodes are idle, so a failover or a timer takes no real time. docs/testing.md has examples.
 
 mod calendar;
+mod crashes;
+mod fault;
 mod player;
+mod store;
+mod trap;
 
 use std::{
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
+pub use crashes::{CrashFailure, Crashes, Trial};
+pub use fault::{CrashAt, StoreFault, Writes, grain_id};
 use millet_config::Config;
-use millet_core::Key;
+use millet_core::{Key, store::StateStore};
 pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
 pub use player::Player;
 pub use serde_json::json;
-use tokio_util::sync::DropGuard;
+use store::{Faults, NodeStore};
+pub use trap::{Trap, TrappedWrite};
 
 use crate::{Memory, Node, NodeBuilder, StartError, node::Departure};
 
@@ -30,21 +37,16 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Nodes that share their leases and states in memory. They are numbered from 0 in the order of their start, and a
 /// number is never given again. Dropping the cluster ends them all.
 pub struct Cluster {
-    /// `None`: crashed or left.
-    nodes: Vec<Option<Running>>,
+    /// `None`: crashed or left. One that a fault has crashed stays, without its tasks.
+    nodes: Vec<Option<Node>>,
+    faults: Arc<Faults>,
     describe: Describe,
     memory: Memory,
     world: World,
     clock: Arc<RuntimeClock>,
 }
 
-type Describe = Box<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
-
-struct Running {
-    /// First, so that the node's tasks take no step while it is dropped.
-    life: DropGuard,
-    node: Node,
-}
+type Describe = Arc<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
 
 impl Cluster {
     /// Starts `nodes` nodes and waits until they answer calls. `describe` gives each its grains and resources.
@@ -55,7 +57,7 @@ impl Cluster {
         nodes: usize,
         describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
-        Self::start_in(in_process::shared(None), nodes, Box::new(describe)).await
+        Self::start_in(in_process::shared(None), nodes, Arc::new(describe)).await
     }
 
     /// As [`start`](Self::start), with the nodes' wall clocks set to `date`.
@@ -68,7 +70,7 @@ impl Cluster {
         describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
         let wall_ms = calendar::millis(date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
-        Self::start_in(in_process::shared(Some(wall_ms)), nodes, Box::new(describe)).await
+        Self::start_in(in_process::shared(Some(wall_ms)), nodes, Arc::new(describe)).await
     }
 
     async fn start_in(
@@ -76,8 +78,16 @@ impl Cluster {
         nodes: usize,
         describe: Describe,
     ) -> Result<Self, StartError> {
-        let memory = Memory::start(&world, &Config::default());
-        let mut cluster = Self { nodes: Vec::new(), describe, memory, world, clock };
+        let config = Config::default();
+        let memory = Memory::start(&world, &config);
+        let failover = 2 * Duration::from_millis(config.cluster.session_ttl_ms);
+        let faults = Arc::new(Faults {
+            store: memory.store.clone(),
+            tasks: world.io.clone(),
+            failover,
+            state: Default::default(),
+        });
+        let mut cluster = Self { nodes: Vec::new(), faults, describe, memory, world, clock };
         for _ in 0..nodes {
             cluster.add().await?;
         }
@@ -102,11 +112,41 @@ impl Cluster {
         more: impl FnOnce(NodeBuilder) -> NodeBuilder,
     ) -> Result<usize, StartError> {
         let (world, life) = in_process::process(&self.world);
-        let builder = more((self.describe)(Node::builder())).sharing(self.memory.clone()).with_modules()?;
+        let (number, mut memory) = (self.nodes.len(), self.memory.clone());
+        memory.store = Arc::new(NodeStore { node: number, faults: self.faults.clone() });
+        let builder = more((self.describe)(Node::builder())).sharing(memory).with_modules()?;
         let node = builder.gateway_for_its_clients().launch_in(world).await?;
         node.ready().await;
-        self.nodes.push(Some(Running { life, node }));
-        Ok(self.nodes.len() - 1)
+        self.faults.state.lock().lives.insert(number, (life, Arc::downgrade(node.directory())));
+        self.nodes.push(Some(node));
+        Ok(number)
+    }
+
+    /// As [`add`](Self::add), for a gateway that hosts no grain. It writes nothing, so it outlives every writer's crash.
+    ///
+    /// # Errors
+    /// As [`NodeBuilder::start`].
+    pub async fn add_caller(&mut self) -> Result<usize, StartError> {
+        self.add_with(NodeBuilder::only_gateway).await
+    }
+
+    /// Whether the node with this number has started, and has neither crashed nor left.
+    pub fn is_running(&self, number: usize) -> bool {
+        self.faults.state.lock().lives.contains_key(&number)
+    }
+
+    /// The number of the node on which a grain is active, if it is.
+    pub async fn node_of<S: Hosted>(&self, key: impl Into<Key>) -> Option<usize> {
+        let grain = grain_id::<S>(key);
+        for number in 0..self.nodes.len() {
+            if self.is_running(number)
+                && let Some(row) = self.node(number).runtime().report(&grain, None).await.row
+                && row.grant.is_some()
+            {
+                return Some(number);
+            }
+        }
+        None
     }
 
     /// The node with this number.
@@ -115,7 +155,8 @@ impl Cluster {
     /// If it does not run.
     #[track_caller]
     pub fn node(&self, number: usize) -> &Node {
-        &self.nodes.get(number).and_then(Option::as_ref).unwrap_or_else(|| gone(number)).node
+        let node = self.nodes.get(number).and_then(Option::as_ref);
+        node.filter(|_| self.is_running(number)).unwrap_or_else(|| gone(number))
     }
 
     /// A reference to a grain, from the first node that still runs. It fails once that node has gone.
@@ -124,8 +165,7 @@ impl Cluster {
     /// If no node runs.
     #[track_caller]
     pub fn get<S: Hosted>(&self, key: impl Into<Key>) -> S::Ref {
-        let first = self.nodes.iter().flatten().next().expect("no node runs; add one");
-        first.node.get::<S>(key)
+        self.running().next().expect("no node runs; add one").get::<S>(key)
     }
 
     /// A player who connects to this node. If that goes, he resumes at another of the nodes that run now.
@@ -136,7 +176,7 @@ impl Cluster {
     pub fn player(&self, number: usize) -> Player {
         let first =
             self.node(number).client_address().expect("a grain has a method that is marked #[client]");
-        let others = self.nodes.iter().flatten().filter_map(|running| running.node.client_address());
+        let others = self.running().filter_map(Node::client_address);
         Player::new(&self.world, std::iter::once(first).chain(others).collect())
     }
 
@@ -147,10 +187,9 @@ impl Cluster {
     /// If it does not run.
     #[track_caller]
     pub fn crash(&mut self, number: usize) {
-        let running = self.take(number);
-        // A test may still hold a reference from it, by which an idle grain would run on the test's own stack.
-        running.node.directory().session().inspect(|session| session.end());
-        drop(running);
+        let node = self.take(number);
+        self.faults.crash(number);
+        drop(node);
     }
 
     /// Lets a node leave in good order, as in a deploy: it saves its grains and hands its shards over.
@@ -158,15 +197,53 @@ impl Cluster {
     /// # Panics
     /// If it does not run.
     pub async fn leave(&mut self, number: usize) -> Departure {
-        let Running { life, node } = self.take(number);
+        let node = self.take(number);
+        let life = self.faults.state.lock().lives.remove(&number);
         let departure = node.shutdown().await;
         drop(life);
         departure
     }
 
+    /// Lets these writes to the store "default" meet a fault, while the trap lives.
+    pub fn inject(&self, writes: Writes, fault: StoreFault) -> Trap {
+        let trap = Trap::new(writes, fault);
+        self.faults.state.lock().traps.push(trap.0.clone());
+        trap
+    }
+
+    /// From now on, every read and write of the store takes this long.
+    pub fn slow_store(&self, delay: Duration) {
+        self.faults.state.lock().delay = delay;
+    }
+
+    /// While the store is down, every read and write fails with `Unavailable`. Sessions and leases go on.
+    pub fn store_down(&self, is_down: bool) {
+        self.faults.state.lock().is_down = is_down;
+    }
+
+    /// The store "default", without any fault. [`grain_id`] names a grain in it.
+    pub fn store(&self) -> Arc<dyn StateStore> {
+        self.faults.store.clone()
+    }
+
+    fn running(&self) -> impl Iterator<Item = &Node> {
+        self.nodes
+            .iter()
+            .enumerate()
+            .filter_map(|(number, node)| node.as_ref().filter(|_| self.is_running(number)))
+    }
+
     #[track_caller]
-    fn take(&mut self, number: usize) -> Running {
-        self.nodes.get_mut(number).and_then(Option::take).unwrap_or_else(|| gone(number))
+    fn take(&mut self, number: usize) -> Node {
+        let node = self.nodes.get_mut(number).and_then(Option::take);
+        node.filter(|_| self.is_running(number)).unwrap_or_else(|| gone(number))
+    }
+}
+
+/// Ends the nodes' tasks first, so that they take no step while the nodes are dropped.
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        self.faults.state.lock().lives.clear();
     }
 }
 

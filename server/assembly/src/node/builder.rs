@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use millet_config::Config;
 use millet_core::{Service, labels, store::StateStore};
-use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder};
+use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder, hooks::TurnHook};
 use millet_world::{
     RealDisk, Spare, Tasks, World, network_pool, os,
     signals::{Ending, Endings},
@@ -83,6 +83,12 @@ impl NodeBuilder {
     pub fn store(self, name: &str, store: Arc<dyn StateStore>) -> Self {
         let name = name.to_owned();
         self.step(move |runtime| runtime.store(&name, store))
+    }
+
+    /// Runs `hook` around the turns of the program's grains on this node, inside the hooks that were given before.
+    #[must_use]
+    pub fn hook(self, hook: impl TurnHook) -> Self {
+        self.step(|runtime| runtime.hook(hook))
     }
 
     /// Uses these settings.
@@ -260,6 +266,12 @@ impl NodeBuilder {
         if self.plan.hosting.has_clients() && !self.config.node.is_gateway() {
             self.config.node.roles.push("gateway".into());
         }
+        self
+    }
+
+    pub(crate) fn only_gateway(mut self) -> Self {
+        self.config.node.roles.retain(|role| role == "meta");
+        self.config.node.roles.push("gateway".into());
         self
     }
 

@@ -30,7 +30,7 @@ const MEMORY: &str = "memory";
 #[derive(Clone)]
 pub struct Memory {
     meta: Arc<LocalMeta>,
-    store: Arc<MemoryStore>,
+    pub(crate) store: Arc<dyn StateStore>,
 }
 
 impl Memory {
@@ -39,7 +39,7 @@ impl Memory {
         let tick = Duration::from_millis(config.cluster.tick_ms);
         let (clock, entropy) = (world.clock.clone(), &*world.entropy);
         let meta = LocalMeta::start(MEMORY, tick, clock, entropy, &*world.io);
-        Self { meta, store: Arc::default() }
+        Self { meta, store: Arc::new(MemoryStore::new()) }
     }
 }
 

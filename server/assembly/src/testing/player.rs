@@ -56,6 +56,14 @@ impl Player {
         self.bot.call(route, args).await
     }
 
+    /// As [`call`](Self::call), under a request id: a `#[once]` method gives a repeat the first answer.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn call_as(&self, request: &str, route: &str, args: Value) -> Result<Value, Failure> {
+        self.bot.call_as(request, route, args).await
+    }
+
     /// The next thing that happens to the player: an event, a gap, a login, a loss.
     ///
     /// # Panics
