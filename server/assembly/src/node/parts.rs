@@ -8,6 +8,7 @@ use millet_core::{BoxFuture, Caller, model::NodeInfo};
 use millet_directory::{Deps, Directory, DirectoryConfig, Owners, Residents, TypeConfig};
 use millet_edge::budget::Budget;
 use millet_gateway::Interfaces;
+use millet_inboxes::{Report, Sweeper};
 use millet_listen::Addresses;
 use millet_peer::Transport;
 use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
@@ -91,13 +92,14 @@ impl Parts {
         let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
+        let sweeps = (!types.is_empty()).then(millet_inboxes::declaration);
         let name = &config.node.name;
         let info = NodeInfo {
             id: stores.node,
             name: if name.is_empty() { stores.node.to_string() } else { name.clone() },
             peer_addr: advertised(&config.node.peer_advertise, bound.peer),
             api_addr: advertised(&config.node.api_advertise, bound.api),
-            types: types.iter().map(|t| t.decl.clone()).chain(builder.offers()).collect(),
+            types: types.iter().map(|t| t.decl.clone()).chain(builder.offers()).chain(sweeps).collect(),
         };
         let directory = Directory::knowing(
             Deps {
@@ -116,7 +118,7 @@ impl Parts {
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
         let json =
             JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
-        let runtime = builder.resource(json.clone()).build(owners)?;
+        let runtime = builder.resource(json.clone()).resource(Report::default()).build(owners)?;
         let clients =
             routes.map(|routes| Clients::new(world, &config.node, security, &directory, &streams, routes));
         let residents: Arc<dyn Residents> = match &clients {
@@ -135,6 +137,13 @@ impl Parts {
         for store in &self.named.lazy {
             spawn("shard floors", Box::pin(store.clone().keep_raising()));
         }
+        let sweeper = Sweeper {
+            node: self.runtime.commits().clone(),
+            directory: self.directory.clone(),
+            clock: world.clock.clone(),
+            report: self.runtime.resource().unwrap_or_default(),
+        };
+        spawn("inbox sweeps", sweeper.run());
         if let Some(database) = &stores.database {
             spawn("database", database.follow(&self.directory, &self.runtime, self.named.default.clone()));
         }

@@ -1,0 +1,17 @@
+//! The inboxes of a store, seen from outside their grains. docs/operate/inbox.md is the manual.
+//!
+//! - `sweep` finds the receivers that have messages due (T11), and `wakes` wakes them.
+//! - `census` counts parked messages. `duty` says which nodes do both.
+//! - `report`: what they tell operators. `read`: reads and counts one inbox.
+
+mod census;
+mod duty;
+mod read;
+mod report;
+mod sweep;
+mod wakes;
+
+pub use duty::declaration;
+pub use read::{Counts, FIRST_PARKED, Reader, count};
+pub use report::Report;
+pub use sweep::Sweeper;
