@@ -122,6 +122,19 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         Ok(())
     }
 
+    /// Adds a row without a read, so that a hot grain does not wait for its commits. The caller knows that no row has this
+    /// key; otherwise the stored number of rows becomes wrong.
+    #[doc(hidden)]
+    pub fn insert_unread(&mut self, key: K, value: V) {
+        self.touched.insert(key, value);
+    }
+
+    /// As [`insert_unread`](Self::insert_unread), to remove a row that the caller knows to be there.
+    #[doc(hidden)]
+    pub fn remove_unread(&mut self, key: &K) {
+        self.touched.rows.remove_unread(encode(key));
+    }
+
     /// Removes all rows, however many. If more than 1,000 were stored, this turn cannot add any.
     pub async fn clear(&mut self) -> Result<(), PlatformError> {
         self.touched.rows.clear_paged().await

@@ -47,7 +47,7 @@ pub struct Rows {
     pub(crate) held: BTreeMap<Bytes, Row>,
     /// The stored size of the rows that were put into `held`.
     held_bytes: usize,
-    /// The touched keys. The JSON is empty for a row that a paged table's `clear` has removed.
+    /// The touched keys. The JSON is empty for a row that a paged table has removed without reading it.
     pub(crate) before: BTreeMap<Bytes, Option<Bytes>>,
     /// The turn has removed all stored rows without touching each.
     is_cleared: bool,
@@ -222,6 +222,15 @@ impl Rows {
         self.before.entry(key).or_insert(Some(row.json));
         self.len = self.len.saturating_sub(1);
         Some(row.pair)
+    }
+
+    /// Removes a row of a paged table that is stored, unless the turn has touched it.
+    pub(crate) fn remove_unread(&mut self, key: Bytes) {
+        if self.before.contains_key(&key) {
+            return drop(self.remove(key));
+        }
+        self.before.insert(key, Some(Bytes::new()));
+        self.len = self.len.saturating_sub(1);
     }
 
     /// Removes the rows in memory, and the `stored` ones.

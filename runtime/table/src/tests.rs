@@ -23,6 +23,8 @@ enum Step {
     InsertAll(Vec<(Key, u32)>),
     Add(Key, u32),
     Remove(Key),
+    /// Removes the row if it is there, and else adds it, without a read.
+    Flip(Key),
     Get(Key),
     Range(Bound<Key>, Bound<Key>, usize),
     Clear,
@@ -41,6 +43,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => prop::collection::vec((key(), 0..3_u32), 0..6).prop_map(Step::InsertAll),
         3 => (key(), 0..2_u32).prop_map(|(key, value)| Step::Add(key, value)),
         4 => key().prop_map(Step::Remove),
+        3 => key().prop_map(Step::Flip),
         4 => key().prop_map(Step::Get),
         4 => (bound(), bound(), 0..6_usize).prop_map(|(start, end, limit)| Step::Range(start, end, limit)),
         1 => Just(Step::Clear),
@@ -60,6 +63,14 @@ async fn follow(steps: Vec<Step>, cache_bytes: usize) {
             Step::Insert(key, value) => {
                 let old = [whole.insert(key.clone(), value), paged.insert(key.clone(), value).await.unwrap()];
                 assert_eq!(old, [map.insert(key, value); 2]);
+            }
+            Step::Flip(key) if map.contains_key(&key) => {
+                paged.remove_unread(&key);
+                assert_eq!(whole.remove(&key), map.remove(&key));
+            }
+            Step::Flip(key) => {
+                paged.insert_unread(key.clone(), 1);
+                assert_eq!(whole.insert(key.clone(), 1), map.insert(key, 1));
             }
             Step::InsertAll(rows) => {
                 whole.extend(rows.clone());

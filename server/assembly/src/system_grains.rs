@@ -19,6 +19,33 @@ impl NodeBuilder {
     pub fn counters(self) -> Self {
         self.resource(millet_counters::Blocks::default()).install("counters", millet_counters::install)
     }
+
+    /// Hosts these topics, and lets this node use them. A further call replaces the list.
+    ///
+    /// # Panics
+    /// If two have the same name.
+    #[must_use]
+    #[inline] // As `millet_topics::install`.
+    pub fn topics(self, topics: &[&dyn topics::AnyTopic]) -> Self {
+        self.resource(millet_topics::Registry::new(topics))
+            .install("topics", millet_topics::install)
+            .offer::<topics::outside::PartitionService>()
+            .offer::<topics::outside::PublisherService>()
+    }
+}
+
+impl topics::Topics for Node {
+    fn topic<T: millet_runtime::RowValue>(&self, topic: &topics::Topic<T>) -> topics::TopicHandle<T> {
+        self.runtime().topic(topic)
+    }
+}
+
+/// Stored messages that each subscriber or reader goes through at its own pace.
+pub mod topics {
+    pub use millet_topics::{
+        AnyTopic, Batch, Message, Position, Start, Status, Topic, TopicCtx, TopicHandle, Topics, TurnTopic,
+        outside,
+    };
 }
 
 impl counters::CounterCtx for crate::Node {

@@ -1,0 +1,92 @@
+//! Topics: stored messages in partitions, which each subscriber or reader goes through at its own pace.
+//!
+//! - `topic`, `batch`: what users declare and get. `in_turn`, `handle`, `publisher`: for grains, programs, outside callers.
+//! - `registry`: a node's topics. `lane`: joins its concurrent publishes into one call.
+//! - `partition`: the grain that appends. No turn of it reads the store, so its turns share commits.
+//! - `feed`: the grain with one subscriber's cursor. `keeper`: the grain that has old messages removed.
+//! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
+
+mod batch;
+mod feed;
+mod handle;
+mod in_turn;
+mod keeper;
+mod lane;
+mod log;
+mod partition;
+mod publisher;
+mod registry;
+mod stored;
+mod topic;
+
+use std::time::{Duration, SystemTime};
+
+use millet_core::{ErrorKind, PlatformError};
+use millet_runtime::{Ctx, Grain, RuntimeBuilder};
+
+pub use batch::{Batch, Message, Position, Status};
+pub use handle::{TopicHandle, Topics};
+pub use in_turn::{Start, TopicCtx, TurnTopic};
+pub use registry::Registry;
+pub use topic::{AnyTopic, Topic};
+
+/// The methods for callers outside the cluster.
+pub mod outside {
+    pub use crate::{
+        batch::{Entry, JsonBatch, JsonMessage},
+        partition::{
+            PartitionService,
+            partition::{Acknowledge, AcknowledgeArgs, Read, ReadArgs, Status, StatusArgs},
+        },
+        publisher::{
+            PublisherService,
+            publisher::{Publish, PublishArgs, PublishOnce, PublishOnceArgs},
+        },
+    };
+}
+
+/// Makes a node host topics. It needs the resource [`Registry`].
+#[inline] // So that only programs which call it compile the runtime's code for the grain types.
+pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
+    builder
+        .grain::<partition::Partition>()
+        .grain::<feed::Feed>()
+        .grain::<keeper::Keeper>()
+        .grain::<publisher::Publisher>()
+}
+
+const fn millis(time: Duration) -> u64 {
+    time.as_secs().saturating_mul(1000).saturating_add(time.subsec_millis() as u64)
+}
+
+fn now_ms<G: Grain>(ctx: &Ctx<G>) -> u64 {
+    ctx.now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)
+}
+
+fn bad(why: String) -> PlatformError {
+    ErrorKind::BadArgument { why }.into()
+}
+
+fn unavailable(what: String) -> PlatformError {
+    ErrorKind::Unavailable { what }.into()
+}
+
+fn overloaded(what: String) -> PlatformError {
+    ErrorKind::Overloaded { retry_after: Duration::from_millis(100), what }.into()
+}
+
+fn check_size(what: &str, bytes: usize, limit: usize) -> Result<(), PlatformError> {
+    if bytes > limit {
+        return Err(ErrorKind::TooLarge { what: format!("{what} of {bytes} bytes"), limit }.into());
+    }
+    Ok(())
+}
+
+/// What generated code names; users' code finds it in `millet`, which depends on this crate.
+mod rt {
+    pub(crate) use ::serde;
+    pub(crate) use bytes::Bytes;
+    pub(crate) use millet_client::codec;
+    pub(crate) use millet_core::*;
+    pub(crate) use millet_runtime::{slot::*, *};
+}

@@ -1,0 +1,6 @@
+//! Topics on whole nodes.
+
+mod outside;
+mod publishing;
+mod subscribing;
+mod trader;

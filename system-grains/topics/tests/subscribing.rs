@@ -1,0 +1,81 @@
+//! Grains that subscribe: through crashes, in crowds, and when they fail.
+
+use std::time::Duration;
+
+use millet::{
+    core::store::MessageId,
+    testing::{Cluster, Crashes, grain_id, pass},
+    topics::Topics,
+};
+use millet_runtime::commit::inbox::{Order, Verb};
+
+use crate::trader::{RECENT, TRADES, TraderService, axes, node, seen};
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_at_any_commit_loses_doubles_and_reorders_nothing() {
+    Crashes::new(3, node)
+        .run(async |trial| {
+            let (seller, watcher) = (trial.get::<TraderService>(1), trial.get::<TraderService>(2));
+            watcher.watch().await.unwrap();
+            let sales = async {
+                for price in [1, 2] {
+                    drop(seller.sell("axe".into(), price).await);
+                }
+                pass(Duration::from_secs(1)).await;
+            };
+            trial.with_crash(sales).await;
+            let mut sold = seen(&seller, 0).await.sold;
+            assert_eq!(seen(&watcher, sold.len() as u64).await.prices, sold);
+            seller.sell("axe".into(), 3).await.unwrap();
+            sold.push(3);
+            assert_eq!(seen(&watcher, sold.len() as u64).await.prices, sold);
+        })
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_of_many_subscribers_gets_what_is_committed_while_it_subscribes() {
+    let cluster = Cluster::start(2, node).await.unwrap();
+    let trader = |key: u64| cluster.get::<TraderService>(key);
+    let refusal = trader(0).watch_wrongly().await.unwrap_err().to_string();
+    assert!(refusal.contains("on_words cannot subscribe"), "{refusal}");
+    cluster.node(0).topic(&TRADES).publish_all(axes(0..1)).await.unwrap();
+    for key in 0..150 {
+        trader(key).watch().await.unwrap();
+    }
+    trader(0).unwatch().await.unwrap();
+    pass(Duration::from_secs(1)).await;
+
+    trader(0).sell_if_even(1).await.unwrap_err();
+    trader(0).sell_if_even(2).await.unwrap();
+    for key in 1..150 {
+        assert_eq!(seen(&trader(key), 1).await.prices, [2]);
+    }
+    trader(0).watch().await.unwrap();
+    trader(0).sell_if_even(4).await.unwrap();
+    assert_eq!(seen(&trader(0), 1).await.prices, [4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_subscriber_holds_up_only_itself_and_is_told_of_its_gap() {
+    let cluster = Cluster::start(2, node).await.unwrap();
+    let (failing, sound) = (cluster.get::<TraderService>(1), cluster.get::<TraderService>(2));
+    failing.watch_recent(Some(115)).await.unwrap();
+    sound.watch_recent(None).await.unwrap();
+    let recent = cluster.node(1).topic(&RECENT);
+    for first in (100..400).step_by(50) {
+        recent.publish_all(axes(first..first + 50)).await.unwrap();
+        pass(Duration::from_secs(2)).await;
+        assert_eq!(sound.book().await.unwrap().prices, Vec::from_iter(100..first + 50));
+    }
+    assert_eq!(failing.book().await.unwrap().prices, Vec::from_iter(100..110));
+    let grain = grain_id::<TraderService>(1);
+    let inbox = cluster.store().inbox(&grain, MessageId::default(), 10).await.unwrap().items;
+    assert_eq!(Vec::from_iter(inbox.iter().map(|message| message.id.due_ms)), [MessageId::NEVER_MS]);
+
+    failing.watch_recent(None).await.unwrap();
+    let retry = Order { verb: Verb::Retry, first: inbox[0].id, last: inbox[0].id };
+    cluster.node(0).runtime().commits().order(&grain, retry).await.unwrap();
+    let book = seen(&failing, 300).await;
+    assert_eq!((book.missed, book.prices), (180, Vec::from_iter((100..120).chain(300..400))));
+}
