@@ -23,6 +23,7 @@ pub use millet_assembly::edge;
 #[cfg(feature = "node")]
 pub use millet_assembly::*;
 pub use millet_client as client;
+pub use millet_client::stream;
 pub use millet_core as core;
 pub use millet_core::{
     CallError, ErrorKind, GrainId, GrainType, Key, KeyKind, NodeId, PlatformError, Ran, Refusal,

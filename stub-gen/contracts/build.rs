@@ -16,7 +16,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         fs::create_dir_all(&path)?;
         Ok(path)
     };
-    ["proto", "refused", "calls", "versions"].iter().for_each(|f| println!("cargo:rerun-if-changed={f}"));
+    ["proto", "refused", "calls", "served", "versions"]
+        .iter()
+        .for_each(|f| println!("cargo:rerun-if-changed={f}"));
 
     configure().skip_streaming(true).compile(&contracts("proto")?, &["proto"])?;
     // Only one of its files is named; two others have services.
@@ -31,6 +33,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let includes = [PathBuf::from("versions").join(build)];
         configure().out_dir(folder(build)?).compile(&[includes[0].join("service.proto")], &includes)?;
     }
+    configure().out_dir(folder("served")?).compile(&["served/shop.proto"], &["served"])?;
     let arena = Path::new("../tests/proto");
     configure().out_dir(folder("arena")?).compile(&[arena.join("arena.proto")], &[arena])?;
 

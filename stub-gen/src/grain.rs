@@ -12,7 +12,7 @@ use syn::{
 };
 
 use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method};
-use crate::marks::Marks;
+use crate::{attributes, marks::Marks};
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -50,14 +50,14 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
     Ok(quote!(#block #code))
 }
 
-/// What may stand on a method.
-const MARKS: [&str; 5] = ["client", "idempotent", "once", "outside", "transaction"];
+/// What may stand on a method, beside the marks of [`attributes`].
+const MARKS: [&str; 3] = ["client", "idempotent", "outside"];
 
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
     for item in &mut block.items {
         if let ImplItem::Fn(f) = item {
-            f.attrs.retain(|a| !MARKS.iter().any(|mark| a.path().is_ident(mark)));
+            f.attrs.retain(|a| !attributes::is_mark(a) && !MARKS.iter().any(|mark| a.path().is_ident(mark)));
         }
     }
 }
@@ -125,12 +125,11 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         ));
     };
     let marked = block.items.iter().map(|item| method(&ty, item)).collect::<syn::Result<Vec<_>>>()?;
-    let clients = marked.iter().filter_map(|(m, mark, _)| Some((m.name.clone(), (*mark)?))).collect();
-    let marks = marked
-        .iter()
-        .filter(|(.., marks)| !marks.is_plain())
-        .map(|(m, _, marks)| (m.name.clone(), marks.clone()))
-        .collect();
+    let named = || marked.iter().map(|m| (m.method.name.clone(), m));
+    let clients = named().filter_map(|(name, m)| Some((name, m.client?))).collect();
+    let marks =
+        named().filter(|(_, m)| !m.marks.is_plain()).map(|(name, m)| (name, m.marks.clone())).collect();
+    let streams = named().filter_map(|(name, m)| m.streams.then_some(name)).collect();
     if !crate::ir::is_type_name(&options.name.value()) {
         let why =
             "a grain type's name is 1 to 128 ASCII letters, digits, `_`, `.` and `-`, such as \"realm.Rank\"";
@@ -144,17 +143,25 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         host: Host::Type(ty),
         keys: options.keys,
         encoding: Encoding::Named,
-        methods: marked.into_iter().map(|(method, ..)| method).collect(),
+        methods: marked.into_iter().map(|m| m.method).collect(),
         vis: options.vis,
         docs: docs(&block.attrs),
         descriptors: None,
         root: options.root,
     };
-    let details = Details { clients, marks, ..Details::of(&interface) };
+    let details = Details { clients, marks, streams, ..Details::of(&interface) };
     Ok((interface, details))
 }
 
-fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark>, Marks)> {
+/// A method, with what goes into [`Details`].
+struct Marked {
+    method: Method,
+    client: Option<ClientMark>,
+    marks: Marks,
+    streams: bool,
+}
+
+fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
     let ImplItem::Fn(f) = item else {
         return Err(Error::new(
             item.span(),
@@ -193,7 +200,9 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<(Method, Option<ClientMark
         outside: is_marked("outside"),
         docs: docs(&f.attrs),
     };
-    Ok((method, client_mark(f)?, Marks::read(f)?))
+    let client = client_mark(f)?;
+    let (marks, streams) = attributes::read(f, &method, &ir::snake(&ty.to_string()), client.is_some())?;
+    Ok(Marked { method, client, marks, streams })
 }
 
 /// Reads `#[client]` or `#[client(…)]`.

@@ -49,13 +49,22 @@ pub(crate) struct Details {
     pub(crate) clients: Vec<(String, ClientMark)>,
     /// The methods with `#[transaction]` or `#[once]`, by name.
     pub(crate) marks: Vec<(String, Marks)>,
+    /// The methods that answer with a stream, by name.
+    pub(crate) streams: Vec<String>,
 }
 
 impl Details {
     /// With the names that follow from the stem.
     pub(crate) fn of(interface: &Interface) -> Self {
         let [message, reference] = ["Msg", "Ref"].map(|end| format_ident!("{}{end}", interface.stem));
-        Self { message, reference, deprecated: None, clients: Vec::new(), marks: Vec::new() }
+        Self {
+            message,
+            reference,
+            deprecated: None,
+            clients: Vec::new(),
+            marks: Vec::new(),
+            streams: Vec::new(),
+        }
     }
 
     /// `None` for a plain method.

@@ -5,6 +5,7 @@
 //! names one root, `::millet::rt`, and calls ordinary functions there; this crate knows nothing of what
 //! runs. [`event`] is the attribute for events, and [`typescript`] (feature `proto`) describes both fronts to clients.
 
+mod attributes;
 pub mod emit;
 pub mod event;
 pub mod grain;

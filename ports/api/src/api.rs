@@ -1,7 +1,7 @@
 //! The one dynamic gRPC service: `/{interface}/{method}` for every interface of the registry.
 //!
 //! The metadata has the key (`millet-key`, or `millet-key-bin` if it is not printable ASCII), the deadline
-//! (`grpc-timeout`) and a request id for retries (`millet-request-id`, 32 hexadecimal digits). The content type
+//! (`grpc-timeout`) and a request id for retries (`millet-request-id` or `idempotency-key`). The content type
 //! `application/grpc+json` or `millet-form: json` selects JSON. W3C `traceparent` and `tracestate` are forwarded.
 //! Arguments are checked first. The activation owns the turn, so a caller that disconnects loses only the answer.
 
@@ -35,10 +35,11 @@ use tonic::{Code, Status, body::Body};
 
 use crate::{
     byte_budget::{API_BYTES, MEMORY_DIVISOR, Reservation, overloaded},
-    headers::{Form, HOW, KEY, KEY_BIN, REQUEST},
+    headers::{Form, HOW, KEY, KEY_BIN},
     interfaces::{Interface, Interfaces, KeyOf, Method, Types},
     json,
     protocol::Protocol,
+    streaming::{Ends, Opened, Streams},
     validate,
 };
 
@@ -56,6 +57,7 @@ struct Inner {
     entropy: Arc<dyn Entropy>,
     calls: Semaphore,
     bytes: Semaphore,
+    streams: Arc<Streams>,
     /// Only methods that are marked for outside callers may be called.
     secured: bool,
     /// Counts refused calls of unmarked methods.
@@ -72,14 +74,41 @@ impl Api {
         secured: bool,
     ) -> Self {
         let (calls, bytes) = (Semaphore::new(API_CALLS), Semaphore::new(API_BYTES));
-        let denied_calls = AtomicU64::new(0);
-        Self(Arc::new(Inner { interfaces, caller, clock, entropy, calls, bytes, secured, denied_calls }))
+        let (denied_calls, streams) = (AtomicU64::new(0), Streams::new(caller.clone(), clock.clone()));
+        Self(Arc::new(Inner {
+            interfaces,
+            caller,
+            clock,
+            entropy,
+            calls,
+            bytes,
+            streams,
+            secured,
+            denied_calls,
+        }))
     }
 
     /// Shrinks [`API_BYTES`] to fit the process's memory limit in bytes, if it has one. Call this before serving.
     #[must_use]
     pub fn within(self, memory: Option<u64>) -> Self {
-        self.0.bytes.forget_permits(API_BYTES - limits::share(API_BYTES, memory, MEMORY_DIVISOR));
+        let excess = API_BYTES - limits::share(API_BYTES, memory, MEMORY_DIVISOR);
+        self.0.bytes.forget_permits(excess);
+        self.0.streams.bytes.forget_permits(excess);
+        self
+    }
+
+    /// Ends all streams with `Unavailable` when `closing` resolves. Ends a stream with `Unauthenticated` when
+    /// `is_shut_out`, which sees its request's headers before each page. Call this once, before serving.
+    #[must_use]
+    pub fn ending_streams(
+        self,
+        closing: impl Future<Output = ()> + Send + 'static,
+        is_shut_out: impl Fn(&HeaderMap) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.0
+            .streams
+            .ends
+            .get_or_init(|| Ends { closing: closing.boxed().shared(), is_shut_out: Box::new(is_shut_out) });
         self
     }
 
@@ -131,7 +160,7 @@ impl Inner {
         let sends_no_body = awaits_continue(&head.headers);
         let mut body = pin!(body);
         match self.call(head, body.as_mut(), protocol, form).await {
-            Ok(message) => protocol.success(message, form),
+            Ok(response) => response,
             Err(told) => {
                 // After the deadline there is no time left to drain the request.
                 if told.status.code() != Code::DeadlineExceeded && !sends_no_body {
@@ -148,7 +177,7 @@ impl Inner {
         body: Pin<&mut B>,
         protocol: Protocol,
         form: Form,
-    ) -> Result<Bytes, Told>
+    ) -> Result<Response<Body>, Told>
     where
         B: http_body::Body<Data = Bytes>,
         B::Error: std::fmt::Display,
@@ -159,7 +188,8 @@ impl Inner {
         let (interface, method) = self.interfaces.by_path(head.uri.path()).map_err(early)?;
         self.allow(method, head.uri.path()).map_err(early)?;
         let target = Target::of(&head.headers, protocol, interface, method).map_err(early)?;
-        let request = self.request_id(&head.headers).map_err(early)?;
+        let chosen = self.interfaces.once.request_id(method.info.id, &head).map_err(early)?;
+        let request = chosen.unwrap_or_else(|| RequestId(self.entropy.next_u128()));
         let context = context(&head.headers);
 
         let left = deadline.since(self.clock.boottime());
@@ -168,16 +198,25 @@ impl Inner {
         let message = arrival.map_err(|_| arrived_late())?.map_err(unreadable)?;
         let args = method.arguments(message, form).map_err(early)?;
         let target = target.resolve(interface, &args).map_err(early)?;
+        let call = Call { target, method: method.info.id, args, request, deadline, context };
+        if method.streams && protocol.carries_streams() {
+            let opened = Opened { call, method: method.clone(), form, headers: head.headers };
+            return self
+                .streams
+                .open(opened, move |e| failure(e, protocol, form, false).status)
+                .map_err(early);
+        }
 
         // Lets the server drop a cancelled call before its turn runs. After a pause of this process there may be
         // thousands, which their callers may have retried already.
         yield_once().await;
         let outcome = if self.clock.boottime() < deadline {
-            self.caller.call(Call { target, method: method.info.id, args, request, deadline, context }).await
+            self.caller.call(call).await
         } else {
             Err(CallError::Platform(ErrorKind::DeadlineExceeded { blocker: None }.into()))
         };
-        method.answer(outcome, protocol, form, self.clock.boottime() >= deadline)
+        let message = method.answer(outcome, protocol, form, self.clock.boottime() >= deadline)?;
+        Ok(protocol.success(message, form))
     }
 
     /// In a secured cluster, refuses a method that is not marked for outside callers.
@@ -196,15 +235,6 @@ impl Inner {
             );
         }
         Err(ErrorKind::PermissionDenied { method })
-    }
-
-    fn request_id(&self, headers: &HeaderMap) -> Result<RequestId, ErrorKind> {
-        let Some(value) = headers.get(REQUEST) else { return Ok(RequestId(self.entropy.next_u128())) };
-        let text = value.to_str().unwrap_or("");
-        match u128::from_str_radix(text, 16) {
-            Ok(n) if text.len() == 32 => Ok(RequestId(n)),
-            _ => Err(ErrorKind::BadArgument { why: format!("{REQUEST} is 32 hexadecimal digits") }),
-        }
     }
 }
 
@@ -264,19 +294,26 @@ impl Method {
                 .result_to_json(&result)
                 .map(Bytes::from)
                 .map_err(|e| tell(CallError::Platform(e.into()), late, None)),
-            // The response to a POST carries the complete error in its body.
-            (Err(e @ CallError::App(_)), _) if protocol == Protocol::Post => {
-                Err(Told { status: to_status(e.clone(), late), cut: Some(e) })
-            }
-            // A JSON caller gets the error's JSON as the status message.
-            (Err(CallError::App(e @ AppError::Encoded(_))), Form::Json) => {
-                let text = json::error_to_json(&e).to_string();
-                let Told { status, cut } = tell(CallError::App(e), late, Some(&text));
-                let shown = |_| CallError::App(AppError::Refusal(Refusal::new(status.code().into(), text)));
-                Err(Told { cut: cut.map(shown), status })
-            }
-            (Err(e), _) => Err(tell(e, late, None)),
+            (Err(e), _) => Err(failure(e, protocol, form, late)),
         }
+    }
+}
+
+/// How a call's error is told.
+fn failure(error: CallError<AppError>, protocol: Protocol, form: Form, late: bool) -> Told {
+    match (error, form) {
+        // The response to a POST carries the complete error in its body.
+        (e @ CallError::App(_), _) if protocol == Protocol::Post => {
+            Told { status: to_status(e.clone(), late), cut: Some(e) }
+        }
+        // A JSON caller gets the error's JSON as the status message.
+        (CallError::App(e @ AppError::Encoded(_)), Form::Json) => {
+            let text = json::error_to_json(&e).to_string();
+            let Told { status, cut } = tell(CallError::App(e), late, Some(&text));
+            let shown = |_| CallError::App(AppError::Refusal(Refusal::new(status.code().into(), text)));
+            Told { cut: cut.map(shown), status }
+        }
+        (e, _) => tell(e, late, None),
     }
 }
 

@@ -11,7 +11,7 @@ pub const API_BYTES: usize = 256 * 1024 * 1024;
 /// The budget is at most the process's memory limit divided by this.
 pub(crate) const MEMORY_DIVISOR: u64 = 8;
 /// Messages up to this size are bounded by [`API_CALLS`](crate::API_CALLS) alone.
-const SMALL_BYTES: usize = 16 * 1024;
+pub(crate) const SMALL_BYTES: usize = 16 * 1024;
 
 /// The retry delay in an `Overloaded` error.
 const RETRY_AFTER: Duration = Duration::from_millis(100);

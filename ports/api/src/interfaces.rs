@@ -3,10 +3,12 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use millet_core::{ErrorKind, GrainId, GrainType, Key, KeyKind, MethodInfo, ServiceInfo};
+use millet_core::{
+    ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, MethodInfo, ServiceInfo, marks::Marks,
+};
 use prost_reflect::MessageDescriptor;
 
-use crate::descriptors::Descriptors;
+use crate::{descriptors::Descriptors, request_id::OnceMethods};
 
 /// An interface's generated description is inconsistent: a fault of the build.
 #[derive(Debug, thiserror::Error)]
@@ -25,6 +27,7 @@ pub struct Interfaces {
     /// `/realm.Player/AddGold` to interface and method number: one look-up per call.
     by_path: HashMap<String, (&'static str, usize)>,
     descriptors: Descriptors,
+    pub(crate) once: OnceMethods,
 }
 
 /// One grain interface: its type, its kind of key and its methods.
@@ -42,6 +45,8 @@ pub(crate) struct Method {
     pub(crate) types: Types,
     /// Whether outside callers may call it where the cluster is secured.
     pub(crate) outside: bool,
+    /// Whether its result is a page of a stream.
+    pub(crate) streams: bool,
     /// Finds the key of a call that names none.
     pub(crate) key_of: Option<KeyOf>,
 }
@@ -64,8 +69,12 @@ impl Interfaces {
     /// # Errors
     /// A descriptor set cannot be read, or does not hold the service and its methods.
     pub fn new(services: impl IntoIterator<Item = ServiceInfo>) -> Result<Self, InterfaceError> {
-        let mut all =
-            Self { by_name: HashMap::new(), by_path: HashMap::new(), descriptors: Descriptors::default() };
+        let mut all = Self {
+            by_name: HashMap::new(),
+            by_path: HashMap::new(),
+            descriptors: Descriptors::default(),
+            once: OnceMethods::default(),
+        };
         for service in services {
             if !all.by_name.contains_key(service.name) {
                 let interface =
@@ -79,11 +88,23 @@ impl Interfaces {
         Ok(all)
     }
 
+    /// Notes an interface's `Service::MARKS`, which decide what callers' request ids mean.
+    pub fn mark(&mut self, interface: &'static str, marks: &[(MethodId, Marks)]) {
+        self.once.add(interface, marks);
+    }
+
     /// Lets callers leave out the key of this method.
     pub fn route(&mut self, interface: &str, method: &str, key_of: KeyOf) {
         let methods =
             self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods);
         methods.filter(|m| m.info.name == method).for_each(|m| m.key_of = Some(key_of));
+    }
+
+    /// Notes an interface's `Service::STREAMS`.
+    pub fn mark_streams(&mut self, interface: &str, names: &[&str]) {
+        let methods =
+            self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods);
+        methods.for_each(|m| m.streams |= names.contains(&m.info.name));
     }
 
     fn read(&mut self, service: &ServiceInfo) -> Result<Interface, String> {
@@ -97,6 +118,7 @@ impl Interfaces {
                 .map(|(n, &info)| Method {
                     info,
                     key_of: None,
+                    streams: false,
                     outside: service.outside.contains(&info.name),
                     types: Types::Named(service.arguments.get(n).copied().unwrap_or(&[])),
                 })
@@ -117,7 +139,13 @@ impl Interfaces {
                 .find(|m| m.name() == info.name)
                 .ok_or_else(|| format!("its descriptor set has no method {}; build it anew", info.name))?;
             let types = Types::Protobuf { input: m.input(), output: m.output() };
-            Ok(Method { info, types, key_of: None, outside: service.outside.contains(&info.name) })
+            Ok(Method {
+                info,
+                types,
+                key_of: None,
+                streams: m.is_server_streaming(),
+                outside: service.outside.contains(&info.name),
+            })
         };
         service.methods.iter().map(method).collect()
     }
@@ -151,7 +179,7 @@ impl Interfaces {
         found.ok_or_else(|| match interface {
             // A third-party contract may declare a streaming method that its clients then call.
             _ if self.descriptors.streams(service, method) => ErrorKind::NoSuchMethod {
-                method: format!("{service}.{method} here: it streams, which grains cannot do yet"),
+                method: format!("{service}.{method} here: it streams, and this build has left it out"),
             },
             Some(interface) => interface.no_such_method(method),
             None => self.no_such_grain(service),

@@ -5,6 +5,7 @@ use base64::Engine as _;
 use bytes::Bytes;
 use millet_core::{AppError, ErrorKind};
 use millet_json::{Copy, Form, travel};
+use millet_stream::{Next, Page};
 use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions, prost::Message as _};
 use serde::Serialize;
 use serde_json::Value;
@@ -34,13 +35,36 @@ impl Method {
     /// # Errors
     /// `Unknown`: the turn ran, but its result does not match the interface.
     pub(crate) fn result_to_json(&self, result: &[u8]) -> Result<String, ErrorKind> {
-        let json = match &self.types {
-            Types::Protobuf { output, .. } => message_to_json(output, result),
-            Types::Named(_) => named_to_json(result),
+        if !self.streams {
+            return self.value_to_json(result);
+        }
+        let args = |args: Bytes| match &self.types {
+            Types::Protobuf { input, .. } => message_to_json(input, &args),
+            Types::Named(_) => named_to_json(&args),
         };
-        json.map_err(|why| ErrorKind::Unknown {
-            why: format!("{}: the result cannot be read: {why}", self.info.name),
-        })
+        let page = Page::decode(Bytes::copy_from_slice(result))?.try_map(
+            |item| self.value_to_json(&item),
+            |next| args(next).map_err(|why| self.unreadable(&why)),
+        )?;
+        let next = if let Next::Call(args) = &page.next { args.as_str() } else { "null" };
+        Ok(format!(
+            r#"{{"items":[{}],"next":{next},"done":{}}}"#,
+            page.items.join(","),
+            page.next == Next::End
+        ))
+    }
+
+    /// The same for one item of a stream, or the result of another method.
+    pub(crate) fn value_to_json(&self, value: &[u8]) -> Result<String, ErrorKind> {
+        let json = match &self.types {
+            Types::Protobuf { output, .. } => message_to_json(output, value),
+            Types::Named(_) => named_to_json(value),
+        };
+        json.map_err(|why| self.unreadable(&why))
+    }
+
+    fn unreadable(&self, why: &str) -> ErrorKind {
+        ErrorKind::Unknown { why: format!("{}: the result cannot be read: {why}", self.info.name) }
     }
 }
 
@@ -112,6 +136,7 @@ pub(crate) mod tests {
             info: MethodInfo { name: "Strike", id: MethodId::of("Strike"), shared: false, idempotent: false },
             types,
             outside: false,
+            streams: false,
         }
     }
     fn echo() -> Method {

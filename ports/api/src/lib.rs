@@ -16,8 +16,11 @@ mod json_caller;
 mod json_form;
 mod post;
 mod protocol;
+mod request_id;
 #[cfg(feature = "reflection")]
 mod router;
+mod shown_arguments;
+mod streaming;
 mod validate;
 
 pub use api::{API_CALLS, Api};
@@ -34,3 +37,4 @@ pub use millet_grpc::{
 pub use post::{PlainPost, Posted};
 #[cfg(feature = "reflection")]
 pub use router::router;
+pub use streaming::API_STREAMS;

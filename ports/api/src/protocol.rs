@@ -28,6 +28,11 @@ impl Protocol {
         }
     }
 
+    /// Whether a response may have many messages. The other callers of a stream method get one page a call.
+    pub(crate) fn carries_streams(self) -> bool {
+        self == Self::Grpc { wants_whole_error: false }
+    }
+
     /// Reads the request's message, and charges its bytes to `reservation`.
     pub(crate) async fn read<B>(
         self,

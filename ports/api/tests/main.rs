@@ -4,4 +4,5 @@ mod client;
 mod common;
 mod decoders;
 mod grpc;
+mod streams;
 mod values;

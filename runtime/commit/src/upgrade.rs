@@ -1,6 +1,8 @@
 //! For `#[transaction(after_upgrade)]`: whether the cluster has transactions yet. The built-in store refuses commits until
 //! all its members have a build that reads them (R24), and never afterwards.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use millet_core::{
     BootTime, BoxFuture,
     store::{Change, Commit, INBOX_SLOT, Part, StoreError, Version},
@@ -13,7 +15,7 @@ impl Node {
     /// Whether the store says for certain that it takes no commits yet. It is asked with one that changes nothing.
     pub fn awaits_upgrade<'a>(&'a self, owner: &'a dyn Owner, until: BootTime) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let Ok(store) = self.store() else { return false };
+            let (false, Ok(store)) = (self.is_upgraded.load(Relaxed), self.store()) else { return false };
             let check = Part::new(owner.write(&owner.grain(), INBOX_SLOT, Version(0)), Change::Check);
             let (Ok(commit), mut backoff) = (Commit::new(vec![check]), STORE_BACKOFF) else { return false };
             loop {
@@ -27,6 +29,7 @@ impl Node {
                     return false;
                 }
             }
+            self.is_upgraded.store(true, Relaxed);
             false
         })
     }

@@ -5,6 +5,10 @@
 //! `Unknown` (the turn may have run).
 
 mod arguments;
+#[doc(hidden)]
+pub mod fingerprint;
+#[doc(hidden)]
+pub mod pages;
 mod weight;
 
 use std::{convert::Infallible, marker::PhantomData};

@@ -37,6 +37,13 @@ use proc_macro::TokenStream;
 /// as named fields: fields may be added in a rolling upgrade, where a missing one takes its type's
 /// default.
 ///
+/// - `#[transaction]` joins its caller's transaction or begins one, and `#[transaction(join)]` only joins.
+///   `#[transaction(after_upgrade)]` is a plain method until the cluster has transactions.
+/// - `#[once]` gives a repeated request the first answer. With `#[once(receipt)]`, that argument is the request's id.
+/// - `#[stream]` answers with a stream: the method takes `&self` and returns a `millet::stream::Page`.
+///
+/// Write another crate's attribute of such a name with its path: `#[cached::proc_macro::once]`.
+///
 /// For the clients of a gateway only methods with one of these marks exist:
 ///
 /// - `#[client]`: a logged-in user may call it on the grain whose key is the user's id;

@@ -6,6 +6,7 @@ use syn::spanned::Spanned;
 
 use super::{Whole, allow, deprecated, docs, method_type};
 use crate::ir::{Args, ClientMark, Encoding, KeyKind, Method, method_id};
+use crate::marks::{Once, Transaction};
 
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let (allow, service, module) = (allow(), service(i), module(i));
@@ -31,7 +32,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
     let lines =
         if i.docs.is_empty() { vec![format!("The grain interface `{name}`.")] } else { i.docs.clone() };
     let (docs, arguments, outside, deprecated) = (docs(&lines), arguments(i), outside(i), deprecated(i));
-    let (client, marks) = (client(i), marks(i));
+    let (client, marks, streams) = (client(i), marks(i), streams(i));
     quote! {
         #docs
         #allow
@@ -48,6 +49,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
             #outside
             #client
             #marks
+            #streams
         }
     }
 }
@@ -56,6 +58,12 @@ fn service(i: &Whole<'_>) -> TokenStream {
 fn outside(i: &Whole<'_>) -> Option<TokenStream> {
     let names: Vec<&str> = i.methods.iter().filter(|m| m.outside).map(|m| m.name.as_str()).collect();
     (!names.is_empty()).then(|| quote!(const OUTSIDE: &'static [&'static str] = &[#(#names),*];))
+}
+
+/// The names of the methods that answer with a stream.
+fn streams(i: &Whole<'_>) -> Option<TokenStream> {
+    let names = &i.details.streams;
+    (!names.is_empty()).then(|| quote!(const STREAMS: &'static [&'static str] = &[#(#names),*];))
 }
 
 /// The methods that concern the clients of a gateway, with their marks.
@@ -80,8 +88,20 @@ fn client(i: &Whole<'_>) -> Option<TokenStream> {
 fn marks(i: &Whole<'_>) -> Option<TokenStream> {
     let root = &i.root;
     let marks = i.details.marks.iter().map(|(name, marks)| {
-        let marks = marks.expression(root);
-        quote!((#root::rt::MethodId::of(#name), #marks))
+        let (module, option) = (quote!(#root::rt::marks), quote!(::core::option::Option));
+        let transaction = match marks.transaction {
+            None => quote!(None),
+            Some(Transaction::BeginOrJoin | Transaction::AfterUpgrade) => {
+                quote!(Some(#module::TransactionMark::BeginOrJoin))
+            }
+            Some(Transaction::Join) => quote!(Some(#module::TransactionMark::Join)),
+        };
+        let once = match marks.once {
+            None => quote!(None),
+            Some(Once::Request) => quote!(Some(#module::OnceMark::ByRequest)),
+            Some(Once::Argument(_) | Once::Field(..)) => quote!(Some(#module::OnceMark::ByArgument)),
+        };
+        quote!((#root::rt::MethodId::of(#name), #module::Marks::new(#option::#transaction, #option::#once)))
     });
     (!i.details.marks.is_empty()).then(
         || quote!(const MARKS: &'static [(#root::rt::MethodId, #root::rt::marks::Marks)] = &[#(#marks),*];),
@@ -171,7 +191,7 @@ fn split(fields: &[(syn::Ident, syn::Type)]) -> (Vec<&syn::Ident>, Vec<&syn::Typ
 
 fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (root, marker, ty) = (&i.root, &i.marker, method_type(i, m));
-    let (name, shared, idempotent) = (&m.name, i.overlaps(m), m.idempotent || m.shared);
+    let (name, shared, idempotent) = (&m.name, i.overlaps(m), m.idempotent || i.overlaps(m));
     let id = method_id(name);
     let (args, result) = (args_type(i, m), &m.result);
     let error = error_type(i, m);
@@ -224,7 +244,7 @@ pub(super) fn passes_errors_on(m: &Method) -> bool {
 fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
     let root = &i.root;
     let place = format!("{}.{}", i.name, m.name);
-    let (encode_args, decode_args, encode_result, decode_result) = match (i.encoding, &m.error) {
+    let (encode_args, decode_args, mut encode_result, mut decode_result) = match (i.encoding, &m.error) {
         (Encoding::Protobuf, _) => (
             quote!(#root::rt::codec::encode_message(args, #place)),
             quote!(#root::rt::codec::decode_message(args, #place)),
@@ -245,6 +265,10 @@ fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
             )
         }
     };
+    if i.streams(m) {
+        encode_result = quote!(#root::rt::codec::pages::encode::<Self>(result, |result| #encode_result));
+        decode_result = quote!(#root::rt::codec::pages::decode::<Self>(outcome, |outcome| #decode_result));
+    }
     let weigh = if i.encoding == Encoding::Protobuf { quote!(message_bytes) } else { quote!(heap_bytes) };
     quote! {
         #[inline]
@@ -288,4 +312,21 @@ fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
         let #pattern: #pairs = #root::rt::codec::decode_arguments(&args, &[#(#texts),*], #place)?;
         ::core::result::Result::Ok(#args { #(#read),* })
     }
+}
+
+/// The parameters of a function that makes a call, each after a comma, and the arguments built from them.
+pub(super) fn parameters(i: &Whole<'_>, m: &Method) -> (TokenStream, TokenStream) {
+    match &m.args {
+        Args::Message(ty) if is_unit(ty) => (quote!(), quote!(())),
+        Args::Message(ty) => (quote!(, req: #ty), quote!(req)),
+        Args::Fields(fields) => {
+            let (names, types): (Vec<_>, Vec<_>) = fields.iter().map(|(n, t)| (n, t)).unzip();
+            let args = args_type(i, m);
+            (quote!(#(, #names: #types)*), quote!(#args { #(#names),* }))
+        }
+    }
+}
+
+fn is_unit(ty: &syn::Type) -> bool {
+    matches!(ty, syn::Type::Tuple(t) if t.elems.is_empty())
 }

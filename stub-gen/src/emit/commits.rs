@@ -2,9 +2,13 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
+use syn::ext::IdentExt as _;
 
-use super::{Whole, docs, host::parameters, method_type};
-use crate::marks::{Once, Transaction};
+use super::{Whole, caller::parameters, docs, method_type};
+use crate::{
+    ir::Args,
+    marks::{Marks, Once, Transaction},
+};
 
 /// The sender has no name outside its block, so it clashes with none of a program's. It lacks the methods that a send
 /// cannot use: those that only read, and those that only join.
@@ -24,6 +28,7 @@ pub(super) fn sender(i: &Whole<'_>) -> TokenStream {
         }
     });
     quote! {
+        #[allow(non_camel_case_types)]
         #vis struct #name<'a>(#root::rt::Sending<'a, #marker>);
         impl #name<'_> { #(#methods)* }
         impl<'a> ::core::convert::From<#root::rt::Sending<'a, #marker>> for #name<'a> {
@@ -40,21 +45,22 @@ pub(super) fn fingerprint(i: &Whole<'_>) -> Option<TokenStream> {
     let (root, name) = (&i.root, &i.name);
     let arms = i.methods.iter().filter_map(|m| {
         let (number, ty) = (crate::ir::method_id(&m.name), method_type(i, m));
-        let id = match i.details.marks_of(m)?.once.as_ref()? {
-            Once::ByRequest => quote!(None),
-            Once::ByArgument(field) => quote!(Some(::std::string::ToString::to_string(&args.#field).into_bytes())),
+        let marks = i.details.marks_of(m).filter(|marks| marks.once.is_some())?;
+        let fingerprint = match &m.args {
+            Args::Message(_) => of_message(root, marks),
+            Args::Fields(fields) => of_fields(root, marks, fields),
         };
         Some(quote! {
             #number => {
-                let args = <#ty as #root::rt::Method>::decode_args(args)?;
-                let digest = #root::rt::marks::Fingerprint::hash(&<#ty as #root::rt::Method>::encode_args(&args)?);
-                ::core::result::Result::Ok(#root::rt::marks::Fingerprint { id: ::core::option::Option::#id, digest })
+                let decoded = <#ty as #root::rt::Method>::decode_args(::core::clone::Clone::clone(&args))?;
+                #fingerprint
             }
         })
     });
     let arms: Vec<_> = arms.collect();
     (!arms.is_empty()).then(|| {
         quote! {
+            #[allow(unused_imports, unused_variables)]
             fn fingerprint(method: #root::rt::MethodId, args: #root::rt::Bytes)
                 -> ::core::result::Result<#root::rt::marks::Fingerprint, #root::rt::ErrorKind>
             {
@@ -65,4 +71,34 @@ pub(super) fn fingerprint(i: &Whole<'_>) -> Option<TokenStream> {
             }
         }
     })
+}
+
+fn of_message(root: &syn::Path, marks: &Marks) -> TokenStream {
+    let module = quote!(#root::rt::codec::fingerprint);
+    let nested = marks.nested.iter().map(|(parent, field, child, is_map)| {
+        quote!(#module::Nested { parent: #parent, field: #field, child: #child, is_map: #is_map })
+    });
+    let id = match marks.once {
+        Some(Once::Field(number, absent)) => quote!(Some((#number, #absent))),
+        Some(Once::Request | Once::Argument(_)) | None => quote!(None),
+    };
+    quote!(#module::of_message(&decoded, &[#(#nested),*], ::core::option::Option::#id))
+}
+
+fn of_fields(root: &syn::Path, marks: &Marks, fields: &[(syn::Ident, syn::Type)]) -> TokenStream {
+    let codec = quote!(#root::rt::codec);
+    let added = fields.iter().map(|(name, ty)| {
+        let text = name.unraw().to_string();
+        match &marks.once {
+            Some(Once::Argument(id)) if id == name => quote!(id(&decoded.#name)),
+            _ => quote!(add(#text, &decoded.#name, (&#codec::Missing::<#ty>::new("")).missing("").ok())),
+        }
+    });
+    quote! {
+        use #codec::{MissingDefault as _, MissingRequired as _};
+        #codec::fingerprint::of_fields(&args, |fields| {
+            #(fields.#added?;)*
+            ::core::result::Result::Ok(())
+        })
+    }
 }

@@ -6,10 +6,11 @@ use quote::quote;
 
 use super::{
     Whole, allow,
-    caller::{args_type, error_type, passes_errors_on},
+    caller::{args_type, error_type, parameters, passes_errors_on},
     commits, deprecated, docs, method_type,
 };
 use crate::ir::{Args, Host, Method, method_id};
+use crate::marks::Transaction;
 
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let allow = allow();
@@ -196,15 +197,32 @@ fn arm(i: &Whole<'_>, m: &Method, complete: &TokenStream) -> TokenStream {
         (Host::Type(_), None) => quote!(::core::result::Result::Ok(#call)),
         (Host::Type(_), Some(_)) | (Host::Trait(_) | Host::Nobody, _) => call,
     };
-    let handed_over = i.details.marks_of(m).map(|_| {
-        quote!(#msg::#variant(args, reply) if !ctx.is_lent() => ctx.hand_over(<#slot>::unpack(args), reply),)
+    let handed_over = i.details.marks_of(m).map(|marks| {
+        let may_be_plain = marks.transaction == Some(Transaction::AfterUpgrade);
+        let is_upgraded = may_be_plain.then(|| quote!(&&!ctx.awaits_upgrade().await));
+        quote!(if !ctx.is_lent() #is_upgraded { return ctx.hand_over(args, reply); })
+    });
+    let (root, ty) = (&i.root, method_type(i, m));
+    let held = i.streams(m).then(|| {
+        quote! {
+            let reply = match &result {
+                ::core::result::Result::Ok(page) => page.hold(
+                    reply,
+                    ctx.deadline_left(),
+                    |reply: #root::rt::Reply<#ty>, page| reply.send(::core::result::Result::Ok(page)),
+                    |timer| { ctx.spawn(timer, |_, _, ()| ()); },
+                ).unwrap_or_else(#root::rt::Reply::nobody),
+                ::core::result::Result::Err(_) => reply,
+            };
+        }
     });
     quote! {
-        #handed_over
         #msg::#variant(args, reply) => {
             let args = <#slot>::unpack(args);
             let _ = &args;
+            #handed_over
             let result: ::core::result::Result<_, _> = #result;
+            #held
             #complete;
         }
     }
@@ -221,6 +239,19 @@ fn reference(i: &Whole<'_>) -> TokenStream {
         let lines =
             if m.docs.is_empty() { vec![format!("Calls `{}.{}`.", i.name, m.name)] } else { m.docs.clone() };
         let docs = docs(&lines);
+        if i.streams(m) {
+            let pages = quote!(#root::rt::codec::pages);
+            return quote! {
+                #docs
+                #vis fn #function(&self #params) -> #pages::Reader<<#ty as #pages::Streaming>::Item, #error> {
+                    let (args, grain) = (#args, ::core::clone::Clone::clone(&self.0));
+                    #pages::Reader::of::<#ty, _>(&args, move |args| {
+                        let grain = ::core::clone::Clone::clone(&grain);
+                        async move { grain.call::<#ty>(args).await }
+                    })
+                }
+            };
+        }
         quote! {
             #docs
             #vis async fn #function(&self #params) -> ::core::result::Result<#result, #root::rt::CallError<#error>> {
@@ -245,21 +276,4 @@ fn reference(i: &Whole<'_>) -> TokenStream {
             fn deref(&self) -> &Self::Target { &self.0 }
         }
     }
-}
-
-/// The parameters of a function that makes a call, each after a comma, and the arguments built from them.
-pub(super) fn parameters(i: &Whole<'_>, m: &Method) -> (TokenStream, TokenStream) {
-    match &m.args {
-        Args::Message(ty) if is_unit(ty) => (quote!(), quote!(())),
-        Args::Message(ty) => (quote!(, req: #ty), quote!(req)),
-        Args::Fields(fields) => {
-            let (names, types): (Vec<_>, Vec<_>) = fields.iter().map(|(n, t)| (n, t)).unzip();
-            let args = args_type(i, m);
-            (quote!(#(, #names: #types)*), quote!(#args { #(#names),* }))
-        }
-    }
-}
-
-fn is_unit(ty: &syn::Type) -> bool {
-    matches!(ty, syn::Type::Tuple(t) if t.elems.is_empty())
 }

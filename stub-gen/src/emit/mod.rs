@@ -29,6 +29,10 @@ impl Whole<'_> {
     fn overlaps(&self, method: &Method) -> bool {
         method.shared && self.details.marks_of(method).is_none()
     }
+
+    fn streams(&self, method: &Method) -> bool {
+        self.details.streams.contains(&method.name)
+    }
 }
 
 impl std::ops::Deref for Whole<'_> {

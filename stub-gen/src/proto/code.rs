@@ -134,8 +134,10 @@ impl Generator {
         let root = &settings.root;
         let bytes = descriptors_file(&service.package);
         let clients = service.methods.iter().filter_map(|m| Some((m.name.clone(), m.client?))).collect();
+        let marked = service.methods.iter().filter(|m| !m.marks.is_plain());
         let details = Details {
-            marks: Vec::new(),
+            marks: marked.map(|m| (m.name.clone(), m.marks.clone())).collect(),
+            streams: service.methods.iter().filter(|m| m.streams).map(|m| m.name.clone()).collect(),
             message: called.message,
             reference: called.reference,
             deprecated: service.deprecated,
@@ -177,10 +179,15 @@ impl Generator {
 fn finish(mut interface: Interface, service: &prost_build::Service) -> syn::Result<Interface> {
     for m in &mut interface.methods {
         let Some(told) = service.methods.iter().find(|told| told.proto_name == m.name) else { continue };
-        m.args = Args::Message(syn::parse_str(&told.input_type)?);
+        let (root, args) = (&interface.root, syn::parse_str::<syn::Type>(&told.input_type)?);
         m.result = syn::parse_str(&told.output_type)?;
+        if told.server_streaming {
+            let item = &m.result;
+            m.result = syn::parse_quote!(#root::rt::codec::pages::Page<#item, #args>);
+        }
+        m.args = Args::Message(args);
         let level = told.options.idempotency_level();
-        m.shared = level == IdempotencyLevel::NoSideEffects;
+        m.shared = level == IdempotencyLevel::NoSideEffects || told.server_streaming;
         m.idempotent = level == IdempotencyLevel::Idempotent;
     }
     Ok(interface)

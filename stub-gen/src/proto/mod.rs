@@ -17,6 +17,7 @@ mod code;
 mod comments;
 mod names;
 mod opened;
+mod options;
 mod packages;
 mod refusal;
 pub(crate) mod services;
@@ -109,7 +110,7 @@ impl Builder {
         self
     }
 
-    /// Leaves streaming methods out, which are refused otherwise: grains cannot have them yet. The other methods of
+    /// Leaves all streaming methods out. Otherwise those that take a stream are refused. The other methods of
     /// such a service can be used; whoever calls one that is left out hears `UNIMPLEMENTED`.
     #[must_use]
     pub fn skip_streaming(mut self, skip: bool) -> Self {

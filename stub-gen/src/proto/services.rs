@@ -5,10 +5,14 @@ use std::collections::{BTreeSet, HashMap};
 
 use prost_reflect::{
     DescriptorPool, FileDescriptor, MessageDescriptor, MethodDescriptor, ServiceDescriptor, Value,
+    prost_types::method_options::IdempotencyLevel,
 };
 
-use super::{Error, sources::Contract};
-use crate::ir::{self, ClientMark, KeyKind};
+use super::{Error, options, sources::Contract};
+use crate::{
+    ir::{self, ClientMark, KeyKind},
+    marks::{Marks, Others},
+};
 
 /// What the builder was told.
 #[derive(Clone, Copy, Default)]
@@ -41,6 +45,9 @@ pub(crate) struct Method {
     /// Whether it may return an error of the platform.
     pub(crate) passes_errors: bool,
     pub(crate) client: Option<ClientMark>,
+    pub(crate) marks: Marks,
+    /// Whether it answers with a stream.
+    pub(crate) streams: bool,
     pub(crate) docs: Vec<String>,
 }
 
@@ -97,7 +104,7 @@ pub(crate) fn events(contract: &Contract) -> Result<Vec<MessageDescriptor>, Erro
 fn is_harmless(contract: &Contract, service: &ServiceDescriptor) -> bool {
     let mut refused = Refused { contract, lines: Vec::new(), streams: false };
     refused.check(service, &service.methods().collect::<Vec<_>>());
-    refused.lines.is_empty()
+    refused.lines.is_empty() && !service.methods().any(|m| streams(&m))
 }
 
 fn streams(m: &MethodDescriptor) -> bool {
@@ -118,6 +125,9 @@ impl Service {
             outside: is_marked(&m, "millet.outside"),
             passes_errors: is_marked(&m, "millet.passes_errors"),
             client: client_mark(&m),
+            // `Refused::check` reports the error.
+            marks: marks(&m).unwrap_or_default(),
+            streams: m.is_server_streaming(),
             docs: comment(&file, m.path()),
         };
         (!methods.is_empty()).then(|| Self {
@@ -129,6 +139,20 @@ impl Service {
             deprecated,
         })
     }
+}
+
+/// The marks of a method, if they go with its other options.
+fn marks(m: &MethodDescriptor) -> Result<Marks, String> {
+    let marks = options::marks(m)?;
+    let level = m.method_descriptor_proto().options.as_ref().map(|options| options.idempotency_level());
+    let others = Others {
+        only_reads: level == Some(IdempotencyLevel::NoSideEffects),
+        idempotent: level == Some(IdempotencyLevel::Idempotent),
+        outside: is_marked(m, "millet.outside"),
+        client: client_mark(m).is_some(),
+        streams: m.is_server_streaming(),
+    };
+    marks.conflict(others).map_or(Ok(marks), |why| Err(why.into()))
 }
 
 fn is_marked(m: &MethodDescriptor, option: &str) -> bool {
@@ -179,9 +203,12 @@ impl Refused<'_> {
         }
         let mut ids = HashMap::new();
         for m in methods {
-            if streams(m) {
+            if let Err(why) = marks(m) {
+                self.say(&file, m.path(), format_args!("service {name}: rpc {}: {why}", m.name()));
+            }
+            if m.is_client_streaming() {
                 self.streams = true;
-                self.say(&file, m.path(), format_args!("service {name}: rpc {} streams", m.name()));
+                self.say(&file, m.path(), format_args!("service {name}: rpc {} takes a stream", m.name()));
             }
             if let Some(other) = ids.insert(ir::method_id(m.name()), m.name().to_owned()) {
                 let why = format!("rpc {} and rpc {other} have the same method id; rename one", m.name());
@@ -203,8 +230,8 @@ impl Refused<'_> {
     fn finish(mut self) -> Result<(), Error> {
         if self.streams {
             self.lines.push(
-                "grain methods cannot stream yet (planned): send pages, or use messages of one grain to another; \
-                 millet_stub_gen::proto::configure().skip_streaming(true) leaves such methods out"
+                "a grain method can answer with a stream, but takes one request: make a call for each; \
+                 millet_stub_gen::proto::configure().skip_streaming(true) leaves all streaming methods out"
                     .to_owned(),
             );
         }

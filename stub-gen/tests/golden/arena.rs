@@ -743,6 +743,34 @@ const _: () = {
             }
         }
     }
+    #[allow(non_camel_case_types)]
+    pub struct __DuelSender<'a>(::millet::rt::Sending<'a, Duel>);
+    impl __DuelSender<'_> {
+        /// Strikes once.
+        #[inline]
+        pub fn strike(
+            &self,
+            req: StrikeRequest,
+        ) -> ::core::result::Result<(), ::millet::rt::PlatformError> {
+            self.0.send::<duel::Strike>(req)
+        }
+        #[inline]
+        pub fn r#type(
+            &self,
+            req: Report,
+        ) -> ::core::result::Result<(), ::millet::rt::PlatformError> {
+            self.0.send::<duel::Type>(req)
+        }
+    }
+    impl<'a> ::core::convert::From<::millet::rt::Sending<'a, Duel>>
+    for __DuelSender<'a> {
+        fn from(sending: ::millet::rt::Sending<'a, Duel>) -> Self {
+            Self(sending)
+        }
+    }
+    impl ::millet::rt::Receiver for Duel {
+        type Sender<'a> = __DuelSender<'a>;
+    }
 };
 /// A second service of the package, with text keys.
 #[allow(
@@ -1104,5 +1132,25 @@ const _: () = {
                 }
             }
         }
+    }
+    #[allow(non_camel_case_types)]
+    pub struct __EchoSender<'a>(::millet::rt::Sending<'a, Echo>);
+    impl __EchoSender<'_> {
+        #[inline]
+        pub fn say(
+            &self,
+            req: StrikeRequest,
+        ) -> ::core::result::Result<(), ::millet::rt::PlatformError> {
+            self.0.send::<echo::Say>(req)
+        }
+    }
+    impl<'a> ::core::convert::From<::millet::rt::Sending<'a, Echo>>
+    for __EchoSender<'a> {
+        fn from(sending: ::millet::rt::Sending<'a, Echo>) -> Self {
+            Self(sending)
+        }
+    }
+    impl ::millet::rt::Receiver for Echo {
+        type Sender<'a> = __EchoSender<'a>;
     }
 };

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, panic::AssertUnwindSafe, sync::Arc, time::Durat
 use bytes::Bytes;
 use millet_config::NodeSettings;
 use millet_core::{
-    AppError, ClientMark, ErrorKind, GrainType, Service, ServiceInfo, labels, limits, world::Threads,
+    AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits, marks::Marks,
+    world::Threads,
 };
 use millet_directory::Known;
 use millet_edge::{
@@ -29,6 +30,10 @@ pub(super) struct Hosting {
     pub(super) versions: Vec<(&'static str, u32)>,
     /// Interface, method, and the function that finds the key in a call's arguments.
     routed: Vec<(&'static str, &'static str, KeyOf)>,
+    /// The stream methods of each offered interface.
+    streams: BTreeMap<&'static str, &'static [&'static str]>,
+    /// The `#[once]` and `#[transaction]` methods of each offered interface.
+    marks: BTreeMap<&'static str, &'static [(MethodId, Marks)]>,
     pub(super) wants_clients: bool,
     /// The `install` of each crate of system grains that the program has asked for.
     pub(super) system_grains: BTreeMap<&'static str, fn(RuntimeBuilder) -> RuntimeBuilder>,
@@ -40,6 +45,8 @@ impl Hosting {
     pub(super) fn offer<S: Service>(&mut self) {
         if self.offered.iter().all(|(service, _)| service.name != S::NAME) {
             self.offered.push((ServiceInfo::of::<S>(), S::CLIENT));
+            self.marks.insert(S::NAME, S::MARKS);
+            self.streams.insert(S::NAME, S::STREAMS);
         }
     }
 
@@ -69,6 +76,8 @@ impl Hosting {
     pub(super) fn interfaces(&self) -> Result<Interfaces, InterfaceError> {
         let mut interfaces = Interfaces::new(self.offered.iter().map(|(service, _)| *service))?;
         self.routed.iter().for_each(|&(service, method, key_of)| interfaces.route(service, method, key_of));
+        self.streams.iter().for_each(|(service, names)| interfaces.mark_streams(service, names));
+        self.marks.iter().for_each(|(service, marks)| interfaces.mark(service, marks));
         Ok(interfaces)
     }
 
@@ -78,7 +87,14 @@ impl Hosting {
         for (service, marks) in &self.offered {
             for &(method, mark) in *marks {
                 JsonMethod::new(interfaces, service.name, method)
-                    .and_then(|form| routes.add(service, (method, mark), Box::new(Json(form))))
+                    .and_then(|form| {
+                        routes.add_with(
+                            service,
+                            (method, mark),
+                            self.marks[service.name],
+                            Box::new(Json(form)),
+                        )
+                    })
                     .map_err(|e| InterfaceError { name: service.name.into(), why: e.to_string() })?;
             }
         }
@@ -101,6 +117,7 @@ impl Hosting {
             0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
             bytes => bytes,
         };
+        let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
         let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
             labels: labels::parse(&node.labels).expect("the settings were checked"),
             only_calls,

@@ -148,7 +148,7 @@ async fn well_known_types_have_their_json_and_methods_left_out_say_why() {
         let Err(CallError::Platform(error)) = json(service, method, "").await else {
             panic!("{method} streams")
         };
-        assert!(error.to_string().contains("it streams, which grains cannot do yet"), "{error}");
+        assert!(error.to_string().contains("it streams, and this build has left it out"), "{error}");
     }
     node.shutdown().await;
 }

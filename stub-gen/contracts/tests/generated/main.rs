@@ -5,9 +5,16 @@ mod channel;
 mod clients;
 mod contract;
 mod features;
+mod fingerprints;
 mod grain;
 mod live;
 mod passing;
 mod proto;
+mod streams;
+mod streams_outside;
 mod types;
 mod versions;
+
+mod shop {
+    include!(concat!(env!("OUT_DIR"), "/served/shop.rs"));
+}
