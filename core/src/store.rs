@@ -197,6 +197,12 @@ pub trait StateStore: Send + Sync + 'static {
         unsupported("commit")
     }
 
+    /// Names the history of the store that an activation of this node has read. A store that can lose acknowledged writes
+    /// refuses a part that was [handed over](Part::handed_over) in another history with `Fenced` (P6).
+    fn basis(&self, _write: Write<'_>) -> u64 {
+        0
+    }
+
     /// Whether it implements `commit`, with rows and messages, and the methods below.
     fn has_tables(&self) -> bool {
         false

@@ -3599,11 +3599,12 @@ impl ::prost::Name for StateBatchResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateQuery {
-    #[prost(oneof = "state_query::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "state_query::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<state_query::Kind>,
 }
 /// Nested message and enum types in `StateQuery`.
 pub mod state_query {
+    /// A leader that has the table at `known_version` answers without asking the other members.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Rows {
         #[prost(message, optional, tag = "1")]
@@ -3618,6 +3619,8 @@ pub mod state_query {
         pub is_reverse: bool,
         #[prost(uint64, tag = "6")]
         pub limit: u64,
+        #[prost(uint64, optional, tag = "7")]
+        pub known_version: ::core::option::Option<u64>,
     }
     impl ::prost::Name for Rows {
         const NAME: &'static str = "Rows";
@@ -3665,6 +3668,24 @@ pub mod state_query {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "/millet.v1.StateQuery.Due".into()
+        }
+    }
+    /// Answered with `due`.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Parked {
+        #[prost(message, optional, tag = "1")]
+        pub after: ::core::option::Option<super::GrainId>,
+        #[prost(uint64, tag = "2")]
+        pub limit: u64,
+    }
+    impl ::prost::Name for Parked {
+        const NAME: &'static str = "Parked";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.StateQuery.Parked".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.StateQuery.Parked".into()
         }
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3737,6 +3758,8 @@ pub mod state_query {
         TypeIds(TypeIds),
         #[prost(string, tag = "7")]
         FloorsOfType(::prost::alloc::string::String),
+        #[prost(message, tag = "8")]
+        Parked(Parked),
     }
 }
 impl ::prost::Name for StateQuery {
@@ -8397,6 +8420,23 @@ impl ::prost::Name for InspectExportRequest {
         "/millet.v1.InspectExportRequest".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectInboxRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ShowInboxRequest>,
+}
+impl ::prost::Name for InspectInboxRequest {
+    const NAME: &'static str = "InspectInboxRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectInboxRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectInboxRequest".into()
+    }
+}
 /// Generated client implementations.
 pub mod inspect_client {
     #![allow(
@@ -9380,6 +9420,30 @@ pub mod inspect_data_client {
                 .insert(GrpcMethod::new("millet.v1.InspectData", "Export"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn inbox(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectInboxRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ShowInboxResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/Inbox",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "Inbox"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9414,6 +9478,13 @@ pub mod inspect_data_server {
             request: tonic::Request<super::InspectExportRequest>,
         ) -> std::result::Result<
             tonic::Response<super::super::admin::v1::ExportDataResponse>,
+            tonic::Status,
+        >;
+        async fn inbox(
+            &self,
+            request: tonic::Request<super::InspectInboxRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ShowInboxResponse>,
             tonic::Status,
         >;
     }
@@ -9614,6 +9685,51 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectData/Inbox" => {
+                    #[allow(non_camel_case_types)]
+                    struct InboxSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectInboxRequest>
+                    for InboxSvc<T> {
+                        type Response = super::super::admin::v1::ShowInboxResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectInboxRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::inbox(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InboxSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

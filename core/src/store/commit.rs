@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{MessageId, Outgoing, RowChange, StoreError, Token, Version, Write};
+use super::{MessageId, Outgoing, RowChange, StateStore, StoreError, Token, Version, Write};
 use crate::{Epoch, GrainId, Key, ShardId, limits};
 
 /// Parts within the limits, each for another state.
@@ -26,6 +26,7 @@ pub struct Part {
     rows: Vec<RowChange>,
     sent: Vec<Outgoing>,
     taken: Vec<MessageId>,
+    basis: Option<u64>,
 }
 
 /// What a commit does with a state.
@@ -116,8 +117,25 @@ impl Part {
     /// A change of the state that `write` names.
     pub fn new(write: Write<'_>, change: Change) -> Self {
         let Write { grain, slot, shard, token, version } = write;
-        let (rows, sent, taken) = Default::default();
-        Self { grain: grain.clone(), slot: slot.to_owned(), shard, token, version, change, rows, sent, taken }
+        let (grain, slot, (rows, sent, taken)) = (grain.clone(), slot.to_owned(), Default::default());
+        Self { grain, slot, shard, token, version, change, rows, sent, taken, basis: None }
+    }
+
+    /// Prepares it for a commit that another node may send. `store` is that of the activation's own node.
+    #[must_use]
+    pub fn handed_over(self, store: &dyn StateStore) -> Self {
+        Self { basis: Some(store.basis(self.write())), ..self }
+    }
+
+    /// The [basis](StateStore::basis) with which it was handed over. `None` for a part that its own node commits.
+    pub fn basis(&self) -> Option<u64> {
+        self.basis
+    }
+
+    /// The same part without its changes.
+    #[must_use]
+    pub fn to_check(&self) -> Self {
+        Self { basis: self.basis, ..Self::new(self.write(), Change::Check) }
     }
 
     /// Also changes these rows of the state, given in the order of their keys.

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use millet_core::{
     GrainId, GrainType,
-    store::{MessageId, RowRange, Scan},
+    store::{MessageId, RowRange, Scan, Version},
 };
 
 use super::{grain, size};
@@ -41,6 +41,13 @@ pub enum Query {
         /// The most grains to return.
         limit: usize,
     },
+    /// Grains that have a message at [`MessageId::NEVER_MS`]. It is answered as `Due` is.
+    Parked {
+        /// The search begins after this grain.
+        after: Option<GrainId>,
+        /// The most grains to return.
+        limit: usize,
+    },
     /// The names of a type's states, the shortest first.
     Slots {
         /// The grains' type.
@@ -59,9 +66,10 @@ pub enum Query {
 impl From<Query> for wire::StateQuery {
     fn from(query: Query) -> Self {
         let kind = match query {
-            Query::Rows(RowRange { grain, slot, start, end, is_reverse, limit, known: _ }) => {
+            Query::Rows(RowRange { grain, slot, start, end, is_reverse, limit, known }) => {
                 let (grain, limit) = (Some(grain.into()), limit as u64);
-                Kind::Rows(state_query::Rows { grain, slot, start, end, is_reverse, limit })
+                let known_version = known.map(|version| version.0);
+                Kind::Rows(state_query::Rows { grain, slot, start, end, is_reverse, limit, known_version })
             }
             Query::Inbox { grain, from, limit } => {
                 let (grain, from) = (Some(grain.into()), Some(from.into()));
@@ -69,6 +77,9 @@ impl From<Query> for wire::StateQuery {
             }
             Query::Due { now_ms, after, limit } => {
                 Kind::Due(state_query::Due { now_ms, after: after.map(Into::into), limit: limit as u64 })
+            }
+            Query::Parked { after, limit } => {
+                Kind::Parked(state_query::Parked { after: after.map(Into::into), limit: limit as u64 })
             }
             Query::Slots { ty, after } => Kind::Slots(state_query::Slots { r#type: ty.into(), after }),
             Query::Scan(Scan { ty, slot, from, wants_values, limit }) => {
@@ -92,17 +103,15 @@ impl TryFrom<wire::StateQuery> for Query {
     fn try_from(query: wire::StateQuery) -> Result<Self, WireError> {
         let ty = |name: &str| grain_type(name, "StateQuery.type");
         Ok(match required(query.kind, "StateQuery.kind")? {
-            Kind::Rows(state_query::Rows { grain: of, slot, start, end, is_reverse, limit }) => {
-                Self::Rows(RowRange {
-                    grain: grain(of)?,
-                    slot,
-                    start,
-                    end,
-                    is_reverse,
-                    limit: size(limit),
-                    known: None,
-                })
-            }
+            Kind::Rows(q) => Self::Rows(RowRange {
+                grain: grain(q.grain)?,
+                slot: q.slot,
+                start: q.start,
+                end: q.end,
+                is_reverse: q.is_reverse,
+                limit: size(q.limit),
+                known: q.known_version.map(Version),
+            }),
             Kind::Inbox(q) => {
                 let from = required(q.from, "Inbox.from")?.into();
                 Self::Inbox { grain: grain(q.grain)?, from, limit: size(q.limit) }
@@ -110,6 +119,9 @@ impl TryFrom<wire::StateQuery> for Query {
             Kind::Due(q) => {
                 let after = q.after.map(GrainId::try_from).transpose()?;
                 Self::Due { now_ms: q.now_ms, after, limit: size(q.limit) }
+            }
+            Kind::Parked(q) => {
+                Self::Parked { after: q.after.map(GrainId::try_from).transpose()?, limit: size(q.limit) }
             }
             Kind::Slots(q) => Self::Slots { ty: ty(&q.r#type)?, after: q.after },
             Kind::Scan(state_query::Scan { r#type, slot, from, excludes_from, wants_values, limit }) => {

@@ -57,6 +57,29 @@ impl StateClient {
         }
     }
 
+    /// Fills a page from as many answers as it takes.
+    async fn receivers(
+        &self,
+        after: Option<&GrainId>,
+        limit: usize,
+        query: impl Fn(Option<GrainId>, usize) -> Query,
+    ) -> Result<Page<GrainId>, StoreError> {
+        // One more than the page takes, to know whether the list goes on.
+        let (wanted, mut due, mut after) =
+            (limit.clamp(1, limits::PAGE_ITEMS) + 1, Vec::new(), after.cloned());
+        loop {
+            let query = query(after, wanted - due.len());
+            let Found::Due { grains, resume_after } = self.queries.ask(query).await? else {
+                return Err(unfit());
+            };
+            due.extend(grains);
+            if due.len() >= wanted || resume_after.is_none() {
+                return Ok(Page::first(due, limit, |_| 0));
+            }
+            after = resume_after;
+        }
+    }
+
     async fn write(&self, write: Write<'_>, value: Option<Bytes>) -> Result<Version, StoreError> {
         let bytes = value.as_ref().map_or(0, Bytes::len);
         if bytes > limits::STATE_BYTES {
@@ -165,22 +188,15 @@ impl StateStore for StateClient {
         after: Option<&'a GrainId>,
         limit: usize,
     ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
-        Box::pin(async move {
-            // One more than the page takes, to know whether the list goes on.
-            let (wanted, mut due, mut after) =
-                (limit.clamp(1, limits::PAGE_ITEMS) + 1, Vec::new(), after.cloned());
-            loop {
-                let query = Query::Due { now_ms, after, limit: wanted - due.len() };
-                let Found::Due { grains, resume_after } = self.queries.ask(query).await? else {
-                    return Err(unfit());
-                };
-                due.extend(grains);
-                if due.len() >= wanted || resume_after.is_none() {
-                    return Ok(Page::first(due, limit, |_| 0));
-                }
-                after = resume_after;
-            }
-        })
+        Box::pin(self.receivers(after, limit, move |after, limit| Query::Due { now_ms, after, limit }))
+    }
+
+    fn parked<'a>(
+        &'a self,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(self.receivers(after, limit, |after, limit| Query::Parked { after, limit }))
     }
 
     fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {

@@ -1,11 +1,11 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
-//! read the applied state.
+//! read the applied state. Rows at a version that their owner names need no read index.
 
 use std::{io, sync::Arc, time::Duration};
 
 use millet_core::store::{StoreError, Version};
 use millet_proto::{
-    state::{Op, Query, result_to_wire},
+    state::{Found, Op, Query, result_to_wire},
     wire::{self, state_client::StateClient, state_op::Kind, state_server::State},
 };
 use tonic::{Request, Response, Status, transport::Channel};
@@ -64,11 +64,33 @@ async fn read<T: Send + 'static>(
     work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
     confirm_read(&running.state, COMMIT_TIMEOUT).await?;
+    read_applied(running, work).await
+}
+
+/// Reads what this member has applied, which may be outdated.
+async fn read_applied<T: Send + 'static>(
+    running: &Running,
+    work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
+) -> Result<T, Status> {
     let reader = running.reader.clone();
     running
         .read_state(move || work(&reader))
         .await
         .map_err(|e| not_done(format!("the state engine: {e}"), None))
+}
+
+/// Answers the first queries. A table has the same rows at one version on every member, so those need no quorum.
+async fn query(running: &Running, queries: Arc<[Query]>) -> Result<Vec<Found>, Status> {
+    let known = |query: &Query| if let Query::Rows(range) = query { range.known } else { None };
+    if queries.iter().all(|query| known(query).is_some()) {
+        let asked = queries.clone();
+        let found = read_applied(running, move |reader| reader.query(&asked)).await?;
+        let version = |found: &Found| if let Found::Rows(page) = found { Some(page.version) } else { None };
+        if found.iter().zip(&*queries).all(|(found, query)| version(found) == known(query)) {
+            return Ok(found);
+        }
+    }
+    read(running, move |reader| reader.query(&queries)).await
 }
 
 /// Answers loads until the answer is full.
@@ -205,7 +227,7 @@ impl State for Service {
         check_batch(message.queries.len())?;
         let queries =
             message.queries.into_iter().map(Query::try_from).collect::<Result<Vec<_>, _>>().map_err(bad)?;
-        let found = read(&running, move |reader| reader.query(&queries)).await?;
+        let found = query(&running, queries.into()).await?;
         Ok(Response::new(wire::StateReadResponse { found: found.into_iter().map(Into::into).collect() }))
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millet_core::{
     Epoch, Grant, SessionId, ShardId, limits,
-    store::{Change, Commit, MoveSource, Part, StateStore, StoreError, Token, Version, Write},
+    store::{Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Token, Version, Write},
 };
 use millet_proto::{
     state::{Op, result_from_wire},
@@ -108,7 +108,7 @@ async fn r2_the_store_learns_of_the_oldest_living_session() {
     cluster.end().await;
 }
 
-/// For all that it knows, the others have a new leader and newer states.
+/// For all that it knows, the others have a new leader and newer states. Only rows at a named version are the same there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
     // It does not find out that it is alone.
@@ -117,6 +117,11 @@ async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
     let session = open(&cluster.keeper(), 1, Duration::from_secs(60)).await.session;
     let (store, grain) = (cluster.state(), player(1));
     let load = || store.load(&grain, "main", ShardId(0), token(session, 5));
+    let write =
+        Write { grain: &grain, slot: "main", shard: None, token: token(session, 5), version: Version(0) };
+    let table = Part::new(write, Change::Save("t".into())).with_rows(vec![("k".into(), Some("v".into()))]);
+    let table = Commit::new(vec![table]).unwrap();
+    millet_testkit::until_ok("the level is raised", async || store.commit(table.clone()).await, LIMIT).await;
     load().await.unwrap();
     let leader = cluster.groups(0).await.groups[1].leader;
     for n in 0..3 {
@@ -124,8 +129,11 @@ async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
             cluster.kill(n).await;
         }
     }
-    let answer = tokio::time::timeout(Duration::from_secs(2), load()).await;
-    assert!(!matches!(answer, Ok(Ok(_))), "{answer:?}");
+    let rows = |known| store.rows(RowRange { known: Some(Version(known)), ..RowRange::all(&grain, "main") });
+    assert_eq!(rows(1).await.unwrap().rows.items, [("k".into(), "v".into())]);
+    let limit = Duration::from_secs(2);
+    let answers = tokio::join!(tokio::time::timeout(limit, load()), tokio::time::timeout(limit, rows(2)));
+    assert!(!matches!(answers, (Ok(Ok(_)), _) | (_, Ok(Ok(_)))), "{answers:?}");
     cluster.end().await;
 }
 

@@ -32,6 +32,15 @@ create function @.use_indexes() returns text language plpgsql as $$ begin
         || set_config('enable_sort', 'off', true) || set_config('jit', 'off', true);
 end $$;
 
+-- Else a statement with a limit or a series is planned anew each time. A distributed engine needs that to route it.
+create function @.keep_plans() returns void language plpgsql as $$ begin
+    perform set_config('plan_cache_mode', 'force_generic_plan', true) from @.owner where is_only and not is_spread;
+end $$;
+
+create function @.set_for_write() returns text language plpgsql as $$ begin
+    return @.use_indexes() || set_config('lock_timeout', '2s', true) || set_config('client_min_messages', 'warning', true);
+end $$;
+
 create procedure @.begin_write() language plpgsql as $$
 declare unused text;
 begin
@@ -40,8 +49,8 @@ begin
         commit;
         set transaction isolation level read committed;
     end if;
-    -- An assignment is cheaper than `perform`, which runs a query.
-    unused := @.use_indexes() || set_config('lock_timeout', '2s', true) || set_config('client_min_messages', 'warning', true);
+    -- An assignment is cheaper than `perform` and `call`, which run a query.
+    unused := @.set_for_write();
 end $$;
 
 create function @.take_locks(_locks int[], _is_exclusive boolean) returns void language plpgsql as $$ begin

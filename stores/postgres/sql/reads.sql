@@ -2,11 +2,10 @@
 
 -- The table's version comes as one more row, without a key. One statement reads both, so they agree.
 create function @.read_rows(
-    _stamp text, _hash bigint, _type text, _slot text, _key bytea, _start bytea, _end bytea, _is_reverse boolean,
+    _hash bigint, _type text, _slot text, _key bytea, _start bytea, _end bytea, _is_reverse boolean,
     _limit bigint, _bytes bigint
 ) returns table (_row_key bytea, _value bytea, _version bigint) language plpgsql as $$ begin
-    perform @.use_indexes(), @.verify(_stamp);
-    -- One key. The ranges below are planned anew for each limit.
+    -- One key.
     if _end = _start || '\x00'::bytea then
         return query select row_key, value, 0::bigint from @.entries
             where hash = _hash and type = _type and slot = _slot and key = _key and row_key = _start
@@ -31,30 +30,89 @@ create function @.read_rows(
     end if;
 end $$;
 
-create function @.read_inbox(_stamp text, _hash bigint, _type text, _key bytea, _from bytea, _limit bigint, _bytes bigint)
-returns table (_id bytea, _body bytea) language plpgsql as $$ begin
-    perform @.use_indexes(), @.verify(_stamp);
-    return query select id, case when sum(length(body)) over w - length(body) < _bytes then body else '' end
-        from @.messages where type = _type and key = _key and hash = _hash and id >= _from
-        window w as (order by id rows unbounded preceding) order by id limit _limit;
+-- This and the next read a group of pages. A row without a key ends each. They begin no page after eight pages' bytes,
+-- and the node asks again for the rest.
+create function @.read_tables(
+    _stamp text, _hashes bigint[], _types text[], _keys bytea[], _slots text[], _starts bytea[], _ends bytea[],
+    _is_reverse boolean[], _limits bigint[], _bytes bigint
+) returns table (_item bytea, _value bytea, _version bigint) language plpgsql as $$
+declare bytes bigint := 0; table_version bigint;
+begin
+    perform @.use_indexes(), @.verify(_stamp), @.keep_plans();
+    for i in 1 .. cardinality(_hashes) loop
+        table_version := 0;
+        for _item, _value, _version in select * from @.read_rows(
+            _hashes[i], _types[i], _slots[i], _keys[i], _starts[i], _ends[i], _is_reverse[i], _limits[i], _bytes
+        ) loop
+            if _item is null then table_version := _version; continue; end if;
+            bytes := bytes + 64 + length(_item) + length(_value);
+            return next;
+        end loop;
+        _item := null; _value := null; _version := table_version;
+        return next;
+        exit when bytes >= 8 * _bytes;
+    end loop;
 end $$;
 
--- A few due messages are found by their time, and sorted. Of many, the primary key fills a page sooner.
-create function @.read_due(_stamp text, _last_id bytea, _after_type text, _after_key bytea, _limit bigint)
-returns table (_type text, _key bytea) language plpgsql as $$
-declare _now bytea := substr(_last_id, 1, 8);
+create function @.read_inboxes(
+    _stamp text, _hashes bigint[], _types text[], _keys bytea[], _starts bytea[], _limits bigint[], _bytes bigint
+) returns table (_item bytea, _value bytea) language plpgsql as $$
+declare bytes bigint := 0; _hash bigint; _type text; _key bytea; _start bytea; _limit bigint;
+begin
+    perform @.use_indexes(), @.verify(_stamp), @.keep_plans();
+    for i in 1 .. cardinality(_hashes) loop
+        _hash := _hashes[i]; _type := _types[i]; _key := _keys[i]; _start := _starts[i]; _limit := _limits[i];
+        for _item, _value in
+            select id, case when sum(length(body)) over w - length(body) < _bytes then body else '' end
+            from @.messages where hash = _hash and type = _type and key = _key and id >= _start
+            window w as (order by id rows unbounded preceding) order by id limit _limit
+        loop
+            bytes := bytes + 64 + length(_value);
+            return next;
+        end loop;
+        _item := null; _value := null;
+        return next;
+        exit when bytes >= 8 * _bytes;
+    end loop;
+end $$;
+
+-- The receivers that have a message from `_first_ms` to `_last_ms`, in the order of the primary key.
+--
+-- The first byte of the hash makes 256 buckets. Up to 2,048 messages are found by their time, and sorted: those of all
+-- buckets, else of 16, else of one. Only in a bucket that has more are messages of other times read.
+create function @.read_due(
+    _stamp text, _first_ms bigint, _last_ms bigint, _after_hash bigint, _after_type text, _after_key bytea, _limit bigint
+) returns table (_type text, _key bytea) language plpgsql as $$
+declare
+    _first bytea := int8send(_first_ms); _last bytea := int8send(_last_ms); _buckets bigint[]; _low bigint; _high bigint;
+    bucket bigint := _after_hash >> 56; width int := 256; hashes bigint[]; types text[]; keys bytea[]; added bigint;
 begin
     perform @.use_indexes(), @.verify(_stamp);
-    perform id from @.messages where substr(id, 1, 8) <= _now order by substr(id, 1, 8) offset 4096 limit 1;
-    if not found then
-        return query with due as materialized (
-            select type, key from @.messages where substr(id, 1, 8) <= _now order by substr(id, 1, 8)
-        ) select distinct type collate "C", key from due where (type collate "C", key) > (_after_type, _after_key)
-            order by 1, 2 limit _limit;
-        return;
-    end if;
-    return query select type, key from @.messages where (type, key) > (_after_type, _after_key) and id <= _last_id
-        group by type, key, hash order by type, key, hash limit _limit;
+    while bucket <= 127 and _limit > 0 loop
+        _buckets := array(select generate_series(bucket, least(bucket + width - 1, 127)));
+        select array_agg(hash), array_agg(type), array_agg(key) into hashes, types, keys from (
+            select hash, type, key from @.messages
+            where hash >> 56 = any (_buckets) and substr(id, 1, 8) between _first and _last
+            order by hash >> 56, substr(id, 1, 8) limit 2049
+        ) due;
+        if coalesce(cardinality(hashes), 0) <= 2048 then
+            return query select t, k from unnest(hashes, types, keys) due (h, t, k)
+                where (h, t collate "C", k) > (_after_hash, _after_type, _after_key)
+                group by h, t, k order by h, t collate "C", k limit _limit;
+        elsif width > 1 then
+            width := width / 16;
+            continue;
+        else
+            _low := greatest(bucket << 56, _after_hash); _high := (bucket << 56) + ((1::bigint << 56) - 1);
+            return query select type, key from @.messages
+                where hash between _low and _high and (hash > _after_hash or (type, key) > (_after_type, _after_key))
+                    and substr(id, 1, 8) between _first and _last
+                group by hash, type, key order by hash, type, key limit _limit;
+        end if;
+        get diagnostics added = row_count;
+        _limit := _limit - added;
+        bucket := bucket + width;
+    end loop;
 end $$;
 
 create function @.read_slots(_stamp text, _type text) returns setof text language plpgsql as $$ begin

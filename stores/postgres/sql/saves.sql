@@ -1,30 +1,106 @@
--- The short path for the most common commit: a new value for one state that has one. A whole group is one update.
+-- The short path, for commits whose states have heads. Each kind of change is one statement for the whole group.
 --
--- It returns the positions of the saves that it has stored. It changes nothing for the others, which go to `commit_all`
--- and get their outcome there. A distributed engine cannot route this update, so a spread schema does not use it.
-create procedure @.save_all(
-    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
-    _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _values bytea[],
-    inout marked bigint default null, inout saved int[] default null
-) language plpgsql as $$
-declare oldest bigint; unused text;
+-- It stores all or nothing. `unfit` has the positions of the parts that have stopped it. Their commits go to `commit_all`
+-- and get their outcome there. A distributed engine cannot route these statements, so a spread schema does not use them.
+--
+-- A join names the first column of an index with `= any`. With a plain `=`, a plan that was made for a small table could
+-- read the whole index, and lock rows in another order (P4).
+
+-- Returns the parts that do not fit. A part that only checks is written as it is, which locks it in its turn.
+create function @.save_heads(
+    _stamp text, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[]
+) returns int[] language plpgsql as $$
+declare oldest bigint; saved int[]; unused text;
 begin
-    call @.begin_write();
+    unused := @.set_for_write() || set_config('plan_cache_mode', 'force_generic_plan', true);
     unused := @.take_locks(0 || _locks, false);
     oldest := @.verify(_stamp);
-    unused := set_config('lock_timeout', '250ms', true) || set_config('plan_cache_mode', 'force_generic_plan', true);
+    unused := set_config('lock_timeout', '250ms', true);
     with updated as (
-        update @.heads h set floor = _tokens[n], writer = _tokens[n], version = h.version + 1, value = _values[n]
+        update @.heads h set version = h.version + _is_change[n]::int,
+            floor = case when _is_change[n] then _tokens[n] else h.floor end,
+            writer = case when _is_change[n] then _tokens[n] else h.writer end,
+            value = case when _is_change[n] then _values[n] else h.value end,
+            is_empty = case when _is_change[n] then _values[n] is null else h.is_empty end
         from generate_subscripts(_keys, 1) n
-        -- With a plain `=`, a plan that was made for a small table could read the whole index, in another order (P4).
         where h.type = any (array[_types[n]]) and h.slot = _slots[n] and h.key = _keys[n] and h.hash = _hashes[n]
-            and not h.is_empty and h.version = _versions[n] and h.floor <= _tokens[n] and _sessions[n] >= oldest
-            and substr(_tokens[n], 1, 8)
-                = (select substr(f.floor, 1, 8) from @.floors f where f.type = _types[n] and f.shard = -1)
+            and h.version = _versions[n] and h.floor <= _tokens[n] and _sessions[n] >= oldest
+            -- The token has the era and generation of its type's floor.
+            and substr(_tokens[n], 1, 8) || textsend(_types[n]) = any (array(
+                select substr(f.floor, 1, 8) || textsend(f.type) from @.floors f where f.type = any (_types) and f.shard = -1))
             and (_shards[n] < 0 or _tokens[n]
                 >= coalesce((select f.floor from @.floors f where f.type = _types[n] and f.shard = _shards[n]), ''))
         returning n
     ) select array(select n from updated) into saved;
+    if cardinality(saved) = cardinality(_keys) then return '{}'; end if;
+    return array(select generate_subscripts(_keys, 1) except select unnest(saved));
+end $$;
+
+-- For a group without rows and messages.
+create procedure @.save_all(
+    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[],
+    inout marked bigint default null, inout unfit int[] default null
+) language plpgsql as $$ begin
+    if current_setting('transaction_isolation') <> 'read committed' then call @.begin_write(); end if;
+    unfit := @.save_heads(
+        _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
+    if unfit <> '{}' then rollback; return; end if;
+    marked := @.mark(_mark);
+    commit;
+end $$;
+
+-- An array named `_parts` has the position of each item's part.
+create procedure @.save_with_items(
+    _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
+    _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[],
+    _row_parts int[], _row_keys bytea[], _row_values bytea[], _taken_parts int[], _taken bytea[],
+    -- For each message. `_rooms` is the size at which its inbox may refuse it, or null.
+    _sent_parts int[], _to_types text[], _to_keys bytea[], _to_hashes bigint[], _dues bigint[], _bodies bytea[],
+    _rooms bigint[],
+    inout marked bigint default null, inout unfit int[] default null
+) language plpgsql as $$ begin
+    if current_setting('transaction_isolation') <> 'read committed' then call @.begin_write(); end if;
+    unfit := @.save_heads(
+        _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
+    if _sent_parts <> '{}' then
+        unfit := unfit || array(select _sent_parts[n] from generate_subscripts(_rooms, 1) n
+            where _rooms[n] is not null and _rooms[n] <= (select coalesce(sum(count), 0) from @.inbox_sizes
+                where hash = _to_hashes[n] and type = _to_types[n] and key = _to_keys[n]));
+    end if;
+    if unfit <> '{}' then rollback; return; end if;
+
+    if _row_parts <> '{}' then
+        insert into @.entries select _hashes[p], _types[p], _slots[p], _keys[p], _row_keys[n], _row_values[n]
+            from unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is not null
+            on conflict (hash, type, slot, key, row_key) do update set value = excluded.value;
+    end if;
+    if array_position(_row_values, null) > 0 then
+        delete from @.entries using unnest(_row_parts) with ordinality r (p, n) where _row_values[n] is null
+            and hash = any (array[_hashes[p]]) and type = _types[p] and slot = _slots[p] and key = _keys[p]
+            and row_key = _row_keys[n];
+    end if;
+    if _sent_parts <> '{}' or _taken_parts <> '{}' then
+        with taken as (
+            delete from @.messages using unnest(_taken_parts) with ordinality t (p, n)
+            where hash = any (array[_hashes[p]]) and type = _types[p] and key = _keys[p] and id = _taken[n]
+            returning hash, type, key, -1 as count
+        ), sent as (
+            insert into @.messages select _to_hashes[n], _to_types[n], _to_keys[n],
+                int8send(_dues[n]) || int8send(nextval('@.message_numbers')), _bodies[n]
+            from generate_subscripts(_bodies, 1) n
+            returning hash, type, key, 1 as count
+        -- The rest is `resize_inbox` for all of them.
+        ), changes as (
+            select hash, type, key, sum(count)::int as count from (table taken union all table sent) m group by 1, 2, 3
+        ), merged as (
+            delete from @.inbox_sizes where ctid = any (array(select free.ctid from changes c, lateral (
+                select ctid from @.inbox_sizes where hash = c.hash and type = c.type and key = c.key for update skip locked
+            ) free)) returning hash, type, key, count
+        ) insert into @.inbox_sizes select hash, type, key, nextval('@.message_numbers'), sum(count)
+            from (table changes union all table merged) s group by 1, 2, 3 having sum(count) <> 0;
+    end if;
     marked := @.mark(_mark);
     commit;
 end $$;

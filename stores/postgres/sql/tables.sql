@@ -29,7 +29,7 @@ create table @.slots (type text collate "C", slot text collate "C", primary key 
 -- Counts the write transactions of each connection. A count below the one that a node was told proves a loss (P6).
 create table @.marks (id bigint primary key, count bigint not null, at timestamptz not null) with (fillfactor = 20);
 
--- `hash` is the grain's. A distributed engine spreads the next three tables by it (P9).
+-- `hash` is the grain's. A distributed engine spreads the next four tables by it (P9).
 create table @.heads (
     hash bigint,
     version bigint not null default 0,
@@ -63,12 +63,22 @@ create table @.messages (
     -- The time when it is due, then its number.
     id bytea,
     body bytea not null,
-    primary key (type, key, hash, id)
-);
--- An index of the plain `id` could be chosen to read one inbox.
-create index messages_due on @.messages (substr(id, 1, 8));
+    primary key (hash, type, key, id)
+) with (autovacuum_vacuum_scale_factor = 0.02);
+-- By bucket and time: see `read_due`. An index of the plain columns could be chosen to read one inbox.
+create index messages_due on @.messages ((hash >> 56), substr(id, 1, 8));
 -- Starts above the numbers of messages that come from the built-in store.
 create sequence @.message_numbers start 4611686018427387904;
+
+-- The size of an inbox is the sum of its rows here. It has one for each of the last writers that ran at the same time.
+create table @.inbox_sizes (
+    hash bigint,
+    type text collate "C",
+    key bytea,
+    number bigint,
+    count int not null,
+    primary key (hash, type, key, number)
+) with (autovacuum_vacuum_scale_factor = 0.02);
 
 do $$ begin
     if (select 'lz4' = any (enumvals) from pg_settings where name = 'default_toast_compression') then

@@ -104,6 +104,7 @@ begin
         end loop;
         if _slot is null then
             insert into @.messages select _hash, _type, _key, k, v from unnest(new_keys, new_values) r (k, v);
+            perform @.resize_inbox(_hash, _type, _key, cardinality(new_keys));
         elsif new_keys <> '{}' then
             perform @.change_rows(_hash, _type, _slot, _key, new_keys, new_values);
             row_count := row_count + cardinality(new_keys);
@@ -145,5 +146,6 @@ create function @.spread() returns void language plpgsql as $$ begin
     perform create_distributed_table('@.heads', 'hash', colocate_with => 'none');
     perform create_distributed_table('@.entries', 'hash', colocate_with => '@.heads');
     perform create_distributed_table('@.messages', 'hash', colocate_with => '@.heads');
+    perform create_distributed_table('@.inbox_sizes', 'hash', colocate_with => '@.heads');
     update @.owner set is_spread = true;
 end $$;

@@ -92,8 +92,24 @@ end $$;
 create function @.inbox_size(_hash bigint, _type text, _key bytea) returns bigint language plpgsql as $$
 declare size bigint;
 begin
-    select count(*) into size from @.messages where type = _type and key = _key and hash = _hash;
-    return size;
+    select sum(count) into size from @.inbox_sizes where hash = _hash and type = _type and key = _key;
+    return coalesce(size, 0);
+end $$;
+
+-- Merges the change with the rows that nobody else holds. So senders to one receiver never wait for each other (P9).
+create function @.resize_inbox(_hash bigint, _type text, _key bytea, _change bigint) returns void language plpgsql as $$
+declare _number bigint; _count int;
+begin
+    for _number, _count in
+        select number, count from @.inbox_sizes where hash = _hash and type = _type and key = _key for update skip locked
+    loop
+        delete from @.inbox_sizes where hash = _hash and type = _type and key = _key and number = _number;
+        _change := _change + _count;
+    end loop;
+    if _change <> 0 then
+        _number := nextval('@.message_numbers');
+        insert into @.inbox_sizes values (_hash, _type, _key, _number, _change);
+    end if;
 end $$;
 
 create function @.send(_hash bigint, _type text, _key bytea, _due bigint, _body bytea) returns void language plpgsql as $$
@@ -102,8 +118,10 @@ begin
     insert into @.messages values (_hash, _type, _key, _id, _body);
 end $$;
 
-create function @.take(_hash bigint, _type text, _key bytea, _id bytea) returns void language plpgsql as $$ begin
+-- Returns whether the message was there.
+create function @.take(_hash bigint, _type text, _key bytea, _id bytea) returns boolean language plpgsql as $$ begin
     delete from @.messages where type = _type and key = _key and hash = _hash and id = _id;
+    return found;
 end $$;
 
 create function @.change_rows(_hash bigint, _type text, _slot text, _key bytea, _row_keys bytea[], _values bytea[])
@@ -137,11 +155,12 @@ create procedure @.commit_all(
     inout versions bigint[] default null, inout outcomes int[] default '{}'
 ) language plpgsql as $$
 declare
-    oldest bigint; p int; first_part int; first_sent int; first_row int; head record;
+    oldest bigint; p int; first_part int; first_sent int; first_row int; taken_count int; head record;
     is_written boolean; is_admitted boolean; is_new boolean; is_repeat boolean;
 begin
     call @.begin_write();
     oldest := @.enter(_stamp, _locks, false, _types, _slots, _tokens);
+    perform @.keep_plans();
     floors := @.floors_of(oldest, _types, _shards, _sessions);
     versions := _versions;
     foreach p in array _lock_order loop
@@ -194,13 +213,18 @@ begin
                     array(select _row_keys[r] from generate_series(first_row, _row_ends[i]) r),
                     array(select _row_values[r] from generate_series(first_row, _row_ends[i]) r));
             end if;
+            taken_count := 0;
             for m in coalesce(_taken_ends[i - 1], 0) + 1 .. _taken_ends[i] loop
-                perform @.take(_hashes[i], _types[i], _keys[i], _taken[m]);
+                taken_count := taken_count + @.take(_hashes[i], _types[i], _keys[i], _taken[m])::int;
             end loop;
+            if taken_count > 0 then perform @.resize_inbox(_hashes[i], _types[i], _keys[i], -taken_count); end if;
         end loop;
+        continue when first_sent > _sent_ends[c];
         for m in first_sent .. _sent_ends[c] loop
             perform @.send(_to_hashes[m], _to_types[m], _to_keys[m], _dues[m], _bodies[m]);
         end loop;
+        perform @.resize_inbox(_to_hashes[m], _to_types[m], _to_keys[m], count(*))
+            from generate_series(first_sent, _sent_ends[c]) m group by _to_hashes[m], _to_types[m], _to_keys[m];
     end loop;
     marked := @.mark(_mark);
     commit;

@@ -5,21 +5,25 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::join_all;
 use millet_core::{
-    GrainId, GrainType, ShardId, limits,
-    store::{Commit, MovePhase, MoveSource, StoreError, Stored, Token},
+    Epoch, GrainId, GrainType, ShardId, hash, limits, sabotage,
+    store::{Commit, MovePhase, MoveSource, RowRange, StoreError, Stored, Token},
 };
 use parking_lot::Mutex;
 
 use crate::{
-    groups::{CopyPage, Queue, Raise, Read, Save},
+    groups::{CopyPage, InboxRange, Queue, Raise, Read, Save},
     pool::Pool,
 };
 
 pub(crate) struct Link {
     pub(crate) pool: Arc<Pool>,
+    /// The same on all nodes that have the same stamp, and never 0.
+    pub(crate) basis: u64,
     pub(crate) source: Arc<dyn MoveSource>,
     pub(crate) raises: Queue<Raise>,
     pub(crate) copies: Queue<CopyPage>,
+    pub(crate) tables: Queue<RowRange>,
+    pub(crate) inboxes: Queue<InboxRange>,
     commits: Queue<Commit>,
     saves: Queue<Save>,
     opens: Queue<Read<true>>,
@@ -34,6 +38,9 @@ impl Link {
     pub(crate) fn start(pool: Pool, source: Arc<dyn MoveSource>) -> Self {
         let pool = Arc::new(pool);
         Self {
+            basis: hash::type_id(&pool.facts.stamp).max(1),
+            tables: Queue::start(&pool),
+            inboxes: Queue::start(&pool),
             raises: Queue::start(&pool),
             commits: Queue::start(&pool),
             saves: Queue::start(&pool),
@@ -70,6 +77,7 @@ impl Link {
 
     /// Stores a commit, by the short path if it can take that.
     pub(crate) async fn commit(&self, commit: Commit) -> Result<(), StoreError> {
+        self.check_bases(&commit)?;
         if !self.pool.facts.is_spread
             && let Some(save) = Save::of(&commit)
             && self.saves.submit(save).await?
@@ -77,6 +85,19 @@ impl Link {
             return Ok(());
         }
         self.commits.submit(commit).await
+    }
+
+    /// Refuses a part whose node has handed it over under another stamp. What it has read may be lost, even where its
+    /// version is the stored one (P6). The server then checks this link's stamp for all of them.
+    fn check_bases(&self, commit: &Commit) -> Result<(), StoreError> {
+        sabotage!(P6, return Ok(()));
+        let other = commit.parts().iter().find(|part| part.basis().is_some_and(|basis| basis != self.basis));
+        other.map(|part| part.write().token.epoch).map_or(Ok(()), |given| {
+            Err(StoreError::Fenced {
+                given,
+                floor: Epoch { activation: given.activation.saturating_add(1), ..given },
+            })
+        })
     }
 
     /// Raises those of the floors that are not higher already.

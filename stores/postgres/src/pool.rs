@@ -46,10 +46,15 @@ impl Pool {
 
     /// Runs a statement that writes nothing, or that can be repeated whatever became of it.
     pub(crate) async fn query(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Vec<Row>, StoreError> {
+        self.read(sql, arguments).await.map_err(Failure::of_read)
+    }
+
+    /// As [`Self::query`], for a caller that judges the failure.
+    pub(crate) async fn read(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Vec<Row>, Failure> {
         let stamp = self.facts.stamp.as_str();
         let all = [&[&stamp as &dyn Argument], arguments].concat();
         let answer = async { self.take().await?.query(sql, &all).await };
-        self.counted(answer.await).map_err(Failure::of_read)
+        self.counted(answer.await)
     }
 
     /// Calls a procedure that takes the connection's id, and returns its count if it writes.
@@ -84,7 +89,7 @@ impl Pool {
         }))
     }
 
-    fn is_outdated(&self) -> bool {
+    pub(crate) fn is_outdated(&self) -> bool {
         let history = self.history.lock();
         history.stats.resets != self.resets || history.lost_count > 0
     }

@@ -1,11 +1,11 @@
-//! Pages of rows, messages, receivers and states. The server is asked for one item more, which tells if the list goes on.
+//! Pages of receivers and states. The server is asked for one item more, which tells if the list goes on.
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 
 use bytes::Bytes;
 use millet_core::{
     GrainId, GrainType, limits,
-    store::{Incoming, MessageId, Page, RowPage, RowRange, Scan, Scanned, StoreError, Stored, Version},
+    store::{MessageId, Page, Scan, Scanned, StoreError, Stored, Version},
 };
 use tokio_postgres::Row;
 
@@ -15,60 +15,21 @@ use crate::{
     pool::Pool,
 };
 
-const PAGE_BYTES: i64 = limits::PAGE_BYTES as i64;
-const ABOVE_ALL_KEYS: &[u8] = &[0xff; limits::ROW_KEY_BYTES + 1];
+pub(crate) const PAGE_BYTES: i64 = limits::PAGE_BYTES as i64;
 
-pub(crate) async fn rows(pool: &Pool, range: &RowRange) -> Result<RowPage, StoreError> {
-    let RowRange { grain, slot, start, end, is_reverse, limit, known: _ } = range;
-    let arguments: [&dyn Argument; _] = [
-        &codec::hash(grain),
-        &grain.ty.as_str(),
-        &slot.as_str(),
-        &codec::key(&grain.key),
-        &&start[..],
-        &end.as_deref().unwrap_or(ABOVE_ALL_KEYS),
-        is_reverse,
-        &one_more(*limit),
-        &PAGE_BYTES,
-    ];
-    let (mut page, mut rows) = (RowPage::default(), Vec::new());
-    for row in &pool.query("select * from @.read_rows(..)", &arguments).await? {
-        match bytes(row, "_row_key")?.zip(bytes(row, "_value")?) {
-            Some(pair) => rows.push(pair),
-            None => page.version = version(row)?,
-        }
-    }
-    // A union promises no order.
-    rows.sort_by(|a, b| if *is_reverse { b.0.cmp(&a.0) } else { a.0.cmp(&b.0) });
-    page.rows = Page::first(rows, *limit, |(key, value)| key.len() + value.len());
-    Ok(page)
-}
-
-pub(crate) async fn inbox(
-    pool: &Pool,
-    grain: &GrainId,
-    from: MessageId,
-    limit: usize,
-) -> Result<Page<Incoming>, StoreError> {
-    let (key, from) = (codec::key(&grain.key), codec::message_id(from));
-    let arguments: [&dyn Argument; _] =
-        [&codec::hash(grain), &grain.ty.as_str(), &key, &from, &one_more(limit), &PAGE_BYTES];
-    let messages = decoded(pool.query("select * from @.read_inbox(..)", &arguments).await?, |row| {
-        let id = codec::decode_message_id(column(row, "_id")?)?;
-        Ok(Incoming { id, body: bytes(row, "_body")?.unwrap_or_default() })
-    });
-    Ok(Page::first(messages?, limit, |message| message.body.len()))
-}
-
+/// The grains that have a message with one of these times.
 pub(crate) async fn due(
     pool: &Pool,
-    now_ms: u64,
+    times_ms: RangeInclusive<u64>,
     after: Option<&GrainId>,
     limit: usize,
 ) -> Result<Page<GrainId>, StoreError> {
-    let last = codec::message_id(MessageId { due_ms: now_ms, number: u64::MAX });
+    let [first, last] =
+        [*times_ms.start(), *times_ms.end()].map(|ms| ms.min(MessageId::NEVER_MS).cast_signed());
     let (ty, key) = after.map(|grain| (grain.ty.as_str(), codec::key(&grain.key))).unwrap_or_default();
-    let rows = pool.query("select * from @.read_due(..)", &[&last, &ty, &key, &one_more(limit)]).await?;
+    let arguments: [&dyn Argument; _] =
+        [&first, &last, &after.map_or(i64::MIN, codec::hash), &ty, &key, &one_more(limit)];
+    let rows = pool.query("select * from @.read_due(..)", &arguments).await?;
     let grains = decoded(rows, |row| codec::decode_grain(column(row, "_type")?, column(row, "_key")?));
     Ok(Page::first(grains?, limit, |_| 0))
 }
@@ -102,7 +63,7 @@ pub(crate) fn value_bytes(state: &Scanned) -> usize {
     state.stored.value.as_ref().map_or(0, Bytes::len)
 }
 
-fn one_more(limit: usize) -> i64 {
+pub(crate) fn one_more(limit: usize) -> i64 {
     limit.clamp(1, limits::PAGE_ITEMS) as i64 + 1
 }
 

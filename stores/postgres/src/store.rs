@@ -20,10 +20,9 @@ use crate::{
     connection::{column, only},
     deps::Deps,
     error::Error,
-    groups::Raise,
+    groups::{InboxRange, Raise},
     link::Link,
     moving::{copy, lists, source},
-    reads,
     settings::Settings,
     stats::Stats,
     watch::Watch,
@@ -243,6 +242,13 @@ impl StateStore for PostgresStore {
         })
     }
 
+    /// 0, which no link takes, if the activation must end or the database cannot be used.
+    fn basis(&self, write: Write<'_>) -> u64 {
+        let link = self.watch.route.lock().link.clone().and_then(Result::ok);
+        let is_admitted = self.admit(Asker::Activation(&write.grain.ty, write.token)).is_ok();
+        link.filter(|link| is_admitted && !link.pool.is_outdated()).map_or(0, |link| link.basis)
+    }
+
     fn has_tables(&self) -> bool {
         true
     }
@@ -252,7 +258,7 @@ impl StateStore for PostgresStore {
             let range = &range;
             let read = |link: Arc<Link>| async move {
                 copy::before_use(&link, &range.grain, Some(&range.slot)).await?;
-                reads::rows(&link.pool, range).await
+                link.tables.submit(range.clone()).await
             };
             self.route(Asker::Nobody, |source| source.rows(range.clone()), read).await
         })
@@ -261,14 +267,20 @@ impl StateStore for PostgresStore {
     fn inbox<'a>(&'a self, grain: &'a GrainId, from: MessageId, limit: usize) -> Answer<'a, Page<Incoming>> {
         let read = move |link: Arc<Link>| async move {
             copy::before_use(&link, grain, None).await?;
-            reads::inbox(&link.pool, grain, from, limit).await
+            link.inboxes.submit(InboxRange { grain: grain.clone(), from, limit }).await
         };
         Box::pin(self.route(Asker::Nobody, move |source| source.inbox(grain, from, limit), read))
     }
 
     fn due<'a>(&'a self, now_ms: u64, after: Option<&'a GrainId>, limit: usize) -> Answer<'a, Page<GrainId>> {
-        let read = move |link: Arc<Link>| async move { lists::due(&link, now_ms, after, limit).await };
+        let read = move |link: Arc<Link>| async move { lists::due(&link, 0..=now_ms, after, limit).await };
         Box::pin(self.route(Asker::Nobody, move |source| source.due(now_ms, after, limit), read))
+    }
+
+    fn parked<'a>(&'a self, after: Option<&'a GrainId>, limit: usize) -> Answer<'a, Page<GrainId>> {
+        let never = MessageId::NEVER_MS;
+        let read = move |link: Arc<Link>| async move { lists::due(&link, never..=never, after, limit).await };
+        Box::pin(self.route(Asker::Nobody, move |source| source.parked(after, limit), read))
     }
 
     fn slots<'a>(&'a self, ty: &'a GrainType) -> Answer<'a, Vec<String>> {
@@ -286,13 +298,15 @@ impl StateStore for PostgresStore {
 }
 
 impl<'a> Asker<'a> {
+    /// Those of this node. Another counts its activations by itself, and judges a part when it hands it over.
     fn tokens(self) -> impl Iterator<Item = (&'a GrainType, Token)> {
         let (one, parts) = match self {
             Self::Activation(ty, token) => (Some((ty, token)), &[][..]),
             Self::Parts(parts) => (None, parts),
             Self::Nobody | Self::Shard(..) => (None, &[][..]),
         };
-        parts.iter().map(Part::write).map(|write| (&write.grain.ty, write.token)).chain(one)
+        let own = parts.iter().filter(|part| part.basis().is_none());
+        own.map(Part::write).map(|write| (&write.grain.ty, write.token)).chain(one)
     }
 }
 

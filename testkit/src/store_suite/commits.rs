@@ -18,6 +18,7 @@ pub async fn run_commits<S: StateStore>(make: impl AsyncFn() -> S) {
     g8_all_parts_are_stored_once_however_often_they_come(&make().await).await;
     g8_one_refused_part_refuses_all(&make().await).await;
     g8_a_part_that_only_checks_refuses_too(&make().await).await;
+    g8_commits_that_were_handed_over_each_have_their_own_outcome(&make().await).await;
     g8_no_commit_lands_behind_the_load_of_a_shards_new_owner(&make().await).await;
 }
 
@@ -74,6 +75,32 @@ async fn g8_a_part_that_only_checks_refuses_too(s: &impl StateStore) {
     s.open(&grain(2), "profile", token(9, 1)).await.expect("higher");
     assert_fenced("a commit whose reader is fenced", commit(s, [save(1, 1, "c"), check(1)]).await);
     assert_eq!(look(s, 1).await, stored(1, "a"));
+}
+
+/// As transactions commit: each grain has its own session and shard.
+async fn g8_commits_that_were_handed_over_each_have_their_own_outcome(s: &impl StateStore) {
+    let handed = |key: u32, version, value| {
+        let own = save(key.into(), version, value);
+        Part::new(Write { shard: Some(ShardId(key)), ..own.write() }, own.change().clone()).handed_over(s)
+    };
+    let check = |key, version| handed(key, version, "").to_check();
+    commit(s, [1, 2, 3, 4, 5, 6].map(|key| save(key, 0, "a"))).await.expect("free");
+    assert_eq!(commit(s, [check(1, 1), check(2, 1), check(9, 0)]).await, Ok(()));
+    assert_eq!([look(s, 1).await, look(s, 9).await], [stored(1, "a"), Stored::default()]);
+
+    let new = token(99, 1);
+    s.open_shard(&ty(), ShardId(4), new.epoch.grant, new.session).await.expect("higher");
+    assert_fenced("checks of which one has lost its shard", commit(s, [check(1, 1), check(4, 1)]).await);
+    let pair = |a, b| commit(s, [handed(a, 1, "b"), handed(b, 1, "b")]);
+    let (good, fenced) = join(pair(3, 1), pair(2, 4)).await;
+    assert_eq!(good, Ok(()));
+    assert_fenced("a pair of which one has lost its shard", fenced);
+    for (key, version, value) in [(1, 2, "b"), (2, 1, "a"), (3, 2, "b"), (4, 1, "a")] {
+        assert_eq!(look(s, key).await, stored(version, value));
+    }
+    let crossed = |read, changed| commit(s, [check(read, 1), handed(changed, 1, "b")]);
+    let (first, second) = join(crossed(5, 6), crossed(6, 5)).await;
+    assert!(first.is_ok() != second.is_ok(), "each changes what the other has read: {first:?}, {second:?}");
 }
 
 /// A store that reads the shard's floor without locking it loses this race.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use millet_core::{
-    GrainId, limits,
+    GrainId, hash, limits,
     store::{Incoming, MessageId, Outgoing, StateStore, StoreError},
 };
 
@@ -76,6 +76,25 @@ pub(super) async fn receivers_are_due_from_the_time_of_their_first_message(s: &i
     commit(s, [save(2, 0, "b").with_taken(some), save(5, 0, "e").with_taken(all)]).await.expect("free");
     assert_eq!(due(s, 20).await, [grain(3)]);
     assert_eq!(due(s, u64::MAX).await, [2, 3, 4].map(grain));
+
+    // Neighbours in a store that orders by hash. The first has more due messages than such a store sorts.
+    let near = (10..).filter(|key| hash::grain_hash(&grain(*key)) >> 56 == 0xff).take(4).collect::<Vec<_>>();
+    let few = near
+        .iter()
+        .zip([1, 2, 9_999, 3])
+        .flat_map(|(to, at)| [at, MessageId::NEVER_MS].map(|at| message(*to, at, "")));
+    let many = (100..2_200).map(|at| message(near[0], at, ""));
+    commit(s, [save(1, 1, "a").with_sent(few.chain(many).collect())]).await.expect("free");
+    for now_ms in [99, 5_000] {
+        assert_eq!(due(s, now_ms).await, [2, 3, near[0], near[1], near[3]].map(grain));
+    }
+    let mut parked = Vec::new();
+    for _ in 0..9 {
+        parked.extend(s.parked(parked.last(), 1).await.expect("readable").items);
+    }
+    for key in near.into_iter().chain([4]) {
+        assert_eq!(parked.iter().filter(|found| **found == grain(key)).count(), 1, "{key} in {parked:?}");
+    }
 }
 
 pub(super) async fn a_full_inbox_refuses_the_whole_commit(s: &impl StateStore) {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    BoxFuture, limits,
+    BoxFuture, Key,
     store::{Commit, Part, StoreError},
 };
 use millet_proto::{
@@ -21,9 +21,10 @@ use crate::{
     raft::MESSAGE_BYTES,
 };
 
-/// The most that a part of a commit takes beside [`Part::bytes`]: type, key, name and numbers.
-const PART_BYTES: usize = limits::KEY_BYTES + 512;
-/// The same for a row or message. It also keeps a batch of tiny rows below the codec's limit of elements.
+/// What a part of a commit counts beside its names and [`Part::bytes`]. It also keeps a batch of tiny parts below the
+/// codec's limit of elements.
+const PART_BYTES: usize = 12 * ITEM_BYTES;
+/// The same for a row or message.
 const ITEM_BYTES: usize = 32;
 
 /// One attempt at the presumed leader. `None`: the cluster does not have the method yet.
@@ -72,12 +73,23 @@ fn item_count(part: &Part) -> usize {
     part.rows().len() + part.sent().len() + part.taken().len()
 }
 
+fn part_weight(part: &Part) -> usize {
+    let write = part.write();
+    let key_bytes = if let Key::Text(text) = &write.grain.key { text.len() } else { 0 };
+    let name_bytes = write.grain.ty.as_str().len() + key_bytes + write.slot.len();
+    PART_BYTES + name_bytes + part.bytes() + ITEM_BYTES * item_count(part)
+}
+
 /// Whether single saves of one grain can stand in for it. They are recognised as repeats if the commit arrives after all.
+/// A transaction makes no such saves (T6).
 fn has_fallback(commit: &Commit) -> bool {
-    commit
-        .parts()
-        .iter()
-        .all(|part| item_count(part) == 0 && part.write().grain == commit.parts()[0].write().grain)
+    let is_plain = |part: &Part| item_count(part) == 0 && part.basis().is_none();
+    commit.parts().iter().all(|part| is_plain(part) && part.write().grain == commit.parts()[0].write().grain)
+}
+
+/// Whether it changes nothing, so that an earlier attempt does not matter.
+fn only_reads(op: &Op) -> bool {
+    matches!(op, Op::Load { .. }) || matches!(op, Op::Commit(commit) if commit.changes().next().is_none())
 }
 
 /// Operations that are sent together: all commits, or none.
@@ -88,11 +100,10 @@ impl Request for Ops {
     type Answer = Result<Done, StoreError>;
 
     fn weight(op: &Op) -> usize {
-        let of_part = |part: &Part| PART_BYTES + part.bytes() + ITEM_BYTES * item_count(part);
         match op {
             Op::Write { value, .. } => value.as_ref().map_or(0, Bytes::len),
             Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. } => 0,
-            Op::Commit(commit) => commit.parts().iter().map(of_part).sum(),
+            Op::Commit(commit) => commit.parts().iter().map(part_weight).sum(),
         }
     }
 
@@ -112,7 +123,7 @@ impl Request for Ops {
     }
 
     fn given_up(op: &Op, why: Failure) -> Self::Answer {
-        Err(if matches!(op, Op::Load { .. }) { failed_read(why) } else { failed_write(why) })
+        Err(if only_reads(op) { failed_read(why) } else { failed_write(why) })
     }
 
     /// A retry can be refused although the first attempt was applied: its answer was lost, and the row was fenced
@@ -120,6 +131,7 @@ impl Request for Ops {
     fn repeated(op: &Op, why: &str, answer: Self::Answer) -> Self::Answer {
         answer.map_err(|error| match (op, &error) {
             (Op::Open { .. } | Op::OpenShard { .. } | Op::Load { .. }, _) => error,
+            (Op::Commit(_), _) if only_reads(op) => error,
             // These hold for every attempt: a sealed store says `Moved` only of a write that it has never stored.
             (_, StoreError::Moved(_) | StoreError::TooLarge { .. } | StoreError::Unknown(_)) => error,
             (Op::Commit(commit), StoreError::Unsupported(_)) if has_fallback(commit) => error,
@@ -196,8 +208,8 @@ impl Request for Seals {
 #[cfg(test)]
 mod tests {
     use millet_core::{
-        Epoch, GrainId, GrainType, SessionId,
-        store::{Token, Version},
+        Epoch, GrainId, GrainType, MemoryStore, SessionId,
+        store::{Change, Token, Version, Write},
     };
 
     use super::*;
@@ -222,6 +234,12 @@ mod tests {
         let (full, moved) = (Err(StoreError::Full("quota".into())), Err(StoreError::Moved("db".into())));
         assert!(matches!(Ops::repeated(&write, "lost", full), Err(StoreError::Unknown(_))));
         assert_eq!(Ops::repeated(&write, "lost", moved.clone()), moved);
+        let write = Write { grain: &grain, slot: &slot, shard: None, token, version: Version(0) };
+        let part = Part::new(write, Change::Clear).handed_over(&MemoryStore::new());
+        let [check, change] =
+            [part.to_check(), part].map(|part| Op::Commit(Commit::new(vec![part]).expect("valid")));
+        assert_eq!(Ops::repeated(&check, "lost", fenced()), fenced());
+        assert!(matches!(Ops::repeated(&change, "lost", Err(unsupported())), Err(StoreError::Unknown(_))));
         // An open has written nothing, and its refusal shows that a later activation exists.
         let open = Op::Open { grain, slot, token };
         assert!(matches!(Ops::repeated(&open, "lost", fenced()), Err(StoreError::Fenced { .. })));

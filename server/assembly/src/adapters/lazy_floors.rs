@@ -173,7 +173,8 @@ impl StateStore for LazyFloors {
 
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
-            for part in commit.parts() {
+            // A part that was handed over may be another node's. That node has raised a floor before it read the state.
+            for part in commit.parts().iter().filter(|part| part.basis().is_none()) {
                 let Write { grain, shard, token, .. } = part.write();
                 self.raised(grain, shard, token).await?;
             }
@@ -186,7 +187,10 @@ impl StateStore for LazyFloors {
 
 #[cfg(test)]
 mod tests {
-    use millet_core::{Epoch, MemoryStore};
+    use millet_core::{
+        Epoch, MemoryStore,
+        store::{Change, Part},
+    };
 
     use super::*;
 
@@ -208,5 +212,10 @@ mod tests {
             assert!(is_fenced(index - 1).await);
             assert!(lazy.unfinished().is_empty());
         }
+        let (shard, version) = (Some(ShardId(1)), Version(0));
+        let part =
+            Part::new(Write { grain: &grain, slot: "sum", shard, token: token(12), version }, Change::Check);
+        lazy.commit(Commit::new(vec![part.handed_over(&*store)]).expect("valid")).await.expect("current");
+        assert_eq!(lazy.floors.lock().len(), 1, "another node's shard is left to that node");
     }
 }

@@ -188,6 +188,14 @@ impl StateStore for ClusterStore {
         Box::pin(async move { self.0.state()?.due(now_ms, after, limit).await })
     }
 
+    fn parked<'a>(
+        &'a self,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(async move { self.0.state()?.parked(after, limit).await })
+    }
+
     fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
         Box::pin(async move { self.0.state()?.slots(ty).await })
     }

@@ -19,10 +19,14 @@ macro_rules! forward_reads {
         fn has_tables(&self) -> bool {
             self.$field.has_tables()
         }
+        fn basis(&self, write: Write<'_>) -> u64 {
+            self.$field.basis(write)
+        }
         forward_reads!($field.look<'a>(grain: &'a GrainId, slot: &'a str) -> Stored);
         forward_reads!($field.rows<'a>(range: RowRange) -> RowPage);
         forward_reads!($field.inbox<'a>(grain: &'a GrainId, from: MessageId, limit: usize) -> Page<Incoming>);
         forward_reads!($field.due<'a>(now_ms: u64, after: Option<&'a GrainId>, limit: usize) -> Page<GrainId>);
+        forward_reads!($field.parked<'a>(after: Option<&'a GrainId>, limit: usize) -> Page<GrainId>);
         forward_reads!($field.slots<'a>(ty: &'a GrainType) -> Vec<String>);
         forward_reads!($field.scan<'a>(scan: Scan) -> Page<Scanned>);
     };

@@ -74,7 +74,7 @@ impl<'a> Draft<'a> {
     pub fn commit(&mut self, commit: &Commit, heads: Vec<Head>) -> Result<(), Fault> {
         self.ledger.get_or_insert_default();
         for to in commit.growing_inboxes() {
-            if self.message_count(to)? >= limits::INBOX_MESSAGES as u64 {
+            if self.count(&keys::message_count_key(to))? >= limits::INBOX_MESSAGES as u64 {
                 return Err(StoreError::full_inbox(to).into());
             }
         }
@@ -175,23 +175,34 @@ impl<'a> Draft<'a> {
     /// Sets or removes a table's row or a message. Returns the change in their number.
     fn put_row(&mut self, key: Bytes, new: Option<Value>) -> io::Result<i64> {
         let old = self.get(&key)?.as_ref().map(Value::decode_row).transpose()?;
-        for (size, value) in [(&mut self.removed, &old), (&mut self.added, &new)] {
+        Ok(self.replace_row(key, old.as_ref(), new.as_ref()))
+    }
+
+    fn replace_row(&mut self, key: Bytes, old: Option<&Value>, new: Option<&Value>) -> i64 {
+        for (size, value) in [(&mut self.removed, old), (&mut self.added, new)] {
             if let Some(value) = value {
                 size.add_row(&key, value.extent());
             }
         }
-        self.changes.insert(key, new.as_ref().map(Value::encode_row));
-        Ok(i64::from(new.is_some()) - i64::from(old.is_some()))
+        self.changes.insert(key, new.map(Value::encode_row));
+        i64::from(new.is_some()) - i64::from(old.is_some())
     }
 
-    fn message_count(&self, grain: &GrainId) -> io::Result<u64> {
-        self.get(&keys::message_count_key(grain))?.map_or(Ok(0), |count| rows::decode_u64(&count))
+    fn count(&self, key: &[u8]) -> io::Result<u64> {
+        self.get(key)?.map_or(Ok(0), |count| rows::decode_u64(&count))
     }
 
     fn put_message(&mut self, grain: &GrainId, id: MessageId, body: Option<Value>) -> io::Result<()> {
-        let change = self.put_row(keys::message_key(grain, id), body)?;
-        let count = self.message_count(grain)?.saturating_add_signed(change);
-        self.changes.insert(keys::message_count_key(grain), (count > 0).then(|| rows::encode_u64(count)));
+        let key = keys::message_key(grain, id);
+        let change = match body {
+            // Its number is new, so it replaces nothing.
+            Some(_) => self.replace_row(key, None, body.as_ref()),
+            None => self.put_row(key, None)?,
+        };
+        for key in [keys::message_count_key(grain), keys::time_key(grain, id.due_ms)] {
+            let count = self.count(&key)?.saturating_add_signed(change);
+            self.changes.insert(key, (count > 0).then(|| rows::encode_u64(count)));
+        }
         Ok(())
     }
 }

@@ -4,12 +4,14 @@
 use std::{io, ops::Range};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use millet_core::{GrainId, GrainType, Key, store::MessageId};
+use millet_core::{GrainId, GrainType, Key, hash, store::MessageId};
 
 use super::rows::{decode_text, slot_prefix, unreadable};
 
 /// What the keys of all messages begin with.
 pub(super) const MESSAGES: &[u8] = b"q";
+/// What the keys of the index of their times begin with.
+pub(super) const TIMES: &[u8] = b"d";
 /// What the keys of all values begin with.
 pub(super) const VALUES: &[u8] = b"v";
 
@@ -33,9 +35,16 @@ pub(super) fn table_prefix(grain: &GrainId, slot: &str) -> Bytes {
     with_key(slot_prefix(b'r', &grain.ty, slot), &grain.key)
 }
 
+/// Inboxes lie in 256 buckets. See `due`.
+pub(super) fn bucket(grain: &GrainId) -> u8 {
+    hash::grain_hash(grain).to_be_bytes()[0]
+}
+
 /// What the keys of a grain's messages begin with. It has the type's name, which the search for due messages returns.
 pub(super) fn inbox_prefix(grain: &GrainId) -> Bytes {
-    let mut k = BytesMut::from(MESSAGES);
+    let mut k = BytesMut::with_capacity(64);
+    k.put_slice(MESSAGES);
+    k.put_u8(bucket(grain));
     put_text(&mut k, grain.ty.as_str());
     with_key(k, &grain.key)
 }
@@ -52,14 +61,29 @@ pub(super) fn message_key(grain: &GrainId, id: MessageId) -> Bytes {
 pub(super) fn parse_message_key(key: &[u8]) -> io::Result<(GrainId, MessageId)> {
     let parse = || {
         let k = &mut key.strip_prefix(MESSAGES)?;
-        let ty = GrainType::new(take_text(k)?).ok()?;
-        let key = match k.try_get_u8().ok()? {
-            0 => Key::Int(k.try_get_u64().ok()?),
-            1 => Key::text(take_text(k)?).ok()?,
-            _ => return None,
-        };
+        let grain = take_grain(k.try_get_u8().ok()?, k)?;
         let id = MessageId { due_ms: k.try_get_u64().ok()?, number: k.try_get_u64().ok()? };
-        k.is_empty().then(|| (GrainId::new(ty, key), id))
+        k.is_empty().then_some((grain, id))
+    };
+    parse().ok_or_else(unreadable)
+}
+
+/// What the index's keys of one bucket and time begin with.
+pub(super) fn time_prefix(bucket: u8, due_ms: u64) -> Bytes {
+    [TIMES, &[bucket], &due_ms.to_be_bytes()].concat().into()
+}
+
+pub(super) fn time_key(grain: &GrainId, due_ms: u64) -> Bytes {
+    let inbox = inbox_prefix(grain);
+    [TIMES, &inbox[1..2], &due_ms.to_be_bytes(), &inbox[2..]].concat().into()
+}
+
+/// The reverse of [`time_key`].
+pub(super) fn parse_time_key(key: &[u8]) -> io::Result<(GrainId, u64)> {
+    let parse = || {
+        let k = &mut key.strip_prefix(TIMES)?;
+        let (bucket, due_ms) = (k.try_get_u8().ok()?, k.try_get_u64().ok()?);
+        take_grain(bucket, k).filter(|_| k.is_empty()).map(|grain| (grain, due_ms))
     };
     parse().ok_or_else(unreadable)
 }
@@ -94,6 +118,16 @@ fn with_key(mut k: BytesMut, key: &Key) -> Bytes {
     k.freeze()
 }
 
+fn take_grain(in_bucket: u8, k: &mut &[u8]) -> Option<GrainId> {
+    let ty = GrainType::new(take_text(k)?).ok()?;
+    let key = match k.try_get_u8().ok()? {
+        0 => Key::Int(k.try_get_u64().ok()?),
+        1 => Key::text(take_text(k)?).ok()?,
+        _ => return None,
+    };
+    Some(GrainId::new(ty, key)).filter(|grain| bucket(grain) == in_bucket)
+}
+
 fn put_text(k: &mut BytesMut, text: &str) {
     k.put_u16(u16::try_from(text.len()).expect("names and keys are checked against their limits"));
     k.put_slice(text.as_bytes());
@@ -112,13 +146,18 @@ mod tests {
     fn golden_bytes() {
         let grain = GrainId::new(GrainType::new("realm.Player").unwrap(), Key::text("al").unwrap());
         assert_eq!(table_prefix(&grain, "s")[..], *b"r\x27\xd3\xb7\xb6\x65\x67\x42\xe4\x01s\x01\0\x02al");
-        assert_eq!(
-            message_count_key(&GrainId::new(grain.ty.clone(), 7)),
-            "n\0\x0crealm.Player\0\0\0\0\0\0\0\0\x07"
-        );
         let id = MessageId { due_ms: 3, number: 4 };
         let key = message_key(&grain, id);
-        assert_eq!(key, "q\0\x0crealm.Player\x01\0\x02al\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04");
+        let golden: [&[u8]; _] = [
+            b"n\xe6\0\x0crealm.Player\0\0\0\0\0\0\0\0\x07",
+            b"q\x2b\0\x0crealm.Player\x01\0\x02al\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x04",
+            b"d\x2b\0\0\0\0\0\0\0\x03\0\x0crealm.Player\x01\0\x02al",
+        ];
+        assert_eq!(
+            [message_count_key(&GrainId::new(grain.ty.clone(), 7)), key.clone(), time_key(&grain, 3)],
+            golden
+        );
+        assert_eq!(parse_time_key(golden[2]).unwrap(), (grain.clone(), 3));
         assert_eq!(parse_message_key(&key).unwrap(), (grain, id));
         assert_eq!(under(b"r\x01\xff\xff").end, "r\x02");
     }

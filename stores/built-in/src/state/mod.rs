@@ -1,5 +1,5 @@
 //! The `state` group's machine: grain state, fenced (R2, R3, R11), over an [`Engine`] that is a cache of
-//! snapshot file and log (R19). The rules are in `apply`, `draft` and `upkeep`, the reads in `query`;
+//! snapshot file and log (R19). The rules are in `apply`, `draft` and `upkeep`, the reads in `query` and `due`;
 //! this file drives them.
 //!
 //! It knows nothing of Raft, clocks or the network.
@@ -8,6 +8,7 @@ mod apply;
 mod command;
 mod copy;
 mod draft;
+mod due;
 mod keys;
 mod packed;
 mod query;
@@ -320,6 +321,7 @@ fn decode_mark(mut mark: Bytes) -> io::Result<Applied> {
 pub fn any_bytes(bytes: &[u8]) {
     rows::any_bytes(bytes);
     drop(keys::parse_state_key(bytes));
+    drop(keys::parse_time_key(bytes));
     if let Ok((grain, id)) = keys::parse_message_key(bytes) {
         assert_eq!(keys::message_key(&grain, id)[..], *bytes);
     }

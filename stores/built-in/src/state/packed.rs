@@ -30,6 +30,11 @@ pub struct PackedOp {
 
 impl From<Op> for PackedOp {
     fn from(mut op: Op) -> Self {
+        if let Op::Commit(commit) = &op
+            && values(commit).all(|value| value.len() < SMALLEST_BYTES)
+        {
+            return Self { are_compressed: vec![false; values(commit).count()], op };
+        }
         let mut are_compressed = Vec::new();
         let mut pack = |plain: &Bytes| {
             let value = Value::pack(plain);
@@ -46,6 +51,11 @@ impl From<Op> for PackedOp {
         }
         Self { op, are_compressed }
     }
+}
+
+fn values(commit: &Commit) -> impl Iterator<Item = &Bytes> {
+    let parts = commit.parts().iter();
+    parts.flat_map(|part| part.value().into_iter().chain(part.rows().iter().filter_map(|row| row.1.as_ref())))
 }
 
 fn pack_part(part: &Part, mut pack: impl FnMut(&Bytes) -> Bytes) -> Part {

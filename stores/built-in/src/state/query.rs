@@ -1,9 +1,6 @@
 //! Answers the reads that need no token, while another thread applies the log. Each does a bounded amount of work.
 
-use std::{
-    io, iter,
-    ops::{Bound, Range},
-};
+use std::{io, ops::Bound};
 
 use bytes::Bytes;
 use millet_core::{
@@ -16,6 +13,7 @@ use parking_lot::RwLock;
 
 use super::{
     apply::Rows,
+    due,
     keys::{self, joined, under},
     packed::Value,
     rows::{self, Head},
@@ -56,7 +54,8 @@ impl Reads<'_> {
             Query::Slots { after: Some(slot), .. } if is_too_long(slot) => Found::Slots(Page::default()),
             Query::Rows(range) => Found::Rows(self.table(range)?),
             Query::Inbox { grain, from, limit } => Found::Inbox(self.inbox(grain, *from, *limit)?),
-            Query::Due { now_ms, after, limit } => self.due(*now_ms, after.as_ref(), *limit)?,
+            Query::Due { now_ms, after, limit } => due::due(&self.scanner, *now_ms, after.as_ref(), *limit)?,
+            Query::Parked { after, limit } => due::parked(&self.scanner, after.as_ref(), *limit)?,
             Query::Slots { ty, after } => Found::Slots(self.slots(ty, after.as_deref())?),
             Query::Scan(scan) => Found::Scan(self.scan(scan)?),
             Query::TypeIds => Found::TypeIds(self.type_ids()?),
@@ -73,48 +72,33 @@ impl Reads<'_> {
         let prefix = keys::table_prefix(&range.grain, &range.slot);
         let end = range.end.as_ref().map_or_else(|| under(&prefix).end, |end| joined(&prefix, end));
         let keys = joined(&prefix, &range.start)..end;
-        let walk = if range.is_reverse { self.scanner.walk_back(keys) } else { self.scanner.walk(keys) };
-        let rows = self.page(walk, range.limit, |(key, row)| {
+        let read = |(key, row): (Bytes, Bytes)| {
             let (key, value) = (key.slice(prefix.len()..), Value::decode_row(&row)?.unpack()?);
             Ok((key.len() + value.len(), (key, value)))
-        })?;
+        };
+        let rows = if keys.end.strip_suffix(&[0]) == Some(&keys.start[..]) {
+            self.page(self.rows.get(&keys.start)?.map(|row| Ok((keys.start, row))).into_iter(), 1, read)?
+        } else {
+            let walk = if range.is_reverse { self.scanner.walk_back(keys) } else { self.scanner.walk(keys) };
+            self.page(walk, range.limit, read)?
+        };
         Ok(RowPage { version: head.version, rows })
     }
 
     fn inbox(&self, grain: &GrainId, from: MessageId, limit: usize) -> io::Result<Page<Incoming>> {
         let _one_instant = self.changing.read();
-        if self.rows.get(&keys::message_count_key(grain))?.is_none() {
-            return Ok(Page::default());
-        }
+        let Some(count) = self.rows.get(&keys::message_count_key(grain))? else { return Ok(Page::default()) };
         let walk = self.scanner.walk(keys::message_key(grain, from)..under(&keys::inbox_prefix(grain)).end);
-        self.page(walk, limit, |(key, row)| {
+        self.page(walk.at_most(rows::decode_u64(&count)?), limit, |(key, row)| {
             let body = Value::decode_row(&row)?.unpack()?;
             Ok((body.len(), Incoming { id: keys::parse_message_key(&key)?.1, body }))
         })
     }
 
-    /// Reads the first message of each inbox, which is its earliest.
-    fn due(&self, now_ms: u64, after: Option<&GrainId>, limit: usize) -> io::Result<Found> {
-        let inboxes = self.groups(keys::MESSAGES, after.map(keys::inbox_prefix), |key| {
-            keys::parse_message_key(key).map(|(grain, id)| (keys::inbox_prefix(&grain), (grain, id)))
-        });
-        let (mut grains, most_bytes) = (Vec::new(), self.scanner.spent_bytes() + PAGE_BYTES);
-        for inbox in inboxes {
-            let (grain, first) = inbox?;
-            if first.due_ms <= now_ms {
-                grains.push(grain.clone());
-            }
-            if grains.len() == limit.clamp(1, PAGE_ITEMS) || self.scanner.spent_bytes() >= most_bytes {
-                return Ok(Found::Due { grains, resume_after: Some(grain) });
-            }
-        }
-        Ok(Found::Due { grains, resume_after: None })
-    }
-
     fn slots(&self, ty: &GrainType, after: Option<&str>) -> io::Result<Page<String>> {
         let prefix = |slot: &str| rows::slot_prefix(b'h', ty, slot).freeze();
         let heads = keys::type_prefix(b'h', ty.id());
-        let names = self.groups(&heads, after.map(prefix), |key| {
+        let names = self.scanner.groups(&heads, after.map(prefix), |key| {
             keys::parse_state_key(key).map(|(_, slot, _)| (prefix(slot), slot.to_owned()))
         });
         self.page(names, PAGE_ITEMS, |name| Ok((name.len(), name)))
@@ -142,7 +126,7 @@ impl Reads<'_> {
     /// Bounded by the types that a cluster can have.
     fn type_ids(&self) -> io::Result<Vec<u64>> {
         let parse = |key: &[u8]| keys::parse_state_key(key).map(|(id, ..)| (keys::type_prefix(b'v', id), id));
-        self.groups(keys::VALUES, None, parse).collect()
+        self.scanner.groups(keys::VALUES, None, parse).collect()
     }
 
     /// Bounded by the shards that a type can have.
@@ -153,25 +137,6 @@ impl Reads<'_> {
             Ok((ShardId(u32::from_be_bytes(*shard)), rows::decode_grant(&grant)?))
         });
         Ok(Floors { generation: self.rows.generation(ty)?, shards: shards.collect::<io::Result<_>>()? })
-    }
-
-    /// One item for each group of keys under `prefix`, beginning after the group `after`. `parse` takes a group's first
-    /// key, and returns the group's prefix and the item. The group's other keys are not read.
-    fn groups<T>(
-        &self,
-        prefix: &[u8],
-        mut after: Option<Bytes>,
-        parse: impl Fn(&[u8]) -> io::Result<(Bytes, T)>,
-    ) -> impl Iterator<Item = io::Result<T>> {
-        let Range { start, end } = under(prefix);
-        iter::from_fn(move || {
-            let from = after.as_ref().map_or_else(|| start.clone(), |group| under(group).end);
-            let first = self.scanner.first(from..end.clone()).transpose()?;
-            Some(first.and_then(|(key, _)| parse(&key)).map(|(group, item)| {
-                after = Some(group);
-                item
-            }))
-        })
     }
 
     /// As [`Page::first`], but reads no item beyond the page. `read` returns an item's bytes and the item.

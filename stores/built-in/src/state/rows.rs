@@ -3,11 +3,12 @@
 //!
 //! | key | value |
 //! |---|---|
+//! | `d` bucket, time, grain | the number of an inbox's messages that have this time |
 //! | `g` type | the type's generation floor |
 //! | `h` type, slot, key | a row's head: floor, session, version, writer, extent |
 //! | `m` name | the machine's own: oldest session, sweep position, the generation floor of all types, ledger, seal |
-//! | `n` grain | the number of messages in an inbox that has any |
-//! | `q` grain, time, number | a message |
+//! | `n` bucket, grain | the number of messages in an inbox that has any |
+//! | `q` bucket, grain, time, number | a message |
 //! | `r` type, slot, key, row key | a row of a table |
 //! | `s` type, shard | a shard's floor |
 //! | `v` type, slot, key | a row's value, apart, so that raising a floor does not rewrite it |

@@ -1,10 +1,11 @@
 //! Walks over a range of the engine's keys. An engine's scan knows no end, so a walk begins with one row and asks for
 //! more each time: what it reads in vain is in proportion to what it has returned.
 
-use std::{cell::Cell, io, ops::Range, vec};
+use std::{cell::Cell, io, iter, ops::Range, vec};
 
 use bytes::Bytes;
 
+use super::keys::under;
 use crate::engine::{Engine, successor};
 
 /// The most rows that one scan reads.
@@ -36,7 +37,14 @@ impl<'a> Scanner<'a> {
 
     /// The rows of a range, the lowest key first.
     pub fn walk(&self, rest: Range<Bytes>) -> Walk<'_> {
-        Walk { scanner: self, rest, is_reverse: false, step_rows: 1, read: Vec::new().into_iter() }
+        Walk {
+            scanner: self,
+            rest,
+            is_reverse: false,
+            step_rows: 1,
+            left_rows: usize::MAX,
+            read: Vec::new().into_iter(),
+        }
     }
 
     /// The rows of a range, the highest key first.
@@ -47,6 +55,25 @@ impl<'a> Scanner<'a> {
     pub fn first(&self, range: Range<Bytes>) -> io::Result<Option<(Bytes, Bytes)>> {
         self.walk(range).next().transpose()
     }
+
+    /// One item for each group of keys under `prefix`, beginning after the group `after`. `parse` takes a group's first
+    /// key, and returns the group's prefix and the item. The group's other keys are not read.
+    pub fn groups<T>(
+        &self,
+        prefix: &[u8],
+        mut after: Option<Bytes>,
+        parse: impl Fn(&[u8]) -> io::Result<(Bytes, T)>,
+    ) -> impl Iterator<Item = io::Result<T>> {
+        let Range { start, end } = under(prefix);
+        iter::from_fn(move || {
+            let from = after.as_ref().map_or_else(|| start.clone(), |group| under(group).end);
+            let first = self.first(from..end.clone()).transpose()?;
+            Some(first.and_then(|(key, _)| parse(&key)).map(|(group, item)| {
+                after = Some(group);
+                item
+            }))
+        })
+    }
 }
 
 /// Keys and values. Its caller stops at the first error.
@@ -56,10 +83,17 @@ pub(super) struct Walk<'a> {
     rest: Range<Bytes>,
     is_reverse: bool,
     step_rows: usize,
+    left_rows: usize,
     read: vec::IntoIter<(Bytes, Bytes)>,
 }
 
 impl Walk<'_> {
+    /// For a range that has no more rows than this. Behind an inbox lie the removed messages of others, which a scan
+    /// would have to pass.
+    pub fn at_most(self, row_count: u64) -> Self {
+        Self { left_rows: usize::try_from(row_count).unwrap_or(usize::MAX), ..self }
+    }
+
     fn step(&mut self) -> io::Result<()> {
         let (engine, bytes) = (self.scanner.engine, self.step_rows * STEP_BYTES_PER_ROW);
         let mut rows = match self.is_reverse {
@@ -74,7 +108,8 @@ impl Walk<'_> {
             Some(last) => self.rest.start = successor(&last),
             None => self.rest = Range::default(),
         }
-        self.step_rows = STEP_ROWS.min(2 * self.step_rows);
+        self.left_rows = self.left_rows.saturating_sub(rows.len());
+        self.step_rows = STEP_ROWS.min(2 * self.step_rows).min(self.left_rows);
         self.read = rows.into_iter();
         Ok(())
     }
@@ -85,6 +120,7 @@ impl Iterator for Walk<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.read.len() == 0
+            && self.left_rows > 0
             && !self.rest.is_empty()
             && let Err(e) = self.step()
         {

@@ -140,6 +140,18 @@ impl StateStore for OneReplica {
         })
     }
 
+    fn parked<'a>(
+        &'a self,
+        after: Option<&'a GrainId>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Page<GrainId>, StoreError>> {
+        Box::pin(async move {
+            let query = Query::Parked { after: after.cloned(), limit };
+            let Found::Due { grains, resume_after } = self.ask(query) else { panic!("another answer") };
+            Ok(Page { items: grains, has_more: resume_after.is_some() })
+        })
+    }
+
     fn slots<'a>(&'a self, ty: &'a GrainType) -> BoxFuture<'a, Result<Vec<String>, StoreError>> {
         Box::pin(async move {
             let query = Query::Slots { ty: ty.clone(), after: None };

@@ -95,15 +95,16 @@ fn g8_a_page_of_rows_and_its_version_are_of_one_instant() {
 }
 
 #[test]
-fn g6_a_batch_of_queries_and_a_search_for_due_messages_stop_early() {
+fn g6_a_batch_of_queries_stops_early_and_a_search_passes_over_later_messages() {
     let store = replica();
     let sent = (0..4_000).map(|to| message(to, 9)).chain([message(4_000, 1)]).collect();
     store.carry_out(commit([table(0, 1, vec![7; 1 << 20]).with_sent(sent)])).unwrap();
     assert_eq!(store.reader.query(&vec![all_rows(); 9]).unwrap().len(), 2);
-    let due = |after| store.ask(Query::Due { now_ms: 1, after, limit: 9 });
-    let Found::Due { grains, resume_after } = due(None) else { panic!("another answer") };
-    assert_eq!(grains, []);
-    assert_eq!(due(resume_after), Found::Due { grains: vec![grain(4_000)], resume_after: None });
+    // A batch has room for reading all inboxes twice.
+    let only = |grains| Found::Due { grains, resume_after: None };
+    let due = store.reader.query(&vec![Query::Due { now_ms: 1, after: None, limit: 9 }; 9]).unwrap();
+    assert_eq!(due, vec![only(vec![grain(4_000)]); 9]);
+    assert_eq!(store.ask(Query::Parked { after: None, limit: 9 }), only(Vec::new()));
     let long_name = Query::Rows(RowRange::all(&grain(1), &"s".repeat(300)));
     assert_eq!(store.ask(long_name), Found::Rows(Default::default()));
 }

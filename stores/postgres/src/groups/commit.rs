@@ -76,7 +76,8 @@ impl Operation for Commit {
     }
 }
 
-fn state(part: &Part) -> (&GrainId, &str) {
+/// Heads are locked in this order.
+pub(super) fn state(part: &Part) -> (&GrainId, &str) {
     (part.write().grain, part.write().slot)
 }
 

@@ -1,4 +1,4 @@
-//! Forms groups of whatever has arrived while the last statement ran, so an operation never waits for company.
+//! Forms groups of whatever has arrived while the last statement ran. Only in a `crowd` does one wait for company.
 //! If one operation stops a statement, all of its group go again alone, beside the later groups.
 
 use std::{sync::Arc, time::Duration};
@@ -6,6 +6,7 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{BootTime, limits, store::StoreError, wait::yield_once};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
+use super::crowd::Crowd;
 use crate::{
     error::{Failure, Verdict},
     pool::Pool,
@@ -41,6 +42,7 @@ pub(crate) trait Operation: Send + Sync + Sized + 'static {
 pub(crate) struct Queue<O: Operation> {
     pool: Arc<Pool>,
     room: Arc<Semaphore>,
+    crowd: Arc<Crowd>,
     grouped: mpsc::Sender<Job<O>>,
     _alone: mpsc::Sender<Job<O>>,
 }
@@ -56,7 +58,8 @@ struct Job<O: Operation> {
 struct Lane<O: Operation> {
     pool: Arc<Pool>,
     jobs: Arc<Mutex<mpsc::Receiver<Job<O>>>>,
-    group_bytes: usize,
+    /// `None` in a lane that sends each operation alone.
+    crowd: Option<Arc<Crowd>>,
     alone: mpsc::WeakSender<Job<O>>,
 }
 
@@ -64,16 +67,24 @@ impl<O: Operation> Queue<O> {
     pub(crate) fn start(pool: &Arc<Pool>) -> Self {
         let [(grouped, groups), (alone, singles)] =
             [(); 2].map(|()| mpsc::channel(QUEUE_BYTES / OPERATION_BYTES));
-        for (jobs, group_bytes) in [(groups, GROUP_BYTES), (singles, 0)] {
+        // Few lanes make large groups, and leave connections for the other kinds.
+        let lane_count = pool.endpoint.settings.pool_size.div_ceil(4);
+        let crowd = Arc::new(Crowd::new(lane_count));
+        for (jobs, crowd) in [(groups, Some(&crowd)), (singles, None)] {
             let jobs = Arc::new(Mutex::new(jobs));
-            // Few lanes make large groups, and leave connections for the other kinds.
-            for _ in 0..pool.endpoint.settings.pool_size.div_ceil(4) {
-                let lane =
-                    Lane { pool: pool.clone(), jobs: jobs.clone(), group_bytes, alone: alone.downgrade() };
+            for _ in 0..lane_count {
+                let (jobs, crowd) = (jobs.clone(), crowd.cloned());
+                let lane = Lane { pool: pool.clone(), jobs, crowd, alone: alone.downgrade() };
                 pool.endpoint.deps.spawner.spawn("postgres-lane", Box::pin(lane.run()));
             }
         }
-        Self { pool: pool.clone(), room: Arc::new(Semaphore::new(QUEUE_BYTES)), grouped, _alone: alone }
+        Self {
+            pool: pool.clone(),
+            room: Arc::new(Semaphore::new(QUEUE_BYTES)),
+            crowd,
+            grouped,
+            _alone: alone,
+        }
     }
 
     pub(crate) async fn submit(&self, operation: O) -> Result<O::Output, StoreError> {
@@ -82,6 +93,7 @@ impl<O: Operation> Queue<O> {
         let (reply, answer) = oneshot::channel();
         let job = Job { operation, until: self.pool.now().after(QUEUE_TIME), reply, room };
         self.grouped.try_send(job).map_err(|_| overloaded())?;
+        let _present = self.crowd.join();
         answer.await.unwrap_or_else(|_| Err(StoreError::Unknown("the store has stopped".into())))
     }
 }
@@ -115,6 +127,9 @@ impl<O: Operation> Lane<O> {
         let mut next = Some(jobs.recv().await?);
         // Callers that were woken together come back together.
         yield_once().await;
+        if let Some(crowd) = &self.crowd {
+            crowd.gather(|| 1 + jobs.len()).await;
+        }
         let (mut group, mut bytes, now) = (Vec::new(), 0, self.pool.now());
         while let Some(job) = next {
             if now >= job.until || job.reply.is_closed() {
@@ -123,7 +138,7 @@ impl<O: Operation> Lane<O> {
                 bytes += job.room.num_permits();
                 group.push(job);
             }
-            next = if bytes < self.group_bytes { jobs.try_recv().ok() } else { None };
+            next = if self.crowd.is_some() && bytes < GROUP_BYTES { jobs.try_recv().ok() } else { None };
         }
         Some(group)
     }

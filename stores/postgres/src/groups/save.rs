@@ -1,29 +1,41 @@
-//! Plain saves, as the procedure `save_all` takes and answers them.
+//! Commits on the short path, as the procedures `save_all` and `save_with_items` take and answer them.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::{
-    sabotage,
-    store::{Commit, Part, Version},
+    limits, sabotage,
+    store::{Change, Commit, Outgoing, Part, Version},
 };
 
 use super::{
     columns::{Columns, each},
+    commit::state,
     queue::{Answers, Operation},
 };
 use crate::{
+    codec,
     connection::{Argument, column},
+    error::Failure,
     pool::Pool,
 };
 
-/// A commit that only replaces the value of one state.
-pub(crate) struct Save(Part);
+/// A group is sent so often, each time without the commits that have stopped it.
+const TRIES: usize = 2;
+
+/// A commit whose states probably have heads.
+pub(crate) struct Save(Commit);
+
+/// The parts of a group in the order of their locks, and the index of each one's commit.
+struct Parts<'a> {
+    all: Vec<&'a Part>,
+    commits: Vec<usize>,
+}
 
 impl Save {
-    /// `None` for every other commit.
+    /// `None` for the first change of a sharded grain's state, which was loaded and so has no head.
     pub(crate) fn of(commit: &Commit) -> Option<Self> {
-        let [part] = commit.parts() else { return None };
-        let is_plain = part.rows().is_empty() && part.sent().is_empty() && part.taken().is_empty();
-        let replaces = part.value().is_some() && part.write().version > Version(0);
-        (is_plain && replaces).then(|| Self(part.clone()))
+        let is_first = |part: &Part| part.write().version == Version(0) && part.write().shard.is_some();
+        (!commit.changes().any(is_first)).then(|| Self(commit.clone()))
     }
 }
 
@@ -35,20 +47,96 @@ impl Operation for Save {
         self.0.bytes()
     }
 
-    fn place(&self) -> impl Ord {
-        (self.0.write().grain, self.0.write().slot)
-    }
+    /// Its parts are sorted with those of the others.
+    fn place(&self) -> impl Ord {}
 
     async fn send(pool: &Pool, group: &[&Self]) -> Answers<bool> {
-        let mut columns = Columns::default();
-        group.iter().for_each(|save| columns.push_write(pool.facts.era, save.0.write()));
-        sabotage!(P1, columns.locks.clear());
-        let changes: [&dyn Argument; _] = [
-            &each(group, |save| save.0.write().version.0.cast_signed()),
-            &each(group, |save| save.0.value().map(|value| &value[..])),
+        let mut left: Vec<_> = group.iter().map(|save| Some(&save.0)).collect();
+        for _ in 0..TRIES {
+            let unfit = try_all(pool, &left).await?;
+            if unfit.is_empty() {
+                return Ok(left.iter().map(|commit| Ok(commit.is_some())).collect());
+            }
+            unfit.into_iter().for_each(|at| left[at] = None);
+        }
+        Ok(vec![Ok(false); group.len()])
+    }
+}
+
+/// Stores all commits, or none. Returns the indexes of those that have stopped it.
+async fn try_all(pool: &Pool, group: &[Option<&Commit>]) -> Result<BTreeSet<usize>, Failure> {
+    let (mut columns, parts) = (Columns::default(), Parts::of(group));
+    if parts.all.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    parts.all.iter().for_each(|part| columns.push_write(pool.facts.era, part.write()));
+    sabotage!(P1, columns.locks.clear());
+    let changes: [&dyn Argument; _] = [
+        &each(&parts.all, |part| part.write().version.0.cast_signed()),
+        &each(&parts.all, |part| *part.change() != Change::Check),
+        &each(&parts.all, |part| part.value().map(|value| &value[..])),
+    ];
+    let heads = [&columns.tokens()[..], &columns.states(), &changes].concat();
+    let ((row_parts, rows), (taken_parts, taken)) = (parts.items(Part::rows), parts.items(Part::taken));
+    let (sent_parts, sent, rooms) = parts.messages(group);
+    let row = if rows.is_empty() && taken.is_empty() && sent.is_empty() {
+        pool.call("call @.save_all(..)", &heads).await?
+    } else {
+        let items: [&dyn Argument; _] = [
+            &row_parts,
+            &each(&rows, |(key, _)| &key[..]),
+            &each(&rows, |(_, value)| value.as_deref()),
+            &taken_parts,
+            &each(&taken, |id| codec::message_id(*id)),
+            &sent_parts,
+            &each(&sent, |message| message.to.ty.as_str()),
+            &each(&sent, |message| codec::key(&message.to.key)),
+            &each(&sent, |message| codec::hash(&message.to)),
+            &each(&sent, |message| message.due_ms.cast_signed()),
+            &each(&sent, |message| &message.body[..]),
+            &rooms,
         ];
-        let arguments = [&columns.tokens()[..], &columns.states(), &changes].concat();
-        let saved: Vec<i32> = column(&pool.call("call @.save_all(..)", &arguments).await?, "saved")?;
-        Ok((1..).take(group.len()).map(|position| Ok(saved.contains(&position))).collect())
+        pool.call("call @.save_with_items(..)", &[&heads[..], &items].concat()).await?
+    };
+    let commit_of = |position: i32| parts.commits.get(usize::try_from(position - 1).ok()?).copied();
+    let unfit = column::<Vec<i32>>(&row, "unfit")?.into_iter().map(commit_of).collect::<Option<_>>();
+    unfit.ok_or_else(|| Failure::Broken("an answer names a part that was not sent".into()))
+}
+
+impl<'a> Parts<'a> {
+    fn of(group: &[Option<&'a Commit>]) -> Self {
+        let mut parts = Vec::with_capacity(group.len());
+        for (at, commit) in group.iter().enumerate() {
+            parts.extend(commit.iter().flat_map(|commit| commit.parts()).map(|part| (part, at)));
+        }
+        parts.sort_by_key(|(part, _)| state(part));
+        let (all, commits) = parts.into_iter().unzip();
+        Self { all, commits }
+    }
+
+    /// The items of one kind, after the position of each one's part.
+    fn items<T: 'a>(&self, of: fn(&'a Part) -> &'a [T]) -> (Vec<i32>, Vec<&'a T>) {
+        (1..)
+            .zip(&self.all)
+            .flat_map(|(position, part)| of(part).iter().map(move |item| (position, item)))
+            .unzip()
+    }
+
+    /// The messages in their own order, each after the position of a part of its commit. A commit's first message to a
+    /// growing inbox also has the room that the group's earlier messages leave there.
+    fn messages(&self, group: &[Option<&'a Commit>]) -> (Vec<i32>, Vec<&'a Outgoing>, Vec<Option<i64>>) {
+        let mut positions = vec![0; group.len()];
+        (1..).zip(&self.commits).for_each(|(position, at)| positions[*at] = position);
+        let (mut all, mut rooms) = (Vec::new(), BTreeMap::new());
+        for (commit, position) in group.iter().zip(positions) {
+            let Some(commit) = commit else { continue };
+            let mut growing = commit.growing_inboxes();
+            for message in commit.parts().iter().flat_map(Part::sent) {
+                let room = rooms.entry(&message.to).or_insert(limits::INBOX_MESSAGES as i64);
+                all.push((position, message, growing.remove(&message.to).then_some(*room)));
+                *room -= 1;
+            }
+        }
+        all.into_iter().collect()
     }
 }

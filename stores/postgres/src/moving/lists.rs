@@ -1,6 +1,6 @@
 //! Lists over many grains. During a move, they include what only the built-in store has.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use millet_core::{
     GrainId, GrainType,
@@ -40,7 +40,7 @@ pub(crate) async fn scan(link: &Link, scan: &Scan) -> Result<Page<Scanned>, Stor
 /// The stores list receivers in different orders, so all inboxes move first.
 pub(crate) async fn due(
     link: &Link,
-    now_ms: u64,
+    times_ms: RangeInclusive<u64>,
     after: Option<&GrainId>,
     limit: usize,
 ) -> Result<Page<GrainId>, StoreError> {
@@ -48,5 +48,5 @@ pub(crate) async fn due(
     if link.phase() == MovePhase::Moving && !walk::inboxes(link, until).await.map_err(copy::not_done)? {
         return Err(StoreError::Unavailable("the inboxes are being moved to PostgreSQL".into()));
     }
-    reads::due(&link.pool, now_ms, after, limit).await
+    reads::due(&link.pool, times_ms, after, limit).await
 }

@@ -64,6 +64,11 @@ async fn p6_an_asynchronous_failover_is_told_and_ends_what_was_open() {
     replica.stop_following();
     open_shard(&owner, 9).await.unwrap();
     commit(&owner, part(1, 9, 1, "lost")).await.unwrap();
+    // Another node commits for the owner, whose activation numbers say nothing about its own.
+    let (coordinator, handed) = (store(&url), |key, token| part(key, token, 0, "t").handed_over(&*owner));
+    coordinator.open(&grain(8), "wallet", token(20)).await.unwrap();
+    commit(&coordinator, handed(5, 30)).await.unwrap();
+    let handed_before = handed(6, 9);
 
     primary.kill();
     replica.promote();
@@ -76,6 +81,13 @@ async fn p6_an_asynchronous_failover_is_told_and_ends_what_was_open() {
     }
     assert_eq!(owner.load(&grain(1), "wallet", SHARD, token(10)).await.unwrap().value.unwrap(), "kept");
     commit(&owner, part(1, 10, 1, "new")).await.unwrap();
+    assert_eq!(recovered(&coordinator).await, (1, 1));
+    // Their tokens and versions fit what is stored.
+    for stale in [handed_before.to_check(), handed_before, handed(6, 9)] {
+        refused(commit(&store(&url), stale).await, "Fenced");
+    }
+    commit(&coordinator, handed(6, 10)).await.expect("a new activation of the owner");
+    commit(&coordinator, part(7, 21, 0, "own")).await.expect("a new one of its own");
 
     // As after a crash behind a pooler: the connection lives, and its next write brings the count back.
     let pooled = store(&format!("{url}?pool_size=1"));

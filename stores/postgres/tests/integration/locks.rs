@@ -16,7 +16,7 @@ use millet_testkit::{
 use crate::{rig::*, tap::Tap};
 
 /// A session that keeps the locks of a query until it is dropped.
-fn hold(server: &Server, query: &str) -> Process {
+pub fn hold(server: &Server, query: &str) -> Process {
     let mut session = Process::start(piped(&mut server.psql()).stdin(Stdio::piped())).expect("psql runs");
     session.write(&format!("begin; {query};\n")).expect("it reads");
     session.line_within(PATIENCE).expect("it answers");
@@ -101,7 +101,9 @@ async fn p2_a_node_that_neither_ends_its_request_nor_reads_the_answer_holds_no_l
             match owner {
                 5 => paused.open(&grain(1), "wallet", token(owner)).await.map(drop),
                 7 => commit(&paused, part(1, owner, 1, "paused")).await,
-                _ => paused.clear(write(&grain(1), owner, 2)).await.map(drop),
+                _ => {
+                    paused.commit(Commit::new(vec![part(1, owner, 2, "a"), part(4, owner, 0, "new")])?).await
+                }
             }
         });
         let scan = Scan { wants_values: false, ..Scan::all(&ty(), "wallet") };

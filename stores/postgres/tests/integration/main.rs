@@ -2,6 +2,7 @@
 
 mod conformance;
 mod failover;
+mod inboxes;
 mod locks;
 mod mistakes;
 mod moving;

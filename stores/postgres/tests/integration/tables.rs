@@ -90,29 +90,21 @@ async fn a_save_reads_no_other_rows_and_changes_no_index() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_sweep_reads_each_head_a_few_times_and_due_reads_no_later_message() {
+async fn a_sweep_reads_each_head_a_few_times() {
     let Some(server) = Server::start_with(&["autovacuum=off"]) else { return };
     let store = store(&format!("{}?pool_size=1", server.url()));
     store.connect().await.unwrap();
-    // Session 9 has the first 20,000 heads, and session 5 the rest. Grain n has a message that is due at n.
+    // Session 9 has the first 20,000 heads, and session 5 the rest.
     server.sql(
         r"insert into millet.heads (hash, type, slot, key, floor) select n, 't', 's', int8send(n),
             int4send(era) || int4send(1) || int8send(case when n > 20000 then 5 else 9 end) || int4send(0)
-            from millet.owner, generate_series(1, 24500) n;
-        insert into millet.messages select n, 'game.Player', '\x02' || int8send(n), int8send(n) || int8send(0), ''
-            from generate_series(1, 20000) n",
+            from millet.owner, generate_series(1, 24500) n",
     );
-    for (now_ms, keys) in [(0, 0..0), (2, 2..3), (9, 2..5), (5000, 2..5)] {
-        let due = store.due(now_ms, Some(&grain(1)), 3).await.unwrap();
-        assert_eq!(due.items, keys.map(grain).collect::<Vec<_>>());
-    }
     for removed in [1000, 1000, 1000, 1000, 500, 0] {
         assert_eq!(store.sweep(SessionId(7)).await, Ok(removed));
     }
     drop(store);
     server.until("select n_tup_del = 4500 from pg_stat_user_tables where relname = 'heads'");
-    let figure = |sql| server.sql(sql).parse::<u32>().unwrap();
-    let heads = figure("select sum(idx_tup_read) from pg_stat_user_indexes where relname = 'heads'");
-    let walks = figure("select idx_scan from pg_stat_user_indexes where indexrelname = 'messages_pkey'");
-    assert!(heads < 3 * 24_500 && walks == 1, "{heads} heads, {walks} walks over the messages");
+    let heads = server.sql("select sum(idx_tup_read) from pg_stat_user_indexes where relname = 'heads'");
+    assert!(heads.parse::<u32>().unwrap() < 3 * 24_500, "{heads}");
 }
