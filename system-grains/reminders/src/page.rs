@@ -54,7 +54,8 @@ impl Grain for Page {
     type Service = PageService;
 
     fn options() -> GrainOptions {
-        GrainOptions::sharded(SHARDS).idle_after(IDLE)
+        // A sent change fails only while another page is out of reach or full. If it were parked, later ones would overtake it.
+        GrainOptions::sharded(SHARDS).idle_after(IDLE).message_tries(u32::MAX)
     }
 
     fn create(c: &mut Create<'_, Self>) -> Self {
@@ -83,28 +84,34 @@ impl Page {
         change: Change,
         terms: Terms,
     ) -> Result<Changed, String> {
-        let mut changed = Changed::Below;
-        if !self.table.sends_on(self.key, &id) {
-            let (mut table, due_ms) = (self.table.clone(), change.due_ms());
-            changed = table.change_on(self.key, id.clone(), by, change, terms, now_ms(ctx));
-            if changed == Changed::Done {
-                self.ask_parent(ctx, due_ms).await?;
-                if table.row(&id).map(|row| row.series) != self.table.row(&id).map(|row| row.series) {
-                    self.agenda.renewed(&Job::Remind(id));
-                }
-            }
-            if table != *self.table {
-                *self.table = table;
-            }
-        }
-        // Also if nothing has changed now: an answered call may have removed the reminder in memory only.
-        if self.table.is_dirty() {
-            self.table.save(ctx).await.map_err(|e| e.to_string())?;
-        }
+        let changed = self.apply(ctx, id, by, change, terms).await?;
         if changed == Changed::Done {
             self.run(ctx);
         }
         Ok(changed)
+    }
+
+    /// As `change`, for a send. The changes of one reminder take one path, so they keep their order.
+    async fn change_sent(
+        &mut self,
+        ctx: &Ctx<Self>,
+        id: Id,
+        by: Epoch,
+        change: Change,
+        terms: Terms,
+    ) -> Result<(), String> {
+        match self.apply(ctx, id.clone(), by, change.clone(), terms).await? {
+            // The change is stored only after this turn, and no call may be made for it before (R14).
+            Changed::Done => self.run_after(ctx, Duration::ZERO),
+            Changed::Below => {
+                let below = id.below(self.key).ok_or("the table of reminders is full")?;
+                ctx.send::<PageService>(below)
+                    .change_sent(id, by, change, terms)
+                    .map_err(|e| e.to_string())?;
+            }
+            Changed::NotFound | Changed::Fenced => {}
+        }
+        Ok(())
     }
 
     /// A grain's reminders on this page, and the pages below that may have more.
@@ -144,6 +151,35 @@ impl Page {
 }
 
 impl Page {
+    async fn apply(
+        &mut self,
+        ctx: &Ctx<Self>,
+        id: Id,
+        by: Epoch,
+        change: Change,
+        terms: Terms,
+    ) -> Result<Changed, String> {
+        let mut changed = Changed::Below;
+        if !self.table.sends_on(self.key, &id) {
+            let (mut table, due_ms) = (self.table.clone(), change.due_ms());
+            changed = table.change_on(self.key, id.clone(), by, change, terms, now_ms(ctx));
+            if changed == Changed::Done {
+                self.ask_parent(ctx, due_ms).await?;
+                if table.row(&id).map(|row| row.series) != self.table.row(&id).map(|row| row.series) {
+                    self.agenda.renewed(&Job::Remind(id));
+                }
+            }
+            if table != *self.table {
+                *self.table = table;
+            }
+        }
+        // Also if nothing has changed now: an answered call may have removed the reminder in memory only.
+        if self.table.is_dirty() {
+            self.table.save(ctx).await.map_err(|e| e.to_string())?;
+        }
+        Ok(changed)
+    }
+
     async fn ask_parent(&mut self, ctx: &Ctx<Self>, due_ms: u64) -> Result<(), String> {
         if let Some(parent) = table::parent(self.key).filter(|_| self.agenda.needs_parent(due_ms)) {
             ctx.get::<PageService>(parent).wake_by(self.key, due_ms).await.map_err(|e| e.to_string())?;
@@ -162,8 +198,12 @@ impl Page {
             };
             begun.unwrap_or_else(|why| self.failed(ctx, job, 0, why));
         }
-        self.timer.take().into_iter().for_each(TimerHandle::cancel);
         let after = Duration::from_millis(self.agenda.next_ms(&self.table, now_ms).saturating_sub(now_ms));
+        self.run_after(ctx, after);
+    }
+
+    fn run_after(&mut self, ctx: &Ctx<Self>, after: Duration) {
+        self.timer.take().into_iter().for_each(TimerHandle::cancel);
         if after < IDLE {
             self.timer = Some(ctx.timer(after, None, |page, ctx| Box::pin(async { page.run(ctx) })));
         }

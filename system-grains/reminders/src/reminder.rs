@@ -13,6 +13,7 @@ use millet_core::{
 use millet_runtime::{Ctx, Detached, Grain, Placement};
 
 use crate::{
+    Calls, PageService,
     page::{
         self,
         page::{Change as ChangeMethod, ChangeArgs, List, ListArgs},
@@ -188,6 +189,39 @@ impl<S: Service> Reminder<S> {
     /// Cancel safety: the reminder may be removed or not.
     pub async fn cancel(&self) -> Result<(), PlatformError> {
         self.store(Change::Cancel, Terms::default()).await.map(drop)
+    }
+
+    /// As [`RemindCtx::remind`], as a send: the reminder is set if and only if this turn's commit is stored, and shortly
+    /// after it. So it may be used in a transaction.
+    ///
+    /// # Errors
+    /// Those of `remind` for name, arguments and schedule, and those of a send. `Unavailable` if this node keeps no reminders.
+    pub fn set_in_commit<M: Method<Service = S>>(
+        &self,
+        ctx: &Ctx<impl Grain<Service = S>>,
+        args: M::Args,
+        schedule: Schedule,
+    ) -> Result<(), PlatformError> {
+        let (change, terms) = self.setting::<M>(&args, schedule)?;
+        self.send(ctx, change, terms)
+    }
+
+    /// As [`cancel`](Self::cancel), in the way of [`set_in_commit`](Self::set_in_commit). Both keep their order.
+    ///
+    /// # Errors
+    /// Those of a send. `Unavailable` if this node keeps no reminders.
+    pub fn cancel_in_commit(&self, ctx: &Ctx<impl Grain<Service = S>>) -> Result<(), PlatformError> {
+        self.send(ctx, Change::Cancel, Terms::default())
+    }
+
+    fn send(&self, ctx: &Ctx<impl Grain>, change: Change, terms: Terms) -> Result<(), PlatformError> {
+        // A send succeeds even if no node hosts its receiver.
+        if ctx.resource::<Calls>().is_err() {
+            let what = "this node keeps no reminders; build it with .reminders()".into();
+            return Err(ErrorKind::Unavailable { what }.into());
+        }
+        let root = self.id.path().next().expect("every path has a root");
+        ctx.send::<PageService>(root).change_sent(self.id.clone(), self.by, change, terms)
     }
 
     fn setting<M: Method<Service = S>>(

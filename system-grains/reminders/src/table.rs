@@ -40,7 +40,8 @@ impl Id {
         (1..=DEPTH).map(move |level| 1 << (4 * level) | hash >> (64 - 4 * level))
     }
 
-    fn below(&self, key: u64) -> Option<u64> {
+    /// The page of its path that follows the page `key`.
+    pub fn below(&self, key: u64) -> Option<u64> {
         self.path().find(|below| parent(*below) == Some(key))
     }
 }
