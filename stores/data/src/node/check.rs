@@ -1,8 +1,9 @@
 //! Checks a piece of an import against what its grain declares.
 
-use millet_core::store::Version;
-use millet_runtime::data::HostedGrain;
+use millet_core::store::{INBOX_SLOT, Version};
+use millet_runtime::{RowKey as _, data::HostedGrain};
 use millet_table::{field::Field, writing::panic_as_error};
+use serde::Deserialize;
 
 use crate::{
     error::DataError,
@@ -11,6 +12,18 @@ use crate::{
     stores::{DEFAULT, Place, Stores},
 };
 
+/// The table in which `millet-commit` keeps the answers of `#[once]` methods. No grain declares it.
+const REQUESTS: &str = "millet.requests";
+
+/// One of its rows.
+#[derive(Deserialize)]
+#[expect(dead_code, reason = "only its form is checked")]
+struct Answered {
+    until_ms: u64,
+    digest: u64,
+    answer: String,
+}
+
 /// The states and tables that the grain declares.
 pub(super) fn declared(grain: &HostedGrain, stores: &Stores) -> Result<Vec<Place>, DataError> {
     let mut places = Vec::new();
@@ -18,7 +31,7 @@ pub(super) fn declared(grain: &HostedGrain, stores: &Stores) -> Result<Vec<Place
     Ok(places)
 }
 
-/// Whether the grain could load the piece. With `unread`, only Millet's own state is checked.
+/// Whether the grain could load the piece. With `unread`, only Millet's own states are checked.
 pub(super) fn check(
     grain: &HostedGrain,
     stores: &Stores,
@@ -26,8 +39,7 @@ pub(super) fn check(
     unread: bool,
 ) -> Result<(), DataError> {
     for entry in &piece.entries {
-        if is_expiry(entry) || unread {
-            expiry_of(entry)?;
+        if check_own(entry)? || unread {
             continue;
         }
         let (mut verdict, mut others) = (None, Vec::new());
@@ -43,6 +55,32 @@ pub(super) fn check(
         })?;
     }
     Ok(())
+}
+
+/// Checks an entry that is one of Millet's own states. False for any other.
+fn check_own(entry: &Entry) -> Result<bool, DataError> {
+    let changed = |line| {
+        DataError::in_line(
+            line,
+            format!("{REQUESTS} is Millet's table of answered requests; import it as it was exported"),
+        )
+    };
+    match (entry.place.name.as_str(), &entry.content) {
+        _ if entry.place.store != DEFAULT => Ok(false),
+        (expiry::NAME, _) => expiry_of(entry).map(|_| true),
+        (INBOX_SLOT, _) => {
+            Err(DataError::in_line(entry.line, "an inbox cannot be imported; remove the line"))
+        }
+        (REQUESTS, Content::State(_)) => Err(changed(entry.line)),
+        (REQUESTS, Content::Table(rows)) => {
+            let wrong = rows.items.iter().find(|(_, key, value)| {
+                <(u32, String)>::from_stored(key).is_none()
+                    || serde_json::from_slice::<Answered>(value).is_err()
+            });
+            wrong.map_or(Ok(true), |(line, ..)| Err(changed(*line)))
+        }
+        _ => Ok(false),
+    }
 }
 
 /// The time in an entry that is the grain's expiry.

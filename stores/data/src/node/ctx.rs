@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millet_core::{BoxFuture, PlatformError, Service};
+use millet_core::{BoxFuture, ErrorKind, PlatformError, Service};
 use millet_runtime::{Ctx, Grain, data::HostedGrain};
 
 use super::{
@@ -16,6 +16,7 @@ use crate::expiry::Expiry;
 ///
 /// Their errors are those of any call, and `Unavailable` for a change of the expiry once the erasure is decided.
 /// After an error or a dropped future the change may be stored or not; it is safe to repeat.
+/// In a transaction they fail with `Aborted`, and so does the transaction.
 pub trait DataCtx {
     /// Ends the activation after this turn, and erases the grain's states, rows, messages and reminders. Once it has
     /// returned, that happens even if the node crashes. Calls that wait in its mailbox normally find a new grain. If
@@ -35,15 +36,15 @@ pub trait DataCtx {
 
 impl<G: Grain> DataCtx for Ctx<G> {
     fn erase(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(erase(HeldGrain::new(HostedGrain::of(self))))
+        Box::pin(erase(hold(self, "a call of `ctx.erase()`")))
     }
 
     fn expire_after(&self, time: Duration) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(set(HeldGrain::new(HostedGrain::of(self)), Some(time)))
+        Box::pin(set(hold(self, "a change of its expiry"), Some(time)))
     }
 
     fn cancel_expiry(&self) -> BoxFuture<'_, Result<(), PlatformError>> {
-        Box::pin(set(HeldGrain::new(HostedGrain::of(self)), None))
+        Box::pin(set(hold(self, "a change of its expiry"), None))
     }
 
     fn stored<S: Service>(&self) -> StoredGrains<S> {
@@ -51,7 +52,13 @@ impl<G: Grain> DataCtx for Ctx<G> {
     }
 }
 
-async fn erase(held: HeldGrain) -> Result<(), PlatformError> {
+/// Refuses in a transaction, which could not take `what` back (T8).
+fn hold<G: Grain>(ctx: &Ctx<G>, what: &str) -> Result<HeldGrain, ErrorKind> {
+    ctx.note_lasting(what).map(|()| HeldGrain::new(HostedGrain::of(ctx)))
+}
+
+async fn erase(held: Result<HeldGrain, ErrorKind>) -> Result<(), PlatformError> {
+    let held = held?;
     held.probe().await?;
     held.set_expiry(Some(Expiry::FINAL)).await?;
     // The job waits for this turn. If it fails, the reminder repeats it.
@@ -65,7 +72,8 @@ async fn erase(held: HeldGrain) -> Result<(), PlatformError> {
     Ok(())
 }
 
-async fn set(held: HeldGrain, after: Option<Duration>) -> Result<(), PlatformError> {
+async fn set(held: Result<HeldGrain, ErrorKind>, after: Option<Duration>) -> Result<(), PlatformError> {
+    let held = held?;
     let expiry = after.map(|time| {
         // Clock and time are both rounded down, and nothing may be early.
         let at_ms = u128::from(held.now_ms()) + time.as_millis() + 2;

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use millet_core::{ErrorKind, PlatformError, store::Stored};
+use millet_core::{
+    ErrorKind, PlatformError,
+    store::{MessageId, Stored},
+};
 use millet_reminders::Untyped;
 use millet_runtime::{
     Detached, NotWritten,
@@ -132,7 +135,20 @@ impl HeldGrain {
         self.probe().await?;
         // Or a grain that is half erased could renew.
         expiry::write(store, self.held(), stored, Some(Expiry::FINAL)).await?;
+        self.report_messages().await?;
         self.remove_all().await.map(drop)
+    }
+
+    /// No caller hears what an expiry removes, and the senders count on their messages.
+    async fn report_messages(&self) -> Result<(), DataError> {
+        let (store, grain) = (&**self.stores.named(DEFAULT)?, &self.grain.id);
+        if store.has_tables() {
+            let counts = millet_inboxes::count(store, grain, MessageId::default(), self.now_ms()).await?;
+            if counts.total() > 0 {
+                tracing::warn!(%grain, messages = counts.total(), "a grain is erased with messages that have not run");
+            }
+        }
+        Ok(())
     }
 
     /// Sets or cancels the expiry. A stored time always has its reminder: that is set before it, and removed after it.
