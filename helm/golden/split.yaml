@@ -685,6 +685,20 @@ spec:
           annotations:
             summary: "{{ $value }} grains of {{ $labels.type }} have panicked too often."
             runbook_url: docs/operate/quarantine.md
+        - alert: MilletMessagesParked
+          expr: "max by (type) (millet_inbox_parked_messages{namespace=\"play\",service=\"game-millet-admin\"}) \u003e 0"
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $value }} messages to {{ $labels.type }} are parked, and wait for an operator."
+            runbook_url: docs/operate/inbox.md
+        - alert: MilletReceiversUnreachable
+          expr: "sum by (cause) (rate(millet_inbox_missed_wakes_total{namespace=\"play\",service=\"game-millet-admin\",cause=\"sweep\"}[5m])) \u003e 0"
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: "Messages wait because their receivers cannot be woken."
+            runbook_url: docs/operate/inbox.md
 ---
 # Source: millet/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -52,7 +52,7 @@ fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "common",
     "meta",
     "raft",
@@ -69,6 +69,7 @@ const FILES: [&str; 18] = [
     "millet/admin/v1/grain",
     "millet/admin/v1/placement",
     "millet/admin/v1/reminder",
+    "millet/admin/v1/inbox",
     "millet/admin/v1/data",
     "millet/admin/v1/store",
 ];

@@ -84,3 +84,15 @@
   severity: warning
   says: "{{ $value }} grains of {{ $labels.type }} have panicked too often."
   page: quarantine
+- alert: MilletMessagesParked
+  expr: max by (type) (millet_inbox_parked_messages{SEL}) > 0
+  for: 1m
+  severity: warning
+  says: "{{ $value }} messages to {{ $labels.type }} are parked, and wait for an operator."
+  page: inbox
+- alert: MilletReceiversUnreachable
+  expr: sum by (cause) (rate(millet_inbox_missed_wakes_total{SEL,cause="sweep"}[5m])) > 0
+  for: 15m
+  severity: warning
+  says: "Messages wait because their receivers cannot be woken."
+  page: inbox

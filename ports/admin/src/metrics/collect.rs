@@ -63,6 +63,7 @@ impl Sources {
         out.number(Metric::NodeReady, ready.into());
         if let Some(runtime) = self.runtime.upgrade() {
             grains(&mut out, &runtime);
+            super::commits::show(&mut out, &runtime);
         }
         if let Some(directory) = self.directory.upgrade() {
             session(&mut out, &directory);

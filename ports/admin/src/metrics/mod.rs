@@ -1,11 +1,12 @@
 //! The list of all exported metrics, with name, unit and help text. docs/operate/metrics.md is generated from it.
 //!
-//! - `collect`: reads the parts of a node. `clients`: those of the client edge.
+//! - `collect`: reads the parts of a node. `clients`: those of the client edge. `commits`: sends and transactions.
 //! - `text`: writes the samples in Prometheus's text format.
 //! - `page`: the list as a page.
 
 mod clients;
 mod collect;
+mod commits;
 mod page;
 mod text;
 
@@ -134,6 +135,25 @@ metrics! {
         "Calls of reminders that began more than ten seconds after they were due.";
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
+
+    MessagesSent = Counter "millet_messages_sent_total" []
+        "Messages that commits of this node have added to inboxes.";
+    MessagesTaken = Counter "millet_messages_taken_total" []
+        "Messages that commits of this node have removed from inboxes: run, parked, retried or dropped.";
+    MessageFailures = Counter "millet_message_failures_total" []
+        "Turns of messages that have failed, and were taken back.";
+    MessagesParked = Counter "millet_messages_parked_total" []
+        "Messages that this node has parked.";
+    InboxParked = Gauge "millet_inbox_parked_messages" ["type"]
+        "Parked messages in the store, by the type of their receiver. One node counts each type, about every 30 s; absent if there are none.";
+    WakesMissed = Counter "millet_inbox_missed_wakes_total" ["cause"]
+        "Receivers that this node could not wake, after a send or in a sweep. The next sweep tries again.";
+    Transactions = Counter "millet_transactions_total" ["outcome"]
+        "Transactions that began on this node: committed, aborted, or unknown.";
+    TransactionRepeats = Counter "millet_transaction_repeats_total" []
+        "Attempts of transactions that were taken back and repeated, mostly because a grain was busy.";
+    RequestsReplayed = Counter "millet_requests_replayed_total" []
+        "Repeated requests with an id that got their stored answer.";
 
     DatabaseUp = Gauge "millet_database_up" []
         "1 while this node can use the database of node.state_store; absent without that setting.";

@@ -157,7 +157,7 @@ async fn import(admin: &Admin, request: admin::ImportDataRequest) -> Answer<admi
 }
 
 /// A node that hosts the type, if this one does not. Only its hosts are sure to have all of its stores.
-fn other_host(admin: &Admin, ty: &str) -> Result<Option<SessionInfo>, Status> {
+pub(super) fn other_host(admin: &Admin, ty: &str) -> Result<Option<SessionInfo>, Status> {
     let mut hosts = admin.nodes()?;
     hosts.retain(|host| host.node.types.iter().any(|declared| declared.ty.as_str() == ty));
     Ok(hosts.iter().all(|host| host.node.id != admin.node).then(|| hosts.pop()).flatten())

@@ -6,7 +6,7 @@
 //! - `guard`: authorization.
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes.
-//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `data`, `store`: one service each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `data`, `store`: one service each.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
 //! - `ask_members`: asking the metadata members.
@@ -22,6 +22,7 @@ mod evict;
 mod grain;
 mod guard;
 mod hashes;
+mod inbox;
 mod inspect;
 mod inspect_data;
 mod labels;
@@ -41,14 +42,16 @@ mod write;
 use std::sync::{Arc, OnceLock, Weak};
 
 pub use guard::{Guard, Guarded, Level};
+pub use inbox::ArgumentsToJson;
 use millet_core::{BootTime, NodeId, store::Database};
 use millet_directory::Directory;
 use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
         data_service_server::DataServiceServer, grain_service_server::GrainServiceServer,
-        node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
-        reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
+        inbox_service_server::InboxServiceServer, node_service_server::NodeServiceServer,
+        placement_service_server::PlacementServiceServer, reminder_service_server::ReminderServiceServer,
+        store_service_server::StoreServiceServer,
     },
     wire::{
         inspect_data_server::InspectDataServer, inspect_server::InspectServer, members_server::MembersServer,
@@ -87,6 +90,7 @@ pub struct Admin {
     /// The expiry of this node's certificate, if it has one.
     expiry: Option<Expiry>,
     database: Opaque<OnceLock<Option<Arc<dyn Database>>>>,
+    arguments_to_json: OnceLock<ArgumentsToJson>,
 }
 
 impl Admin {
@@ -115,6 +119,7 @@ impl Admin {
             hashes: Arc::new(Semaphore::new(1)),
             expiry,
             database: Opaque::new(OnceLock::new()),
+            arguments_to_json: OnceLock::new(),
             world: world.clone(),
         })
     }
@@ -122,6 +127,11 @@ impl Admin {
     /// Records the database that `node.state_store` names, during the node's assembly.
     pub fn set_database(&self, database: Option<Arc<dyn Database>>) {
         let _again = self.database.set(database);
+    }
+
+    /// Records how this node reads the arguments of messages, during its assembly.
+    pub fn set_arguments_to_json(&self, to_json: ArgumentsToJson) {
+        let _again = self.arguments_to_json.set(to_json);
     }
 
     /// Records the cluster's id once the node has joined.
@@ -166,6 +176,7 @@ impl Admin {
             .add_service(PlacementServiceServer::new(placement::Service(self.clone())))
             .add_service(ClientServiceServer::new(client::Service(self.clone())))
             .add_service(ReminderServiceServer::new(reminder::Service(self.clone())))
+            .add_service(InboxServiceServer::new(inbox::Service(self.clone())))
             .add_service(StoreServiceServer::new(store::Service(self.clone())))
             .add_service(data)
             .add_service(grains);

@@ -42,6 +42,10 @@ impl Outside {
             security.expiry(&world.clock),
         );
         admin.set_database(stores.database.as_ref().map(Postgres::database));
+        let interfaces = parts.interfaces.clone();
+        admin.set_arguments_to_json(Box::new(move |ty, method, args| {
+            interfaces.arguments_to_json(ty, method, args)
+        }));
         Self(admin)
     }
 
@@ -112,8 +116,14 @@ fn serve_api(
         // Then only methods that are marked for outside callers may be called.
         security.tokens().is_some() || is_outside(&config.node.api_advertise, address),
     );
+    let access = Access::new(port.name(), security.tokens());
+    let tokens = access.clone();
+    // A stream may outlast its token.
+    let service = service.ending_streams(api.closing.clone().cancelled_owned(), move |headers| {
+        !tokens.bearer(headers).is_ok_and(|bearer| bearer.is_none_or(|bearer| bearer.role.calls()))
+    });
     let (routes, health) = millet_gateway::router(service.within(world.threads.memory()), true)?;
-    let checked = Access::new(port.name(), security.tokens()).layer(routes);
+    let checked = access.layer(routes);
     let service = PlainPost::new(&config.node.api_origins).layer(checked);
     let port = port.with_age(Duration::from_millis(config.node.api_connection_age_ms));
     let api = api.clone();
