@@ -1,6 +1,9 @@
-//! A guild: members and a treasury. Sharded by its id. Transfers between guilds lose and double no gold,
-//! whatever fails: the debit and the debt are saved together, the debt is paid off the turn (two guilds
-//! may pay each other at once without waiting for each other), and the receiver counts what it has taken.
+//! A guild: members and a treasury. Sharded by its id. A transfer between guilds is one transaction, so it loses and
+//! doubles no gold, whatever fails. Only an upgrade from a build without transactions needs `debts`.
+
+mod debts;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +11,7 @@ use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use crate::pb::{
-    CreditRequest, FoundRequest, JoinRequest, Org, OrgGrain, OrgRef, OrgReply, SettleRequest,
+    CreditRequest, FoundRequest, JoinRequest, Org, OrgGrain, OrgReply, ReceiveRequest, SettleRequest,
     TransferRequest, TreasuryRequest,
 };
 
@@ -16,10 +19,6 @@ use crate::pb::{
 const SHARDS: u32 = 32;
 /// Members of one guild.
 const MEMBERS: usize = 1000;
-/// Debts a guild may have open: a receiver that does not answer makes the sender feel it.
-const DEBTS: usize = 256;
-/// Transfer ids remembered, so that a repeated request is carried out once.
-const REMEMBERED: usize = 1024;
 
 #[derive(Default, Serialize, Deserialize)]
 struct State {
@@ -27,19 +26,13 @@ struct State {
     gold: u64,
     members: BTreeSet<u64>,
     /// Gold that has left and may not have arrived, oldest first.
-    debts: VecDeque<Debt>,
-    /// How many transfers were ever made, by receiver.
+    debts: VecDeque<debts::Debt>,
+    /// How many debts were ever made, by receiver.
     sent: BTreeMap<u64, u64>,
-    /// The number of the last transfer taken, by sender.
+    /// The number of the last debt taken, by sender.
     taken: BTreeMap<u64, u64>,
+    /// The ids of the last transfers that became debts.
     done: VecDeque<u64>,
-}
-
-#[derive(Clone, Serialize, Deserialize)]
-struct Debt {
-    to: u64,
-    number: u64,
-    gold: u64,
 }
 
 /// The grain.
@@ -60,6 +53,11 @@ impl Grain for Guild {
     }
 
     millet::states!(state);
+
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        self.pay(ctx);
+        Ok(())
+    }
 }
 
 impl OrgGrain for Guild {
@@ -81,48 +79,42 @@ impl OrgGrain for Guild {
         Ok(self.show(ctx))
     }
 
-    async fn transfer(&mut self, ctx: &Ctx<Self>, request: TransferRequest) -> Result<OrgReply, Refusal> {
+    async fn transfer(
+        &mut self,
+        ctx: &Ctx<Self>,
+        request: TransferRequest,
+    ) -> Result<OrgReply, CallError<Refusal>> {
         let TransferRequest { id, to, gold } = request;
         if self.state.done.contains(&id) {
             return Ok(self.show(ctx));
         }
         if *ctx.key() == Key::Int(to) {
-            return Err(Refusal::invalid("a guild cannot pay itself"));
-        }
-        if self.state.debts.len() >= DEBTS {
-            return Err(Refusal::new(8, format!("{DEBTS} transfers are still under way")));
+            return Err(CallError::App(Refusal::invalid("a guild cannot pay itself")));
         }
         if self.state.gold < gold {
-            return Err(Refusal::failed_precondition(format!("the treasury holds {} gold", self.state.gold)));
+            return Err(CallError::App(Refusal::failed_precondition(format!(
+                "the treasury holds {} gold",
+                self.state.gold
+            ))));
         }
-        let state = &mut *self.state;
-        state.gold -= gold;
-        let number = state.sent.entry(to).or_default();
-        *number += 1;
-        state.debts.push_back(Debt { to, number: *number, gold });
-        state.done.push_back(id);
-        if state.done.len() > REMEMBERED {
-            state.done.pop_front();
+        if ctx.in_transaction() {
+            self.state.gold -= gold;
+            ctx.get::<Org>(to).receive(ReceiveRequest { gold }).await?;
+        } else {
+            self.owe(ctx, request).await.map_err(CallError::App)?;
         }
-        // The debt must be in the store before anybody is paid.
-        self.state.save(ctx).await.map_err(|e| Refusal::new(14, e.to_string()))?;
-        self.pay(ctx);
+        Ok(self.show(ctx))
+    }
+
+    async fn receive(&mut self, ctx: &Ctx<Self>, request: ReceiveRequest) -> Result<OrgReply, Refusal> {
+        let sum = self.state.gold.checked_add(request.gold);
+        self.state.gold =
+            sum.ok_or_else(|| Refusal::failed_precondition("the receiver's treasury is full"))?;
         Ok(self.show(ctx))
     }
 
     async fn credit(&mut self, ctx: &Ctx<Self>, request: CreditRequest) -> Result<OrgReply, Refusal> {
-        let CreditRequest { from, number, gold } = request;
-        let taken = self.state.taken.get(&from).copied().unwrap_or(0);
-        if number > taken + 1 {
-            return Err(Refusal::failed_precondition(format!(
-                "transfer {number} of guild {from} came before {}",
-                taken + 1
-            )));
-        }
-        if number == taken + 1 {
-            self.state.taken.insert(from, number);
-            self.state.gold += gold;
-        }
+        self.take(request)?;
         Ok(self.show(ctx))
     }
 
@@ -137,27 +129,6 @@ impl OrgGrain for Guild {
 }
 
 impl Guild {
-    /// Pays the oldest debt, then the next, one at a time and off the turn.
-    fn pay(&mut self, ctx: &Ctx<Self>) {
-        let (Key::Int(from), Some(debt), false) =
-            (ctx.key().clone(), self.state.debts.front().cloned(), self.paying)
-        else {
-            return;
-        };
-        self.paying = true;
-        // Detached: nobody waits for it, so it has a deadline of its own and no place in the call chain.
-        let receiver = OrgRef::from((*ctx.get::<Org>(debt.to)).clone().detached());
-        let request = CreditRequest { from, number: debt.number, gold: debt.gold };
-        ctx.spawn(async move { receiver.credit(request).await }, move |guild, ctx, paid| {
-            guild.paying = false;
-            // An unknown outcome stays a debt: the receiver takes each number once.
-            if paid.is_ok() {
-                guild.state.debts.pop_front();
-                guild.pay(ctx);
-            }
-        });
-    }
-
     fn show(&self, ctx: &Ctx<Self>) -> OrgReply {
         OrgReply {
             gold: self.state.gold,

@@ -143,7 +143,8 @@ impl Accounts {
                 if now > o.at {
                     o.back.entry(target).or_insert(now - o.at);
                 }
-            } else if was_sent_after && ingress != o.victim {
+            } else if was_sent_after && ingress != o.victim && !matches!(target, Target::Org(_)) {
+                // Guilds are left out: a transfer waits for its receiver, which the victim may have held.
                 self.survivors_us.saturating_record(us);
             }
         }

@@ -42,7 +42,10 @@ pub struct Calls {
 impl Calls {
     pub fn connect(apis: &[String], options: &Options, heard: Arc<Mutex<Heard>>) -> Result<Self> {
         let connections = |api: &String| {
-            (0..CONNECTIONS).map(|_| Client::with([api], options)).collect::<Result<Vec<_>, _>>()
+            // The demo counts every failure, and chooses another node by itself.
+            (0..CONNECTIONS)
+                .map(|_| Client::with([api], options).map(|client| client.without_repeats()))
+                .collect::<Result<Vec<_>, _>>()
         };
         let nodes: Vec<_> =
             apis.iter().map(connections).collect::<Result<_, _>>().context("the nodes' addresses")?;
