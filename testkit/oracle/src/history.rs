@@ -26,7 +26,7 @@ pub type OpId = u64;
 #[serde(tag = "line", rename_all = "snake_case")]
 pub enum Line {
     /// The first line, which says what the run was.
-    Header(Header),
+    Header(Box<Header>),
     /// A client is about to send an operation.
     Invoke {
         /// When the client was about to send it.

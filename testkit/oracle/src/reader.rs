@@ -53,7 +53,7 @@ impl<R: BufRead> Reader<R> {
     pub fn new(from: R) -> Result<Self, HistoryError> {
         let mut me = Self { from, header: Header::default(), line: 0, buffer: Vec::new(), failed: false };
         match me.read()? {
-            Some(Line::Header(header)) if header.format == FORMAT => me.header = header,
+            Some(Line::Header(header)) if header.format == FORMAT => me.header = *header,
             Some(Line::Header(header)) => {
                 let why = format!("history format {}, this build reads {FORMAT}", header.format);
                 return Err(HistoryError::Inconsistent { line: 1, why });

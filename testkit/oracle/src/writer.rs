@@ -14,7 +14,7 @@ impl<W: Write> Writer<W> {
     /// What the system says.
     pub fn new(to: W, header: &Header) -> io::Result<Self> {
         let mut me = Self(to);
-        me.write(&Line::Header(header.clone()))?;
+        me.write(&Line::Header(Box::new(header.clone())))?;
         Ok(me)
     }
 

@@ -95,7 +95,7 @@ fn a_history_survives_its_file() {
 
 #[test]
 fn a_bad_line_is_named_by_its_number() {
-    let header = serde_json::to_string(&Line::Header(History::new().header)).expect("JSON");
+    let header = serde_json::to_string(&Line::Header(History::new().header.into())).expect("JSON");
     let said = |text: String| check_history(text.as_bytes()).expect_err("no history").to_string();
     assert!(said(String::new()).starts_with("line 1: a history begins with its header"));
     assert!(said("{}\n".into()).starts_with("line 1: not a line of a history"));

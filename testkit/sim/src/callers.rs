@@ -10,7 +10,7 @@ use millet_core::store::StateStore;
 use millet_oracle::history::{Phase, Workload};
 use millet_proto::wire::{ReplaceMemberRequest, members_client::MembersClient};
 use millet_raft_meta::client::{ClientOptions, StateClient};
-use millet_workload::{Players, StoreRegisters, client, converge, read_back, store_client};
+use millet_workload::{Bank, Players, Stop, StoreRegisters, client, converge, read_back, store_client};
 use tokio::sync::watch;
 
 use crate::{
@@ -79,6 +79,7 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
             shared.done.lock().stopped += 1;
         });
     }
+    let bank = params.bank.then(|| tokio::spawn(run_bank(shared.clone(), ways.clone(), stopped.clone())));
     let (bound, mut stage) = (params.bound(), shared.stage.subscribe());
     let mut reached = async |wanted: Stage| drop(stage.wait_for(|s| *s >= wanted).await);
     reached(Stage::Converge).await;
@@ -94,7 +95,30 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
         }
         _ => read_back(ways, Some(stores), recorder.clone(), bound).await,
     };
+    if let Some(bank) = bank {
+        bank.await.expect("the bank does not panic");
+    }
     done.lock().read = Some(left);
+}
+
+/// The bank's callers, and the reading of its accounts.
+async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
+    let bank = Arc::new(Bank {
+        ways,
+        recorder: shared.recorder.clone(),
+        time: shared.true_time(),
+        seed: shared.params.seed_of(5),
+        accounts: 150,
+        callers: 6,
+        pause: Duration::from_millis(shared.params.pause_ms),
+        recovery: shared.params.bound(),
+    });
+    let orders = bank.clone().run(stop).await;
+    shared.done.lock().stopped += 1;
+    drop(shared.stage.subscribe().wait_for(|stage| *stage >= Stage::ReadBack).await);
+    if shared.params.without != Some(Part::ReadBack) {
+        bank.read_back(&orders).await;
+    }
 }
 
 /// A client knows one node, so that it is known which one it asks; or all, where failover is measured.

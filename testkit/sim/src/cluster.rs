@@ -7,13 +7,13 @@ use millet_directory::View;
 use millet_oracle::history::Observed;
 use millet_raft_meta::MemberSummary;
 use millet_testkit::Cut;
-use millet_workload::{Leases, Recorder};
+use millet_workload::{Leases, Recorder, TrueTime};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::{
     callers::{self, Replacement},
-    params::Params,
+    params::{Params, WALL_SPREAD_MS},
     process::{self, Order, Outcome, Probe},
     world::{Gated, Machine},
 };
@@ -81,10 +81,18 @@ pub struct Cluster {
 pub struct Done {
     /// Grains that did not answer after the faults, once all were asked.
     pub converged: Option<usize>,
-    /// Clients that have stopped; all players count as one.
+    /// Clients that have stopped; all players count as one, and so does the bank.
     pub stopped: usize,
     /// Grains that could not be read back, once all were asked.
     pub read: Option<usize>,
+}
+
+impl Shared {
+    /// The history's own time.
+    pub fn true_time(&self) -> TrueTime {
+        let recorder = self.recorder.clone();
+        TrueTime(Arc::new(move || recorder.now()))
+    }
 }
 
 impl NodeHost {
@@ -157,7 +165,7 @@ impl Cluster {
         let (mut nodes, dice) = (Vec::new(), params.dice(1));
         for (number, (name, member, worker)) in params.nodes().into_iter().enumerate() {
             let machine = Machine::new(&name, number, params.seed_of(100 + number as u64));
-            let wrong_ms = i64::try_from(dice.below(4_000)).unwrap_or(0) - 2_000;
+            let wrong_ms = dice.below(WALL_SPREAD_MS).cast_signed() - WALL_SPREAD_MS.cast_signed() / 2;
             machine.clock.set(Duration::from_millis(dice.below(1_000_000_000)), wrong_ms);
             machine.clock.set_rate_ppm(params.rate(&dice));
             let probe = Arc::new(Mutex::new(Probe::default()));

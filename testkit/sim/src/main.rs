@@ -22,18 +22,29 @@ use millet_oracle::Grade;
 /// Every host's tasks run on one stack, deep in tonic and h2.
 const STACK: usize = 16 << 20;
 
-const USAGE: &str = "usage: millet-sim --seed N [--players] [--only FAULT] [--aim AIM] [--without PART] [--log FILTER] [--history FILE]";
+const USAGE: &str = "usage: millet-sim --seed N [--players] [--bank] [--only FAULT] [--aim AIM] [--without PART] [--log FILTER] [--history FILE]";
 
 /// What the command line asks for: a run, and log lines of the product.
 fn asked() -> Result<(run::Asked, Option<String>)> {
-    let (mut asked, mut log) =
-        (run::Asked { seed: 0, players: false, only: None, aim: None, without: None, history: None }, None);
+    let (mut asked, mut log) = (
+        run::Asked {
+            seed: 0,
+            players: false,
+            bank: false,
+            only: None,
+            aim: None,
+            without: None,
+            history: None,
+        },
+        None,
+    );
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
         let mut value = || words.next().with_context(|| format!("{word} needs a value; {USAGE}"));
         match word.as_str() {
             "--seed" => asked.seed = value()?.parse().context("--seed needs a number")?,
             "--players" => asked.players = true,
+            "--bank" => asked.bank = true,
             "--only" => {
                 let name = value()?;
                 let kind = nemesis::Kind::named(&name);

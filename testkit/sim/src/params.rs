@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use millet::config::Config;
 use millet_core::{control::Point, world::Entropy as _};
-use millet_oracle::history::Workload;
+use millet_oracle::{bank::BankLimits, history::Workload};
 use millet_testkit::SeededEntropy;
 use millet_workload::{Players, Settings};
 
@@ -99,6 +99,8 @@ pub struct Params {
     pub orderly: bool,
     /// Whether players connect. Then every worker is a gateway, and one more node is nothing else.
     pub players: bool,
+    /// Whether the bank is most of the load.
+    pub bank: bool,
     /// What it is aimed at.
     pub aim: Option<Aim>,
     /// What is left out, to see that this does not pass.
@@ -111,6 +113,8 @@ const PEER: u16 = 7400;
 const API: u16 = 7401;
 /// The port for players.
 const CLIENT: u16 = 7403;
+/// By how much two wall clocks differ at most when a run begins.
+pub const WALL_SPREAD_MS: u64 = 4_000;
 /// Faults begin when the cluster has had time to form.
 pub const CALM: Duration = Duration::from_secs(5);
 
@@ -187,8 +191,33 @@ impl Params {
             in_step: dice.below(3) > 0,
             orderly,
             players: false,
+            bank: false,
             aim: None,
             without: None,
+        }
+    }
+
+    /// The same cluster and faults for the bank. Two other clients stay, for the checks that every run requires.
+    pub fn with_bank(self) -> Self {
+        let clients = vec![(Workload::Counter, 1), (Workload::Register, 1)];
+        let faults = self.faults.min(Duration::from_secs(30));
+        // The failover bound is stated for clocks that run at the true rate.
+        let skewed = self.skewed && self.aim != Some(Aim::Failover);
+        Self { bank: true, clients, faults, skewed, split: false, pause_ms: 300, linger_ms: 0, ..self }
+    }
+
+    /// Runs that are aimed at failovers hold a send to G9's own bound: the failover time and 1 s, from the crash on.
+    pub fn bank_limits(&self) -> BankLimits {
+        let (recovery_ms, crash_kinds) = match self.aim {
+            Some(Aim::Failover) => (self.ttl_ms + 2_000, vec![Kind::CrashAlone.name().to_owned()]),
+            _ => (self.bound().as_millis() as u64, Vec::new()),
+        };
+        let drifts =
+            self.skewed || self.kinds.iter().any(|kind| matches!(kind, Kind::WallJump | Kind::ClockRate));
+        BankLimits {
+            recovery_us: recovery_ms * 1_000,
+            crash_kinds,
+            wall_error_us: (!drifts).then_some(WALL_SPREAD_MS * 1_000),
         }
     }
 

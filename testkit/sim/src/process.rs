@@ -13,7 +13,7 @@ use millet_core::{Clock as _, GrainId, SessionId};
 use millet_directory::HandedTo;
 use millet_raft_meta::Member;
 use millet_runtime::Migrated;
-use millet_workload::{Host, Players, install};
+use millet_workload::{Bank, Host, Players, install};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -60,6 +60,9 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
     let mut builder = install(Node::builder().config(config), &host);
     if shared.params.has_reminders() {
         builder = builder.reminders();
+    }
+    if shared.params.bank {
+        builder = Bank::install(builder, shared.true_time());
     }
     if shared.params.is_gateway(roles.0, roles.1) {
         builder = Players::install(builder);

@@ -50,6 +50,8 @@ pub struct Asked {
     pub seed: u64,
     /// Whether players connect too.
     pub players: bool,
+    /// Whether the bank is most of the load.
+    pub bank: bool,
     /// Faults of this kind only.
     pub only: Option<Kind>,
     /// Whether it is aimed.
@@ -63,6 +65,7 @@ pub struct Asked {
 /// Runs one seed.
 pub fn seed(asked: &Asked) -> Result<Outcome> {
     let drawn = Params::of(asked.seed, asked.only, asked.aim);
+    let drawn = if asked.bank { drawn.with_bank() } else { drawn };
     let params = Arc::new(Params { without: asked.without, players: asked.players, ..drawn });
     // Everything that asks the system for random numbers or the time gets simulated ones from here on.
     set_rng(rand::SeedableRng::seed_from_u64(asked.seed));
@@ -146,6 +149,7 @@ fn header(params: &Params) -> Header {
         late_us: Some(LATE_US),
         holding_kinds: names(&[Kind::Partition, Kind::OneWay, Kind::Hold, Kind::PointStall]),
         pausing_kinds: names(&[Kind::Stall]),
+        bank: params.bank.then(|| params.bank_limits()),
         ..Limits::default()
     };
     if params.players {
@@ -165,7 +169,7 @@ fn drive(
     nemesis: &mut Nemesis,
     broken: &mut Vec<String>,
 ) -> Result<()> {
-    let clients = params.load().roles().len() + usize::from(params.players);
+    let clients = params.load().roles().len() + usize::from(params.players) + usize::from(params.bank);
     let mut stage = Stage::Faults;
     let mut since = Duration::ZERO;
     while stage != Stage::Over {

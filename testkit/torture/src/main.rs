@@ -1,8 +1,9 @@
 //! Real processes under every fault a machine can make: `run` drives a cluster of three metadata members
 //! and three workers, its clients and its faults, and judges what came of it; `node` is one such process.
 //!
-//! Start it with `cargo xtask torture --seconds 60`.
+//! Start it with `cargo xtask torture --seconds 60`. `bank` is the driver of `cargo xtask bank`.
 
+mod bank;
 mod cluster;
 mod host;
 mod nemesis;
@@ -30,6 +31,8 @@ struct Cli {
 enum Command {
     /// Runs a cluster under faults and judges it.
     Run(run::Options),
+    /// Runs transfers, sends, repeated requests and audits while each node is killed and paused in turn.
+    Bank(bank::Options),
     /// Runs one node of such a cluster; the driver starts these.
     Node {
         /// The file that describes it.
@@ -41,7 +44,10 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     let cli = Cli::parse();
     let default = match &cli.command {
-        Command::Run(options) => options.log_filter(),
+        Command::Run(run::Options { json: true, .. }) | Command::Bank(bank::Options { json: true, .. }) => {
+            "error"
+        }
+        Command::Run(_) | Command::Bank(_) => "warn,millet_torture=info",
         Command::Node { .. } => "info,openraft=error",
     };
     tracing_subscriber::fmt()
@@ -55,10 +61,16 @@ fn main() -> anyhow::Result<()> {
         Command::Node { spec } => node::run(&spec),
         Command::Run(options) => {
             let room = host::room::enter(!options.unprivileged)?;
-            let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-            let code = runtime.block_on(run::run(options, room))?;
-            runtime.shutdown_timeout(std::time::Duration::from_secs(2));
-            std::process::exit(code)
+            drive(run::run(options, room))
         }
+        Command::Bank(options) => drive(bank::run(options)),
     }
+}
+
+/// Runs a driver, and exits with its code.
+fn drive(driver: impl Future<Output = anyhow::Result<i32>>) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let code = runtime.block_on(driver)?;
+    runtime.shutdown_timeout(std::time::Duration::from_secs(2));
+    std::process::exit(code)
 }

@@ -33,6 +33,8 @@ pub struct Report {
     seed: u64,
     seconds: u64,
     only: Option<String>,
+    /// Whether it has the bank's load.
+    pub has_bank: bool,
     /// Where its files are.
     pub dir: PathBuf,
     skipped: Vec<Skipped>,
@@ -144,7 +146,8 @@ impl Report {
 
     fn command(&self) -> String {
         let only = self.only.as_ref().map_or(String::new(), |o| format!(" --only {o}"));
-        format!("cargo xtask torture --seconds {} --seed {}{only}", self.seconds, self.seed)
+        let bank = if self.has_bank { " --bank" } else { "" };
+        format!("cargo xtask torture --seconds {} --seed {}{only}{bank}", self.seconds, self.seed)
     }
 
     fn json(&self) -> serde_json::Value {

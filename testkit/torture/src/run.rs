@@ -14,6 +14,7 @@ use crate::{
     nemesis::{self, Kind, Stage},
     probe::{PROBES, Prober},
     report::{Report, Skipped},
+    spec::Hosts,
     traffic::{self, Traffic},
     watch::Watch,
 };
@@ -32,7 +33,10 @@ pub struct Options {
     seed: Option<u64>,
     /// The last line is JSON (it always is; nothing else is printed with this).
     #[arg(long)]
-    json: bool,
+    pub json: bool,
+    /// Adds the bank's load: transactions, sends, repeated requests, a topic and hot grains.
+    #[arg(long)]
+    bank: bool,
     /// Keeps logs, data and history of a good run too.
     #[arg(long)]
     keep: bool,
@@ -47,15 +51,8 @@ pub struct Options {
     dir: PathBuf,
 }
 
-impl Options {
-    /// What is logged unless MILLET_LOG says otherwise.
-    pub fn log_filter(&self) -> &'static str {
-        if self.json { "error" } else { "warn,millet_torture=info" }
-    }
-}
-
 /// The default time to live of sessions: what the promises are made for.
-const TTL: Duration = millet_core::limits::SESSION_TTL;
+pub const TTL: Duration = millet_core::limits::SESSION_TTL;
 /// Every probe must have answered once within this before the first fault.
 const WARM: Duration = Duration::from_secs(30);
 
@@ -73,7 +70,9 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
         skipped.iter().map(|s| s.needs.as_str()).collect::<Vec<_>>().join(", ")
     );
     let mut report = Report::new(seed, options.seconds, options.only.clone(), dir.clone(), skipped);
-    let cluster: Shared = Arc::new(Cluster::new(&dir, equipment).await?);
+    report.has_bank = options.bank;
+    let hosts = if options.bank { Hosts::All } else { Hosts::Workload };
+    let cluster: Shared = Arc::new(Cluster::new(&dir, equipment, hosts).await?);
     let outcome = tokio::select! {
         outcome = under_fire(&options, seed, &kinds, &cluster, &mut report) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
@@ -114,11 +113,11 @@ async fn under_fire(
     }
     cluster.bring_up(cluster.all()).await?;
     cluster.all().for_each(|i| cluster.node(i).is_made());
-    let (recorder, file) = traffic::record(&report.dir, seed, TTL, kinds)?;
+    let (recorder, file) = traffic::record(&report.dir, seed, TTL, kinds, options.bank)?;
     let watch = Arc::new(Watch::start(cluster, &recorder, &report.dir));
     let prober = Arc::new(Prober::start(&cluster.apis)?);
     until_all_answer(&prober, Instant::now(), WARM).await.context("before any fault")?;
-    let traffic = Traffic::start(cluster, seed, recorder.clone(), file)?;
+    let traffic = Traffic::start(cluster, seed, recorder.clone(), file, options.bank)?;
     let stage =
         Stage { cluster: cluster.clone(), prober, failovers: Arc::default(), recorder, watch, ttl: TTL };
     let start = Instant::now();
@@ -184,13 +183,15 @@ fn choose(only: Option<&str>, equipment: &Equipment) -> Result<(Vec<Kind>, Vec<S
     Ok((kinds, skipped))
 }
 
-fn folder(parent: &Path, seed: u64) -> Result<PathBuf> {
+/// Makes the folder of one run.
+pub fn folder(parent: &Path, seed: u64) -> Result<PathBuf> {
     let dir = parent.join(format!("{seed}-{}", std::process::id()));
     std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
     dir.canonicalize().with_context(|| format!("finding {}", dir.display()))
 }
 
-fn fresh_seed() -> u64 {
+/// For a run that was given none.
+pub fn fresh_seed() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     // Short enough to type.
     RandomState::new().hash_one(std::process::id()) % 1_000_000

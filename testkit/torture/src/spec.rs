@@ -5,6 +5,20 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+/// Nodes get the database's URL in their environment, so that no file holds its password.
+pub const DATABASE_VARIABLE: &str = "MILLET_TORTURE_DATABASE";
+
+/// The grains that workers host.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Debug)]
+pub enum Hosts {
+    /// The workload's, the players' and the probes.
+    Workload,
+    /// The bank's.
+    Bank,
+    /// Both.
+    All,
+}
+
 /// One node process.
 #[derive(Clone, Serialize, Deserialize, Debug)]
 pub struct NodeSpec {
@@ -14,6 +28,8 @@ pub struct NodeSpec {
     pub dir: PathBuf,
     /// Whether it is a metadata member; else it hosts grains.
     pub member: bool,
+    /// Which grains, if it is a worker.
+    pub hosts: Hosts,
     /// Where it listens for other nodes; what they call it.
     pub peer: String,
     /// Where it listens for callers; empty: nowhere.

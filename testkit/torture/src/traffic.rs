@@ -16,16 +16,18 @@ use millet::{
     world::{Dial, OsClock, OsNet, Tasks},
 };
 use millet_oracle::{
-    Header, Verdict, check_history,
+    Header, Verdict,
+    bank::BankLimits,
+    check_history,
     history::{Invariant, Limits, Workload},
 };
 use millet_raft_meta::client::ClientOptions;
 use millet_workload::{
-    Players, Recorder, Settings, StoreRegisters, client, converge, read_back, store_client,
+    Bank, Players, Recorder, Settings, StoreRegisters, client, converge, read_back, store_client,
 };
 use tokio::{sync::watch, task::JoinSet};
 
-use crate::{cluster::Cluster, nemesis::Kind, node::routes::Routed};
+use crate::{cluster::Cluster, host::clocks::true_time, nemesis::Kind, node::routes::Routed};
 
 /// A call that has no answer for so long is unknown to its client, who goes on.
 const DEADLINE: Duration = Duration::from_secs(6);
@@ -35,6 +37,9 @@ const RSS_BYTES: u64 = 512 * 1024 * 1024;
 const PLAYER_PAUSE: Duration = Duration::from_millis(400);
 /// Reading everything back, per pass.
 const READ_BACK: Duration = Duration::from_secs(60);
+
+/// The bank's recovery time: 2 TTL + 5 s, as in I10.
+pub const RECOVERY: Duration = Duration::from_secs(2 * millet_core::limits::SESSION_TTL.as_secs() + 5);
 
 /// What must have been checked, or the run shows nothing.
 const REQUIRED: [Invariant; 10] = [
@@ -60,8 +65,19 @@ pub struct Traffic {
     file: PathBuf,
 }
 
+/// What the bank's checks compare with.
+pub fn bank_limits(wall_error_us: Option<u64>) -> BankLimits {
+    BankLimits { recovery_us: RECOVERY.as_secs() * 1_000_000, crash_kinds: Vec::new(), wall_error_us }
+}
+
 /// Begins the history of a run.
-pub fn record(dir: &Path, seed: u64, ttl: Duration, kinds: &[Kind]) -> Result<(Arc<Recorder>, PathBuf)> {
+pub fn record(
+    dir: &Path,
+    seed: u64,
+    ttl: Duration,
+    kinds: &[Kind],
+    has_bank: bool,
+) -> Result<(Arc<Recorder>, PathBuf)> {
     let file = dir.join("history.jsonl");
     let ttl_us = u64::try_from(ttl.as_micros()).context("a short time to live")?;
     let mut header = Header::new("torture", seed, ttl_us);
@@ -70,6 +86,7 @@ pub fn record(dir: &Path, seed: u64, ttl: Duration, kinds: &[Kind]) -> Result<(A
         effects: kinds.iter().map(|k| (k.name().to_owned(), 1)).collect(),
         requires: REQUIRED.to_vec(),
         players: Players::limits([Kind::ResetLinks, Kind::ClockJump].map(|k| k.name().into()).into()),
+        bank: has_bank.then(|| bank_limits(None)),
         ..Limits::default()
     };
     let to = BufWriter::new(File::create(&file).context("creating the history")?);
@@ -78,7 +95,13 @@ pub fn record(dir: &Path, seed: u64, ttl: Duration, kinds: &[Kind]) -> Result<(A
 
 impl Traffic {
     /// Starts the clients.
-    pub fn start(cluster: &Cluster, seed: u64, recorder: Arc<Recorder>, file: PathBuf) -> Result<Self> {
+    pub fn start(
+        cluster: &Cluster,
+        seed: u64,
+        recorder: Arc<Recorder>,
+        file: PathBuf,
+        has_bank: bool,
+    ) -> Result<Self> {
         let mut settings = Settings { seed, deadline: DEADLINE, long_rings: true, ..Settings::default() };
         settings.clients.extend([(Workload::Store, 2), (Workload::Nomad, 2), (Workload::Reminder, 1)]);
         let settings = Arc::new(settings);
@@ -94,6 +117,21 @@ impl Traffic {
             } else {
                 clients.spawn(client(role, ways.clone(), settings, recorder, stop));
             }
+        }
+        if has_bank {
+            let (ways, recorder, stop) = (ways.clone(), recorder.clone(), stopped.clone());
+            let (time, pause) = (true_time()?, settings.pause);
+            let bank = Arc::new(Bank {
+                ways,
+                recorder,
+                time,
+                seed,
+                accounts: 1_000,
+                callers: 4,
+                pause,
+                recovery: RECOVERY,
+            });
+            clients.spawn(async move { bank.read_back(&bank.clone().run(stop).await).await });
         }
         let (net, gateways) = (Arc::new(OsNet), cluster.links.gateways());
         let players = Players { net, gateways, seed, pause: PLAYER_PAUSE, recorder: recorder.clone() };

@@ -6,12 +6,14 @@
 //! - `way`: how a client gets into the cluster, in process or over the network.
 //! - `load`: the clients; `ask`: their calls; `settings`: who does how much.
 //! - `players`: clients of the gateways.
+//! - `bank`: grains and callers of transactions, sends and requests with an id.
 //! - `read_back`: after the faults, and after the load.
 //! - `store_register`: registers straight in a state store.
 //!
 //! Nothing here judges: that is the oracle's.
 
 mod ask;
+mod bank;
 mod dice;
 pub mod grains;
 mod host;
@@ -25,6 +27,7 @@ mod stop;
 mod store_register;
 mod way;
 
+pub use bank::{Bank, TrueTime};
 pub use dice::Dice;
 pub use grains::install;
 pub use host::{Host, recorded};

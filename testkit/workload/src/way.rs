@@ -23,14 +23,10 @@ pub trait Way: Send + Sync + 'static {
     ) -> impl Future<Output = Answer<M>> + Send;
 }
 
+/// Without the client's own repeats: the history has each try.
 impl Way for Client {
-    fn call<M: Method>(
-        &self,
-        key: Key,
-        args: M::Args,
-        deadline: Duration,
-    ) -> impl Future<Output = Answer<M>> + Send {
-        Client::call::<M>(self, key, args, deadline)
+    async fn call<M: Method>(&self, key: Key, args: M::Args, deadline: Duration) -> Answer<M> {
+        Client::call::<M>(&self.without_repeats(), key, args, deadline).await
     }
 }
 

@@ -13,7 +13,7 @@ use super::name;
 use crate::{
     host::netns,
     net::{Links, Route},
-    spec::NodeSpec,
+    spec::{Hosts, NodeSpec},
 };
 
 /// Positions of the metadata members, which host nothing.
@@ -95,7 +95,7 @@ impl Layout {
     }
 
     /// What the process at this position is told.
-    pub fn spec(&self, i: usize, dir: &Path, links: &Links) -> NodeSpec {
+    pub fn spec(&self, i: usize, dir: &Path, links: &Links, hosts: Hosts) -> NodeSpec {
         let routes: BTreeMap<_, _> = (0..NODES)
             .filter(|to| *to != i)
             .map(|to| (self.peers[to].to_string(), links.at((i, to)).to_string()))
@@ -107,6 +107,7 @@ impl Layout {
             // An image's root has a folder of the file system's own.
             dir: if member { folder.join("data") } else { folder },
             member,
+            hosts,
             peer: self.peers[i].to_string(),
             api: if member { String::new() } else { self.apis[i].to_string() },
             gateway: self.gateways[i].to_string(),

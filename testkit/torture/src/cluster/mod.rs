@@ -17,6 +17,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use millet::config::DatabaseUrl;
 
 pub use layout::{CLIENTS, Layout, MEMBERS, NODES, WORKERS};
 pub use process::{Ending, Heard, Process};
@@ -29,6 +30,7 @@ use crate::{
         netns, shim,
     },
     net::Links,
+    spec::Hosts,
 };
 
 /// How long a node may take to be ready, on a machine that is busy.
@@ -50,6 +52,8 @@ pub struct Equipment {
     pub shim: Need<PathBuf>,
     /// The path of libfaketime, which gives a process wrong clocks.
     pub clocks: Need<PathBuf>,
+    /// Where grain state is kept, if not by the members.
+    pub database: Option<DatabaseUrl>,
 }
 
 impl Equipment {
@@ -57,7 +61,13 @@ impl Equipment {
     pub fn look(dir: &Path, room: &Need<()>) -> Self {
         let netns = room.clone().and_then(|()| crate::host::find("nft").map(drop));
         let images = room.clone().and_then(|()| Image::can());
-        Self { netns, images, shim: shim::build(dir), clocks: clocks::library() }
+        Self { netns, images, shim: shim::build(dir), clocks: clocks::library(), database: None }
+    }
+
+    /// For a run that only kills and pauses processes.
+    pub fn none(database: Option<DatabaseUrl>) -> Self {
+        let why = || "a run of the torture".to_owned();
+        Self { netns: Err(why()), images: Err(why()), shim: Err(why()), clocks: Err(why()), database }
     }
 }
 
@@ -78,7 +88,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Lays everything out in `dir`; no process is started yet.
-    pub async fn new(dir: &Path, equipment: Equipment) -> Result<Self> {
+    pub async fn new(dir: &Path, equipment: Equipment, hosts: Hosts) -> Result<Self> {
         let apart = equipment.netns.is_ok();
         if apart {
             netns::make(NODES)?;
@@ -93,7 +103,7 @@ impl Cluster {
         }
         let mut nodes = Vec::new();
         for i in 0..NODES {
-            let spec = layout.spec(i, dir, &links);
+            let spec = layout.spec(i, dir, &links, hosts);
             nodes.push(Process::new(i, spec, dir, apart)?);
         }
         let apis = WORKERS.map(|i| links.at((CLIENTS, i)).to_string()).collect();

@@ -23,7 +23,7 @@ use crate::{
         netns,
         shim::Switch,
     },
-    spec::{Line, NodeSpec, Stats},
+    spec::{DATABASE_VARIABLE, Line, NodeSpec, Stats},
 };
 
 /// What a node has said.
@@ -143,7 +143,8 @@ impl Process {
     }
 
     fn environment(&self, clocks: Clocks, equipment: &Equipment) -> Result<BTreeMap<&'static str, String>> {
-        let mut all = BTreeMap::new();
+        let database = equipment.database.as_ref().map_or("", |url| url.expose());
+        let mut all = BTreeMap::from([(DATABASE_VARIABLE, database.to_owned())]);
         if let Ok(library) = &equipment.clocks {
             let file = self.file("clock");
             jump(&file, 0)?;

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use millet_workload::TrueTime;
 
 use super::Need;
 
@@ -58,4 +59,14 @@ pub fn jump(file: &Path, seconds: i64) -> Result<()> {
     let next = file.with_extension("next");
     std::fs::write(&next, format!("{seconds:+}s\n")).context("setting a clock")?;
     std::fs::rename(&next, file).context("setting a clock")
+}
+
+/// The machine's uptime, in steps of 10 ms. It is read from a file, which libfaketime does not change.
+pub fn true_time() -> Result<TrueTime> {
+    let read = || {
+        let text = std::fs::read_to_string("/proc/uptime").ok()?;
+        Some((text.split(' ').next()?.parse::<f64>().ok()? * 1e6) as u64)
+    };
+    read().context("reading /proc/uptime")?;
+    Ok(TrueTime(std::sync::Arc::new(move || read().expect("it was readable at the start"))))
 }

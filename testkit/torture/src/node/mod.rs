@@ -7,17 +7,18 @@ use std::{io::Write, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use millet::{
-    Node,
+    Node, NodeBuilder,
     config::Config,
     world::{OsClock, RealDisk, World},
 };
 use millet_core::Clock;
-use millet_workload::{Host, Players, install};
+use millet_workload::{Bank, Host, Players, install};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
+    host::clocks::true_time,
     probe::Probe,
-    spec::{LOOK_MS, Line, NodeSpec, Stats},
+    spec::{DATABASE_VARIABLE, Hosts, LOOK_MS, Line, NodeSpec, Stats},
 };
 
 /// Threads that serve the network, as in production.
@@ -46,7 +47,12 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
     let mut builder = Node::builder().config(config(&spec));
     let host = Host::new(spec.start);
     if !spec.member {
-        builder = Players::install(install(builder.grain::<Probe>(), &host));
+        let workload = |node: NodeBuilder| Players::install(install(node.grain::<Probe>(), &host));
+        builder = match spec.hosts {
+            Hosts::Workload => workload(builder),
+            Hosts::Bank => Bank::install(builder.resource(host.clone()), true_time()?),
+            Hosts::All => Bank::install(workload(builder), true_time()?),
+        };
     }
     let io = tokio::runtime::Handle::current();
     let node = io.spawn(builder.launch_in(world)).await??;
@@ -90,7 +96,8 @@ fn config(spec: &NodeSpec) -> Config {
     config.node.admin_permission = "destroy".into();
     config.security.allow_plaintext = true;
     config.node.members = spec.members.clone();
-    if !spec.member {
+    config.node.state_store = std::env::var(DATABASE_VARIABLE).unwrap_or_default().into();
+    if !spec.member && spec.hosts != Hosts::Bank {
         Players::configure(&mut config, spec.gateway.clone());
     }
     config

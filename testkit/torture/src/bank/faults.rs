@@ -1,0 +1,72 @@
+//! Kills and pauses each node in turn.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use millet_oracle::history::Fault;
+use millet_workload::Recorder;
+use rustix::process::Signal;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::{
+    cluster::{Cluster, MEMBERS, WORKERS, name},
+    run::TTL,
+};
+
+/// A run has one fault for each such time.
+const SECONDS_EACH: u32 = 5;
+/// The load has at least this time before each fault.
+const CALM: Duration = Duration::from_secs(1);
+/// How long a node is down, or a member paused: longer than an election.
+const AWAY: Duration = Duration::from_millis(1_500);
+/// Longer than its session lives.
+const WORKER_PAUSE: Duration = TTL.saturating_add(Duration::from_millis(700));
+
+/// Makes the faults of so many seconds, and returns when these have passed.
+pub(super) async fn in_turn(cluster: &Cluster, recorder: &Recorder, seconds: u32) -> Result<()> {
+    let begun = Instant::now();
+    let at = |second: u32| begun + Duration::from_secs(second.into());
+    for (count, (node, kills)) in (0..seconds / SECONDS_EACH).zip(round().cycle()) {
+        sleep_until(at(count * SECONDS_EACH + 1)).await;
+        sleep(CALM).await;
+        let (process, target, start) = (cluster.node(node), name(node), recorder.now());
+        ensure!(process.is_running(), "{target} ended by itself; its log:\n{}", process.log_tail());
+        let (stats, is_member) = (process.heard().stats, MEMBERS.contains(&node));
+        if kills {
+            cluster.kill(node).await?;
+            sleep(AWAY).await;
+            cluster.bring_up([node]).await?;
+        } else {
+            process.signal(Signal::STOP)?;
+            sleep(if is_member { AWAY } else { WORKER_PAUSE }).await;
+            process.signal(Signal::CONT)?;
+        }
+        let kind = format!(
+            "{}_{}",
+            if kills { "kill" } else { "pause" },
+            if is_member { "member" } else { "worker" }
+        );
+        tracing::info!(fault = kind, target, grains = stats.activations, led = stats.leads, "over");
+        let (session, took_effect) = (Some(stats.session), is_member || stats.activations > 0);
+        recorder.fault(Fault { kind, target, session, start, end: recorder.now(), took_effect });
+    }
+    sleep_until(at(seconds)).await;
+    Ok(())
+}
+
+/// Each node twice, and whether it is killed. Workers and members alternate, and so do kills and pauses of each role.
+fn round() -> impl Iterator<Item = (usize, bool)> + Clone {
+    let pairs = WORKERS.zip(MEMBERS).cycle().take(2 * WORKERS.len()).zip([true, false].into_iter().cycle());
+    pairs.flat_map(|((worker, member), kills)| [(worker, kills), (member, !kills)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_minute_kills_and_pauses_every_node() {
+        let faults: std::collections::BTreeSet<_> = round().take(60 / SECONDS_EACH as usize).collect();
+        assert_eq!(faults.len(), 2 * crate::cluster::NODES);
+    }
+}
