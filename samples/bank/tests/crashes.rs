@@ -12,6 +12,11 @@ async fn no_crash_loses_or_doubles_a_coin_or_a_line() {
 
 async fn deposit_and_pay(trial: &Trial) {
     let (ada, ledger) = (trial.get::<AccountService>(1), trial.get::<LedgerService>(LEDGER));
+    // Payer and payee start on different nodes.
+    for key in 1..=2 {
+        assert_eq!(trial.node(key).get::<AccountService>(key as u64).balance().await, Ok(0));
+        assert_eq!(trial.node_of::<AccountService>(key as u64).await, Some(key));
+    }
     let work = async {
         assert_eq!(eventually(async || ada.deposit("cheque".into(), 100).await.ok()).await, 100);
         ada.pay(2, 30).await

@@ -48,7 +48,7 @@ impl Knight {
 
 async fn one_sword_stays_one(trial: &Trial, give: impl AsyncFn(&KnightRef)) {
     let (ada, bob) = (trial.get::<KnightService>(1), trial.get::<KnightService>(2));
-    assert_eq!(ada.receive().await, Ok(()));
+    assert_eq!((ada.receive().await, bob.swords().await), (Ok(()), Ok(0)));
     trial.with_crash(give(&ada)).await;
     let swords = eventually(async || Some(ada.swords().await.ok()? + bob.swords().await.ok()?)).await;
     assert!(swords == 1, "there are {swords} swords");
