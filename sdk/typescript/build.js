@@ -2,7 +2,7 @@
 
 import { execFileSync } from "node:child_process";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
-import { build } from "esbuild";
+import { build, transform } from "esbuild";
 
 rmSync("dist", { recursive: true, force: true });
 execFileSync(process.execPath, ["node_modules/typescript/bin/tsc"], { stdio: "inherit" });
@@ -11,8 +11,11 @@ writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
 writeFileSync("dist/millet.d.ts", 'export {};\ndeclare global { var Millet: typeof import("./esm/index.js"); }\n');
 
 const all = { entryPoints: ["src/index.ts"], bundle: true, target: "es2018" };
-await build({ ...all, format: "esm", outfile: "dist/esm/index.js" });
-await build({ ...all, format: "cjs", outfile: "dist/cjs/index.js" });
+for (const format of ["esm", "cjs"]) {
+  // The first pass drops the comments, and the second makes the code readable again.
+  const { outputFiles } = await build({ ...all, format, minifyWhitespace: true, write: false });
+  writeFileSync(`dist/${format}/index.js`, (await transform(outputFiles[0].text)).code);
+}
 await build({
   ...all,
   globalName: "Millet",

@@ -9,6 +9,7 @@ pub(crate) const HOW: &str = "POST JSON to /INTERFACE/KEY/METHOD";
 pub(crate) const KEY: &str = "millet-key";
 pub(crate) const KEY_BIN: &str = "millet-key-bin";
 pub(crate) const REQUEST: &str = "millet-request-id";
+pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// `json`: as the content type `application/grpc+json`, for clients whose library sets that header itself.
 pub(crate) const FORM: &str = "millet-form";

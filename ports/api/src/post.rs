@@ -32,7 +32,7 @@ pub(crate) struct Unframed;
 /// CORS: the request headers that a web page may send.
 const ALLOWED_HEADERS: &str = "authorization, content-type, connect-protocol-version, connect-timeout-ms, millet-key, \
                                millet-key-bin, millet-request-id, traceparent, tracestate, x-user-agent, \
-                               baggage, sentry-trace";
+                               baggage, sentry-trace, idempotency-key";
 /// CORS: the response headers that a web page may read.
 const EXPOSED_HEADERS: &str = "millet-error-kind, millet-error-grain, retry-after";
 /// Seconds for which a browser may cache a preflight response: Chromium's maximum.

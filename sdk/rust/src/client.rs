@@ -12,9 +12,9 @@ use std::{
 use bytes::Bytes;
 use http::uri::PathAndQuery;
 use millet_core::{
-    AppError, CallError, ErrorKind, Key, Method, Outcome, PlatformError, RequestId, Secret, Service, limits,
+    CallError, ErrorKind, Key, Method, Outcome, PlatformError, RequestId, Secret, Service, limits,
 };
-use millet_proto::status::{WHOLE, from_message, from_status};
+use millet_proto::status::{WHOLE, from_message};
 use parking_lot::{Mutex, RwLock};
 use tokio::{
     sync::Semaphore,
@@ -30,7 +30,9 @@ use crate::{
     Tls,
     dial::{BadAddress, endpoint},
     endpoint::{Endpoint, Endpoints, Unsent, never_sent},
+    failure::{Failure, for_people, meaning, reason, refused, unknown},
     options::Options,
+    repeats::{Budget, Tries, is_repeatable},
     wire::Plain,
 };
 
@@ -39,18 +41,24 @@ const SLACK_BYTES: usize = 64 * 1024;
 /// How often a call goes back to addresses whose connections were closed under it. More than once: the closed one may
 /// be handed out again before its end is known everywhere.
 const REOPENED: usize = 3;
+/// With less time, a repeat would likely turn "did not run" into `Unknown`.
+const SHORTEST_TRY: Duration = Duration::from_millis(100);
 /// Paths remembered; a program has a method or two per grain type.
 const PATHS: usize = 4096;
 
 /// Calls grains from outside the cluster through any of its nodes. Cheap to clone.
 #[derive(Clone)]
-pub struct Client(Arc<Inner>);
+pub struct Client {
+    inner: Arc<Inner>,
+    repeats: bool,
+}
 
 struct Inner {
     endpoints: Endpoints,
     places: Semaphore,
     paths: Mutex<HashMap<(&'static str, &'static str), PathAndQuery>>,
     requests: Requests,
+    budget: Mutex<Budget>,
     authorization: RwLock<Option<AsciiMetadataValue>>,
 }
 
@@ -97,15 +105,23 @@ impl Client {
         if all.is_empty() {
             return Err(BadAddress::None);
         }
-        let client = Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
             endpoints: Endpoints::new(all),
             places: Semaphore::new(options.in_flight.clamp(1, Semaphore::MAX_PERMITS)),
             paths: Mutex::default(),
             requests: Requests::new(),
             authorization: RwLock::default(),
-        }));
+            budget: Mutex::default(),
+        });
+        let client = Self { inner, repeats: true };
         options.token.as_ref().map_or(Ok(()), |token| client.set_token(token))?;
         Ok(client)
+    }
+
+    /// A client on the same connections that repeats no call: each runs one turn at most.
+    #[must_use]
+    pub fn without_repeats(&self) -> Self {
+        Self { inner: self.inner.clone(), repeats: false }
     }
 
     /// Shows another token from the next call on: tokens expire.
@@ -113,18 +129,19 @@ impl Client {
     /// # Errors
     /// [`BadAddress::Token`] and [`BadAddress::Exposed`]; the old one stays.
     pub fn set_token(&self, token: &Secret) -> Result<(), BadAddress> {
-        if let Some(address) = self.0.endpoints.exposed() {
+        if let Some(address) = self.inner.endpoints.exposed() {
             return Err(BadAddress::Exposed { address: address.to_owned() });
         }
-        *self.0.authorization.write() = Some(bearer(token)?);
+        *self.inner.authorization.write() = Some(bearer(token)?);
         Ok(())
     }
 
     /// Calls a method of a grain and waits for its end, at most `deadline` (itself at most
-    /// [`limits::MAX_DEADLINE`]).
+    /// [`limits::MAX_DEADLINE`]). Within that time it repeats a `#[once]` or `#[idempotent]` method through
+    /// a failover (docs/requests.md).
     ///
     /// # Errors
-    /// The grain's own, or the platform's; `ran()` says whether the turn ran.
+    /// The grain's own, or the platform's; `ran()` says whether the turn ran, in any of the tries.
     ///
     /// Cancel safety: dropping the future abandons the reply; a turn that has started runs to its end.
     pub async fn call<M: Method>(
@@ -156,13 +173,14 @@ impl Client {
             return Err(refused(ErrorKind::BadKey { why }));
         }
         let args = M::encode_args(&args).map_err(refused)?;
-        let path = self.0.path(M::Service::NAME, M::INFO.name).map_err(refused)?;
-        M::decode_result(self.0.send(Outgoing { path, key, request, args, json: false }, deadline).await)
+        let path = self.inner.path(M::Service::NAME, M::INFO.name).map_err(refused)?;
+        let outgoing = self.inner.outgoing(path, key, request, args);
+        M::decode_result(self.inner.send(outgoing, deadline, self.repeats && is_repeatable::<M>()).await)
     }
 
     /// Calls a method by name: arguments and result are JSON (proto3-JSON for contract-first grains). The
     /// gateway knows the types; a Rust-first grain's own error comes as JSON in `App`, a contract-first
-    /// refusal as its message.
+    /// refusal as its message. It is never repeated, since the client does not know the method's marks.
     ///
     /// # Errors
     /// As [`Client::call`].
@@ -176,6 +194,24 @@ impl Client {
         args: &str,
         deadline: Duration,
     ) -> Result<String, CallError<String>> {
+        self.call_json_as(self.new_request(), service, key, method, args, deadline).await
+    }
+
+    /// As [`Client::call_json`], under a request id of the caller's.
+    ///
+    /// # Errors
+    /// As [`Client::call`].
+    ///
+    /// Cancel safety: as [`Client::call`].
+    pub async fn call_json_as(
+        &self,
+        request: RequestId,
+        service: &str,
+        key: &str,
+        method: &str,
+        args: &str,
+        deadline: Duration,
+    ) -> Result<String, CallError<String>> {
         let path = format!("/{service}/{method}");
         let path: PathAndQuery = path
             .parse()
@@ -183,14 +219,14 @@ impl Client {
         // The gateway knows the kind of key and parses its text form.
         let key = Key::text(key).map_err(refused)?;
         let args = Bytes::copy_from_slice(args.as_bytes());
-        let outgoing = Outgoing { path, key, request: self.new_request(), args, json: true };
-        let bytes = self.0.send_json(outgoing, deadline).await?;
+        let outgoing = Outgoing { json: true, ..self.inner.outgoing(path, key, request, args) };
+        let bytes = self.inner.send_json(outgoing, deadline).await?;
         String::from_utf8(bytes.into()).map_err(|e| unknown(format!("the answer is not text: {e}")))
     }
 
     /// A request id that no other call of any client has.
     pub fn new_request(&self) -> RequestId {
-        self.0.requests.next()
+        self.inner.requests.next()
     }
 }
 
@@ -225,14 +261,6 @@ fn bearer(token: &Secret) -> Result<AsciiMetadataValue, BadAddress> {
     Ok(value)
 }
 
-fn refused<E>(kind: ErrorKind) -> CallError<E> {
-    CallError::Platform(PlatformError::new(kind))
-}
-
-fn unknown<E>(why: String) -> CallError<E> {
-    refused(ErrorKind::Unknown { why })
-}
-
 /// A call ready to leave.
 struct Outgoing {
     path: PathAndQuery,
@@ -240,6 +268,10 @@ struct Outgoing {
     request: RequestId,
     args: Bytes,
     json: bool,
+    /// The same for all tries, because a request id belongs to its caller.
+    authorization: Option<AsciiMetadataValue>,
+    /// The endpoint to ask first.
+    start: usize,
 }
 
 impl Outgoing {
@@ -280,12 +312,45 @@ impl Inner {
         Ok(path)
     }
 
-    async fn send(&self, outgoing: Outgoing, deadline: Duration) -> Outcome {
-        match self.send_raw(&outgoing, deadline).await {
-            Ok(bytes) => Ok(bytes),
-            Err(Failure::Status(status)) => Err(meaning(&status)),
-            Err(Failure::Whole(error)) => Err(error),
-            Err(Failure::Kind(kind)) => Err(refused(kind)),
+    fn outgoing(&self, path: PathAndQuery, key: Key, request: RequestId, args: Bytes) -> Outgoing {
+        let (authorization, start) = (self.authorization.read().clone(), self.endpoints.start());
+        Outgoing { path, key, request, args, json: false, authorization, start }
+    }
+
+    async fn send(&self, mut outgoing: Outgoing, deadline: Duration, may_repeat: bool) -> Outcome {
+        let mut left = deadline.min(limits::MAX_DEADLINE);
+        let (end, mut tries, mut is_repeat) = (now() + left, Tries::new(outgoing.request), false);
+        loop {
+            let result = self.send_raw(&outgoing, left).await;
+            let is_final =
+                !may_repeat || (!is_repeat && result.as_ref().is_err_and(Failure::has_found_no_node));
+            let error = match result.map_err(Failure::into_error) {
+                Err(CallError::Platform(error)) => error,
+                answer => {
+                    self.budget.lock().answered(is_repeat);
+                    return answer;
+                }
+            };
+            if is_final || !self.wait_to_repeat(&mut tries, &error, end).await {
+                return Err(tries.error(error).into());
+            }
+            outgoing.start = outgoing.start.wrapping_add(1);
+            (left, is_repeat) = (end.saturating_duration_since(now()), true);
+        }
+    }
+
+    /// Waits for the call's pause and for the budget. False if the call ends with this error.
+    async fn wait_to_repeat(&self, tries: &mut Tries, error: &PlatformError, end: Instant) -> bool {
+        let Some(mut asked) = tries.failed(error) else { return false };
+        loop {
+            let pause = tries.pause().saturating_add(std::mem::take(&mut asked));
+            if pause.saturating_add(SHORTEST_TRY) >= end.saturating_duration_since(now()) {
+                return false;
+            }
+            sleep(pause).await;
+            if self.budget.lock().take(now()) {
+                return true;
+            }
         }
     }
 
@@ -319,22 +384,27 @@ impl Inner {
         let Ok(_place) = self.places.acquire().await else {
             return Err(Failure::Kind(ErrorKind::Unavailable { what: "the client was closed".into() }));
         };
-        let (mut order, mut again, mut reopened) = (self.endpoints.order(), VecDeque::new(), 0);
+        let (mut order, mut again, mut reopened) = (self.endpoints.order(outgoing.start), VecDeque::new(), 0);
         let mut reasons = Vec::new();
         while let Some(endpoint) = order.next().or_else(|| again.pop_front()) {
             let left = end.saturating_duration_since(now());
             if left.is_zero() {
                 return Err(Failure::Kind(ErrorKind::DeadlineExceeded { blocker: reasons.pop() }));
             }
-            let authorization = self.authorization.read().clone();
-            let status = match attempt(endpoint, outgoing, authorization, left, sent).await {
+            let status = match attempt(endpoint, outgoing, left, sent).await {
                 Ok(answer) => {
                     endpoint.answered();
                     return answer.map_err(Failure::Whole);
                 }
                 Err(status) => status,
             };
-            let Some(unsent) = never_sent(&status) else { return Err(Failure::Status(status)) };
+            let Some(unsent) = never_sent(&status) else {
+                // Only a status that this side has made, of a broken connection, has a source.
+                if std::error::Error::source(&status).is_some() && status.code() != Code::Cancelled {
+                    endpoint.failed();
+                }
+                return Err(Failure::Status(status));
+            };
             endpoint.failed();
             sent.store(false, Ordering::Relaxed);
             reasons.push(format!("{}: {}", endpoint.address, reason(&status)));
@@ -348,24 +418,15 @@ impl Inner {
     }
 }
 
-/// Why a call failed: what the other side said, or what this side knows.
-enum Failure {
-    Status(Status),
-    /// All of an error that did not fit into its status.
-    Whole(CallError<AppError>),
-    Kind(ErrorKind),
-}
-
 /// What the node answered, an error whose status had no room for it among it; else the status.
 async fn attempt(
     endpoint: &Endpoint,
     outgoing: &Outgoing,
-    authorization: Option<AsciiMetadataValue>,
     left: Duration,
     sent: &AtomicBool,
 ) -> Result<Outcome, Status> {
     let mut request = outgoing.request(left);
-    if let Some(shown) = authorization {
+    if let Some(shown) = outgoing.authorization.clone() {
         request.metadata_mut().insert("authorization", shown);
     }
     if outgoing.json {
@@ -384,37 +445,4 @@ async fn attempt(
         (Ok(_), None) => Err(Status::internal("an answer without a message")),
         (Err(status), message) => message.and_then(from_message).map(Err).ok_or(status),
     }
-}
-
-/// An error for callers of JSON: the text of an application's own one is what the gateway `shows`, or what is in it.
-fn for_people(error: CallError<AppError>, shows: &str) -> CallError<String> {
-    match error {
-        CallError::App(AppError::Refusal(refusal)) => CallError::App(refusal.message),
-        CallError::App(AppError::Encoded(_)) => CallError::App(shows.to_owned()),
-        CallError::Platform(p) => CallError::Platform(p),
-    }
-}
-
-/// What a status means for the caller: the gateway's own words where it has spoken. Where nobody knows the method
-/// nothing ran; else the turn may have run.
-fn meaning(status: &Status) -> CallError<AppError> {
-    let foreign = || match status.code() {
-        Code::Unimplemented => {
-            let what = "this address serves no grains; name a node's API listener (node.api_listen)";
-            refused(ErrorKind::Unavailable { what: what.into() })
-        }
-        _ => unknown(format!("link lost: {}", reason(status))),
-    };
-    from_status(status).unwrap_or_else(foreign)
-}
-
-/// The innermost cause, which says most.
-fn reason(status: &Status) -> String {
-    let mut text = status.message().to_owned();
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        text = error.to_string();
-        source = error.source();
-    }
-    text
 }

@@ -60,9 +60,13 @@ impl Endpoints {
         self.all.iter().find(|endpoint| endpoint.is_exposed).map(|endpoint| endpoint.address.as_str())
     }
 
-    /// Every endpoint once: those that connect first, in turn, then the others.
-    pub(crate) fn order(&self) -> impl Iterator<Item = &Endpoint> {
-        let start = self.next.fetch_add(1, Ordering::Relaxed);
+    /// Where the next call starts.
+    pub(crate) fn start(&self) -> usize {
+        self.next.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Every endpoint once: those that connect first, from `start` on, then the others.
+    pub(crate) fn order(&self, start: usize) -> impl Iterator<Item = &Endpoint> {
         let turn = move |i| &self.all[(start.wrapping_add(i)) % self.all.len()];
         let first = (0..self.all.len()).position(|i| !turn(i).is_passed_over()).unwrap_or(0);
         (0..self.all.len()).map(move |i| turn((first + i) % self.all.len()))

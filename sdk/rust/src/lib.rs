@@ -8,7 +8,10 @@ mod client;
 pub mod codec;
 mod dial;
 mod endpoint;
+mod failure;
 mod options;
+mod repeats;
+pub mod stream;
 #[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 mod wire;

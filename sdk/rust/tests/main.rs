@@ -4,3 +4,4 @@ mod decoders;
 mod goodbye;
 mod node;
 mod patience;
+mod requests;

@@ -14,6 +14,8 @@ export interface Options {
   timeout?: number;
   /** Milliseconds after which an answer is overdue and a ping is sent, which gets twice as long. Default: 2,000. */
   patience?: number;
+  /** Whether requests to `once` and `idempotent` methods are repeated through failures. Default: true. */
+  repeat?: boolean;
   /** Gets failures that no promise can report: of handlers, renewals and the storage. Default: `console.error`. */
   onError?: (error: unknown) => void;
   /** Ends `connect`, or later the client, without a logout. The stored session stays for the next `connect`. */
@@ -38,6 +40,10 @@ export interface Storage {
 export interface CallOptions {
   /** Milliseconds until it fails, the wait for a connection included. */
   timeout?: number;
+  /** Overrides the option of `connect`. */
+  repeat?: boolean;
+  /** Names the request, in 1 to 255 bytes. A `once` method gives the same user and id the first answer, also after a reload. */
+  id?: string;
 }
 
 /** A grain's interface, as `milletctl sdk typescript` writes it. `methods` is a type only. */

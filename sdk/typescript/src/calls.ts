@@ -1,8 +1,10 @@
 // The application's requests, from `request` to their answers: order, deadlines, limits, and what is sent again.
 
+import type { CallOptions } from "./api.js";
 import { type Failure, MilletError } from "./error.js";
-import type { Link } from "./link.js";
+import type { Answer, Link } from "./link.js";
 import { after } from "./host.js";
+import { Budget, type Mark, SETTLED_MS, isPassing, newId, pause } from "./repeats.js";
 import { utf8 } from "./wire.js";
 
 /** Requests on the wire, and their bytes: below the limits at which a gateway stops reading, so it still hears pings. */
@@ -16,6 +18,21 @@ const REQUEST_BYTES = 64 * 1024 - 6;
 interface Call {
   route: Uint8Array;
   body: Uint8Array;
+  /** The parts of its route. */
+  service: string;
+  key: string;
+  method: string;
+  /** The application's, or that of a try that may have run. */
+  id?: Uint8Array;
+  mayRepeat: boolean;
+  /** What the gateway of its last try has said of its method. */
+  mark?: Mark;
+  failures: number;
+  /** Tries that may have run, and the link of the last, while that one may still start. */
+  doubts: number;
+  lostOn?: Link;
+  /** Set while it waits to be repeated. */
+  rest?: ReturnType<typeof setTimeout>;
   deadline: number;
   /** Where it is under way. */
   link?: Link;
@@ -24,25 +41,37 @@ interface Call {
 }
 
 export class Calls {
-  /** In the order in which they were made, so those on the wire come first. */
+  /** In the order in which they were made. */
   private readonly open = new Set<Call>();
+  /** Those of them that are on the wire. */
+  private readonly sent = new Set<Call>();
+  private readonly budget = new Budget();
   private link?: Link;
   private end?: Failure;
   private onQuiet?: () => void;
 
-  add(name: string, args: object, timeout: number): Promise<any> {
+  add(name: string, args: object, { timeout, repeat, id }: CallOptions & { timeout: number }): Promise<any> {
     return new Promise((resolve, reject) => {
       if (this.end) throw new MilletError(this.end);
       if (this.open.size >= OPEN) {
         throw new MilletError({ error: "too_many_calls", message: `${OPEN} requests wait for their answers` });
       }
       const call: Call = {
-        ...encode(name, args),
+        ...encode(name, args, id),
+        mayRepeat: repeat !== false,
+        failures: 0,
+        doubts: 0,
         deadline: Date.now() + timeout,
         settle: (failure, result) => {
           clearTimeout(timer);
+          clearTimeout(call.rest);
+          call.mayRepeat = false;
           // One that expires on the wire counts there until the gateway has answered.
           if (!call.link) this.open.delete(call);
+          // That the last try has not run says nothing of an earlier one.
+          if (call.doubts && failure?.ran === "no") {
+            failure = { ...failure, message: `an earlier try may have run; then: ${failure.message}`, ran: "unknown" };
+          }
           failure ? reject(new MilletError(failure)) : resolve(result);
         },
         expire: () => {
@@ -51,7 +80,10 @@ export class Calls {
           call.settle({ error: "deadline", message, ran: call.link ? "unknown" : "no" });
         },
       };
-      const timer = after(timeout, call.expire);
+      const timer = after(timeout, () => {
+        call.expire();
+        this.pump();
+      });
       this.open.add(call);
       this.pump();
     });
@@ -81,33 +113,90 @@ export class Calls {
 
   /** Sends what may be sent. */
   pump(): void {
-    const [first] = this.open;
-    if (!first?.link) this.onQuiet?.();
+    const [first] = this.sent;
+    if (!first) this.onQuiet?.();
     const link = this.link;
-    let count = 0;
-    let bytes = 0;
+    // Nothing overtakes a request on an older link: its farewell may still hand the request back.
+    if (!link || (first && first.link !== link)) return;
+    // Grains whose later requests wait, so that a repeat keeps its place.
+    const held = new Set<string>();
     for (const call of this.open) {
-      // Nothing overtakes a request on an older link: its farewell may still hand the request back.
-      if (!link || link.end || (call.link && call.link !== link)) return;
-      // Timers stand still while a laptop sleeps.
-      if (!call.link && Date.now() > call.deadline) call.expire();
-      else if (++count > SENT || (bytes += call.body.length) > SENT_BYTES) return;
-      else if (!call.link) this.send(call, link);
+      if (link.end || this.sent.size >= SENT) return;
+      const grain = grainOf(call, link);
+      if (held.has(grain)) continue;
+      if (!call.link && !call.rest) {
+        if ([...this.sent].reduce((sum, { body }) => sum + body.length, call.body.length) > SENT_BYTES) return;
+        this.offer(call, link);
+      }
+      if (call.mayRepeat && (call.rest || (call.mark && call.mark !== "read"))) held.add(grain);
     }
   }
 
+  /** Sends a request whose turn has come, lets it wait, or fails it. */
+  private offer(call: Call, link: Link): void {
+    // Timers stand still while a laptop sleeps.
+    if (Date.now() > call.deadline) return call.expire();
+    const mark = link.welcome?.repeatable?.[call.service]?.[call.method];
+    if (call.id && (!mark || (call.doubts && mark !== call.mark))) {
+      const message = "an id needs a login, and a method that the gateway knows as once or idempotent";
+      return call.settle({ error: "not_repeatable", message, ran: "no" });
+    }
+    // A late first try would undo the requests that follow. On one link, the gateway sees to that.
+    const mayStillStart = mark === "idempotent" && call.lostOn && call.lostOn !== link;
+    call.lostOn = undefined;
+    if (mayStillStart) return this.rest(call, SETTLED_MS);
+    if (call.failures && !this.budget.take(Date.now())) return this.rest(call, pause(++call.failures));
+    call.mark = mark;
+    this.send(call, link);
+  }
+
   private send(call: Call, link: Link): void {
+    const sentAt = Date.now();
+    const id = call.id ?? (call.mark && call.mayRepeat ? utf8(newId()) : undefined);
+    const fits = !!id && hasRoom(call.route, call.body, id);
+    if (!fits) call.mark = undefined;
+    // A read holds nothing back. Its repeat must not see what a later request has changed.
+    for (const other of this.sent) {
+      if (call.mark !== "read" && grainOf(other, link) === grainOf(call, link)) other.mark = undefined;
+    }
     call.link = link;
-    link.request(call.route, call.body, (failure, result) => {
+    this.sent.add(call);
+    const answer: Answer = (failure, result) => {
       call.link = undefined;
+      this.sent.delete(call);
+      if (failure?.ran === "unknown") Object.assign(call, { id, doubts: call.doubts + 1, lostOn: link });
       const isHandedBack = link.end?.ran === "no" && !this.end;
-      if (!isHandedBack) call.settle(failure, result);
+      if (!isHandedBack) this.answered(call, Date.now() - sentAt, failure, result);
       if (!link.end) this.pump();
+    };
+    link.request(call.route, call.body, answer, fits ? id : undefined);
+  }
+
+  private answered(call: Call, tookMs: number, failure: Failure | undefined, result: unknown): void {
+    if (!failure || failure.error === "refused") this.budget.answered(call.failures > 0);
+    const isRepeated = failure && call.mark && call.mayRepeat && !this.end && isPassing(failure, call.doubts, tookMs);
+    if (isRepeated) this.rest(call, pause(++call.failures));
+    else call.settle(failure, result);
+  }
+
+  private rest(call: Call, ms: number): void {
+    call.rest = after(ms, () => {
+      call.rest = undefined;
+      this.pump();
     });
   }
 }
 
-function encode(name: string, args: object): Pick<Call, "route" | "body"> {
+/** The same for all routes to one grain. Without a key, a route means the user's grain or the grain 0. */
+function grainOf({ service, key }: Call, link: Link): string {
+  return !key || key === "0" || key === link.welcome?.user ? service : `${service}/${key}`;
+}
+
+function hasRoom(route: Uint8Array, body: Uint8Array, id?: Uint8Array): boolean {
+  return route.length + body.length + (id ? 2 + id.length : 0) <= REQUEST_BYTES;
+}
+
+function encode(name: string, args: object, ownId?: string) {
   let route, body;
   try {
     route = utf8(name);
@@ -116,8 +205,13 @@ function encode(name: string, args: object): Pick<Call, "route" | "body"> {
     throw new MilletError({ error: "bad_request", message: `the arguments of ${name} are not JSON: ${error}` });
   }
   if (route.length > 255) throw new MilletError({ error: "bad_request", message: "a route has at most 255 bytes" });
-  if (route.length + body.length > REQUEST_BYTES) {
+  const id = typeof ownId === "string" ? utf8(ownId) : undefined;
+  if (ownId !== undefined && (!id?.length || id.length > 255)) {
+    throw new MilletError({ error: "bad_request", message: "an id is text of 1 to 255 bytes" });
+  }
+  if (!hasRoom(route, body, id)) {
     throw new MilletError({ error: "packet_too_large", message: `${name} is over the limit of 64 KiB` });
   }
-  return { route, body };
+  const [, service = "", key = "", method = ""] = /^([^/]*)\/?([^]*)\.([^.]*)$/.exec(name) ?? [];
+  return { route, body, id, service, key, method };
 }

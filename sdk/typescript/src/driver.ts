@@ -107,7 +107,8 @@ export class Driver implements Client<any> {
   }
 
   request(route: string, args: object = {}, options?: CallOptions): Promise<any> {
-    return this.calls.add(route, args, options?.timeout ?? this.timeout);
+    const repeat = options?.repeat ?? this.options.repeat;
+    return this.calls.add(route, args, { timeout: options?.timeout ?? this.timeout, repeat, id: options?.id });
   }
 
   grain<Methods>(service: Service<Methods>, key?: string | number | bigint, options?: CallOptions): Methods {
@@ -253,6 +254,7 @@ export class Driver implements Client<any> {
         if (this.former && this.former.user !== welcome.user) {
           return this.stop({ error: "other_user", message: "the new token is another user's; connect again" });
         }
+        link.welcome = welcome;
         this.kept.welcome(welcome, link.secret);
         this.tokens?.accepted(welcome.expires_in_ms);
         this.activate(link);
@@ -309,6 +311,7 @@ export class Driver implements Client<any> {
       this.wake();
     }
     if (link !== this.active) return;
+    if (route === "millet.session") link.welcome = body;
     if (route === "millet.session") this.kept.welcome(body, link.secret);
     else if (route === "millet.rooms") this.kept.setRooms(body);
     else if (!route.startsWith("millet.")) this.kept.advance(stream);

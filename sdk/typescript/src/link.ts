@@ -1,7 +1,8 @@
-// One connection: handshake, heartbeats, answers by id, and noticing that it is dead. It knows nothing of sessions.
+// One connection: handshake, heartbeats, answers by id, and noticing that it is dead.
 
 import type { Failure } from "./error.js";
 import { after } from "./host.js";
+import type { Welcome } from "./session.js";
 import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 
 /**
@@ -11,6 +12,7 @@ import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 const PING_TICKS = 4;
 /** A later try gets up to three times as many, for slow networks. */
 const HANDSHAKE_TICKS = 5;
+const HELLO = '{"sys":{"millet":{"version":1,"pieces":true,"repeats":true}}}';
 
 /** Called once: with the answer, or with the link's `end`. */
 export type Answer = (failure: Failure | undefined, result?: any) => void;
@@ -27,6 +29,8 @@ export class Link {
   /** Settles with the handshake. */
   readonly ready: Promise<void>;
   secret = "";
+  /** What its gateway has said at the login. */
+  welcome?: Welcome;
   /** The gateway has asked for a move. */
   isLeaving = false;
   /** Why it has ended. Its `ran` holds for the requests without an answer. */
@@ -56,7 +60,7 @@ export class Link {
     this.ticksLeft = HANDSHAKE_TICKS * Math.min(1 + failures, 3);
     this.timer = setInterval(() => this.tick(), patience / 2);
     socket.binaryType = "arraybuffer";
-    socket.onopen = () => this.send(packet(Type.Handshake, utf8('{"sys":{"millet":{"version":1,"pieces":true}}}')));
+    socket.onopen = () => this.send(packet(Type.Handshake, utf8(HELLO)));
     socket.onmessage = (message) => this.read(message.data);
     socket.onclose = () => this.close();
     socket.onerror = (event) => {
@@ -66,11 +70,11 @@ export class Link {
     };
   }
 
-  request(route: Uint8Array, body: Uint8Array, answer: Answer): void {
+  request(route: Uint8Array, body: Uint8Array, answer: Answer, requestId?: Uint8Array): void {
     if (this.end) return answer(this.end);
     this.lastId = (this.lastId % 0x0fffffff) + 1;
     this.asked.set(this.lastId, { at: Date.now(), answer });
-    this.send(request(this.lastId, route, body));
+    this.send(request(this.lastId, route, body, requestId));
   }
 
   /** Calls a route of the gateway. `take` runs before the next packet is read; a promise's reaction would not. */

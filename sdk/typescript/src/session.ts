@@ -1,6 +1,7 @@
 // What a resume needs: the user, the secrets and a position in each stream. A copy is kept in the storage.
 
 import type { Storage } from "./api.js";
+import type { Repeatable } from "./repeats.js";
 
 /** As many as a resume may show. */
 const SECRETS = 16;
@@ -19,6 +20,8 @@ export interface Welcome extends Rooms {
   session: number;
   grace_ms?: number | null;
   positions: Record<string, Position>;
+  /** Older gateways tell none, and take no request id. */
+  repeatable?: Repeatable;
   expires_in_ms?: number | null;
 }
 

@@ -14,6 +14,7 @@ export type Data = { id: number; isError: boolean; body: any } | { route: string
 
 const PUSH = 0x06;
 const ERROR = 0x24;
+const REQUEST_ID = 0x40;
 const decoder = typeof TextDecoder === "function" ? new TextDecoder() : undefined;
 
 export function utf8(text: string): Uint8Array {
@@ -46,8 +47,8 @@ function joined(parts: ArrayLike<number>[]) {
   return bytes;
 }
 
-export function request(id: number, route: Uint8Array, body: Uint8Array): ArrayBuffer {
-  const head = [0];
+export function request(id: number, route: Uint8Array, body: Uint8Array, requestId?: Uint8Array): ArrayBuffer {
+  const head = requestId ? [REQUEST_ID, requestId.length, ...requestId, 0] : [0];
   for (; id > 127; id >>>= 7) head.push((id & 127) | 128);
   return packet(Type.Data, head, [id, route.length], route, body);
 }

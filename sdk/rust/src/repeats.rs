@@ -1,0 +1,148 @@
+//! Decides when a failed call is sent again (docs/requests.md). Pure: the client brings errors and the time.
+
+use std::time::Duration;
+
+use millet_core::{
+    ErrorKind, Method, PlatformError, Ran, RequestId, Service as _,
+    marks::{Fingerprint, Marks},
+    wait::Backoff,
+};
+use tokio::time::Instant;
+
+use crate::codec::is_result_too_large;
+
+/// The pauses of one call. Each is shortened at random, by half at most.
+const PAUSES: Backoff = Backoff::from_millis(20, 500);
+/// Tries of one call that may have run. A failover causes one or two; more have a cause that stays.
+const UNKNOWN_TRIES: u32 = 8;
+/// The cost of a repeat, in answered calls.
+const COST: u32 = 10;
+/// A full budget: 256 repeats.
+const FULL: u32 = 256 * COST;
+/// The time between two repeats while the breaker is open.
+const PROBE: Duration = Duration::from_millis(100);
+
+/// Whether the method's author has said that a repeat is harmless. `&self` in Rust does not say so: such a method may
+/// publish, or call others. `NO_SIDE_EFFECTS` in a contract does.
+pub(crate) fn is_repeatable<M: Method>() -> bool {
+    let is_declared = !M::INFO.shared || M::Service::DESCRIPTORS.is_some();
+    (M::INFO.idempotent && is_declared) || Marks::of::<M::Service>(M::INFO.id).once.is_some()
+}
+
+/// The failed tries of one call.
+pub(crate) struct Tries {
+    request: RequestId,
+    pauses: u32,
+    unknown_count: u32,
+    first_unknown: Option<PlatformError>,
+}
+
+impl Tries {
+    pub(crate) fn new(request: RequestId) -> Self {
+        Self { request, pauses: 0, unknown_count: 0, first_unknown: None }
+    }
+
+    /// Notes a failed try. Returns the shortest wait before the next, or `None` if the call ends here.
+    pub(crate) fn failed(&mut self, error: &PlatformError) -> Option<Duration> {
+        let is_in_doubt = self.first_unknown.is_some();
+        match error.kind() {
+            kind if is_result_too_large(kind) => None,
+            ErrorKind::Unknown { .. } => {
+                self.first_unknown.get_or_insert_with(|| error.clone());
+                self.unknown_count += 1;
+                (self.unknown_count < UNKNOWN_TRIES).then_some(Duration::ZERO)
+            }
+            ErrorKind::Unavailable { .. } | ErrorKind::Moved { .. } | ErrorKind::Fenced => {
+                Some(Duration::ZERO)
+            }
+            // The caller should feel these at once, unless that would leave it with `Unknown`.
+            ErrorKind::Overloaded { retry_after, .. } | ErrorKind::Quarantined { retry_after } => {
+                is_in_doubt.then_some(*retry_after)
+            }
+            kind => (is_in_doubt && kind.is_retryable()).then_some(Duration::ZERO),
+        }
+    }
+
+    /// The next pause. The request's id spreads the calls that have failed together.
+    pub(crate) fn pause(&mut self) -> Duration {
+        let half = PAUSES.after(self.pauses) / 2;
+        self.pauses += 1;
+        let seed = self.request.0.rotate_left(self.pauses).to_le_bytes();
+        half + half * u32::from(Fingerprint::hash(&seed).to_le_bytes()[0]) / 255
+    }
+
+    /// The call's error. That the last try has not run says nothing of an earlier one.
+    pub(crate) fn error(self, last: PlatformError) -> PlatformError {
+        match self.first_unknown.filter(|_| last.ran() == Ran::No).map(PlatformError::into_parts) {
+            Some((ErrorKind::Unknown { why }, grain)) => {
+                let why = format!("{why}; a repeat has failed too: {last}");
+                grain.iter().fold(ErrorKind::Unknown { why }.into(), PlatformError::at)
+            }
+            Some(_) | None => last,
+        }
+    }
+}
+
+/// Limits the repeats of one client. While the budget is spent the breaker is open, and only probes leave.
+#[derive(Default)]
+pub(crate) struct Budget {
+    spent: u32,
+    last_repeat: Option<Instant>,
+}
+
+impl Budget {
+    /// Pays for a repeat, if one may leave now.
+    pub(crate) fn take(&mut self, now: Instant) -> bool {
+        let is_open = self.spent + COST > FULL;
+        if is_open && self.last_repeat.is_some_and(|last| now < last + PROBE) {
+            return false;
+        }
+        (self.spent, self.last_repeat) = (FULL.min(self.spent + COST), Some(now));
+        true
+    }
+
+    /// A grain has answered. An answered repeat pays for two more, so waiting calls soon follow a probe.
+    pub(crate) fn answered(&mut self, was_repeat: bool) {
+        self.spent = self.spent.saturating_sub(if was_repeat { 2 * COST } else { 1 });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lost() -> PlatformError {
+        ErrorKind::Unknown { why: "link lost".into() }.into()
+    }
+
+    #[test]
+    fn after_an_unknown_try_no_error_says_that_the_call_has_not_run() {
+        for error in ErrorKind::one_of_each().into_iter().map(PlatformError::new) {
+            let (mut certain, mut in_doubt) = (Tries::new(RequestId(1)), Tries::new(RequestId(2)));
+            let is_failover = ["Unknown", "Unavailable", "Moved", "Fenced"].contains(&error.kind().name());
+            assert_eq!(certain.failed(&error).is_some(), is_failover, "{error}");
+            assert_eq!(certain.error(error.clone()), error);
+            in_doubt.failed(&lost());
+            assert_eq!(
+                in_doubt.failed(&error).is_some(),
+                is_failover || error.kind().is_retryable(),
+                "{error}"
+            );
+            assert_ne!(in_doubt.error(error).ran(), Ran::No);
+        }
+        let mut tries = Tries::new(RequestId(3));
+        assert_eq!((0..100).map_while(|_| tries.failed(&lost())).count(), 7);
+    }
+
+    #[tokio::test]
+    async fn a_spent_budget_lets_only_probes_out_until_answers_come() {
+        let (mut budget, now) = (Budget::default(), tokio::time::sleep(Duration::ZERO).deadline());
+        let repeats = |budget: &mut Budget, at| (0..1000).filter(|_| budget.take(at)).count();
+        assert_eq!(repeats(&mut budget, now), 256);
+        assert_eq!(repeats(&mut budget, now + PROBE), 1);
+        budget.answered(true);
+        assert_eq!(repeats(&mut budget, now + PROBE), 2);
+        (0..30).for_each(|_| budget.answered(false));
+        assert_eq!(repeats(&mut budget, now + PROBE), 3);
+    }
+}
