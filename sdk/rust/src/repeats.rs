@@ -136,6 +136,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_spent_budget_lets_only_probes_out_until_answers_come() {
+        // tidy: sleep: it only reads the timer's clock, and is not awaited
         let (mut budget, now) = (Budget::default(), tokio::time::sleep(Duration::ZERO).deadline());
         let repeats = |budget: &mut Budget, at| (0..1000).filter(|_| budget.take(at)).count();
         assert_eq!(repeats(&mut budget, now), 256);
