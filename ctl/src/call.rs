@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use millet_client::{BadAddress, Client};
-use millet_core::{CallError, ErrorKind, Ran, limits};
+use millet_core::{CallError, ErrorKind, Ran, RequestId, limits};
 use millet_proto::admin::GrainName;
 use serde_json::Value;
 
@@ -35,6 +35,16 @@ pub struct Call {
     /// How long to wait for the end, at most 60 s: 5, 5s or 500ms.
     #[arg(long, value_name = "SPAN", default_value = "10", value_parser = timeout)]
     timeout: Duration,
+    /// A UUID, or 32 hexadecimal digits. A `#[once]` method runs once for it, and a repeat gets the first answer.
+    #[arg(long, value_name = "ID", value_parser = request_id)]
+    request_id: Option<RequestId>,
+}
+
+fn request_id(text: &str) -> Result<RequestId, String> {
+    let digits = text.replace('-', "");
+    let is_good = digits.len() == 32 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let id = u128::from_str_radix(&digits, 16).ok().filter(|_| is_good);
+    id.map(RequestId).ok_or_else(|| "write a UUID, or 32 hexadecimal digits".into())
 }
 
 pub fn timeout(text: &str) -> Result<Duration, String> {
@@ -61,7 +71,8 @@ pub(crate) async fn run(call: &Call, session: &Session) -> Result<Answer, Troubl
     let GrainName { r#type, key } = &call.grain;
     let grain = shown(Some(&call.grain));
     let args = json(&call.args, limits::API_MESSAGE_BYTES)?;
-    match client.call_json(r#type, key, &call.method, &args, call.timeout).await {
+    let request = call.request_id.unwrap_or_else(|| client.new_request());
+    match client.call_json_as(request, r#type, key, &call.method, &args, call.timeout).await {
         Ok(json) => {
             let (value, text) = result(&json);
             Ok(Answer::value(value, text, vec![grain]))
@@ -95,7 +106,10 @@ pub fn exit(error: &CallError<String>) -> Exit {
         ErrorKind::NoSuchGrain { .. } | ErrorKind::NoSuchMethod { .. } => Exit::NotFound,
         ErrorKind::BadKey { .. } | ErrorKind::BadArgument { .. } | ErrorKind::TooLarge { .. } => Exit::Usage,
         ErrorKind::Unauthenticated | ErrorKind::PermissionDenied { .. } => Exit::NotAllowed,
-        ErrorKind::Moved { .. } | ErrorKind::Fenced | ErrorKind::CallCycle { .. } => Exit::Conflict,
+        ErrorKind::Moved { .. }
+        | ErrorKind::Fenced
+        | ErrorKind::CallCycle { .. }
+        | ErrorKind::Aborted { .. } => Exit::Conflict,
         // Unavailable, Overloaded, Quarantined, ActivateFailed, DeadlineExceeded, and what the enum grows by.
         _ => Exit::Unreachable,
     }

@@ -6,7 +6,7 @@ use crate::{
     audit, bench, call, check, client, context, data, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
-    grain, lease, meta, node,
+    grain, inbox, lease, meta, node,
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
@@ -57,6 +57,9 @@ pub enum Command {
     /// Reminders: which are set, which fail, and cancelling them.
     #[command(subcommand)]
     Reminder(reminder::Command),
+    /// The messages of sends: which wait, which are parked; retrying and dropping them.
+    #[command(subcommand)]
+    Inbox(inbox::Command),
     /// Stored data: which grains have some; export, import and erasure.
     #[command(subcommand)]
     Data(data::Command),
@@ -114,6 +117,7 @@ impl Command {
             }
             Self::Client(client) => client.is_read(),
             Self::Reminder(reminder) => reminder.is_read(),
+            Self::Inbox(inbox) => inbox.is_read(),
             Self::Data(data) => matches!(data, data::Command::List { .. }),
             Self::Store(store) => matches!(store, store::Command::Status),
             Self::Node(node) => node.is_read(),
@@ -133,6 +137,7 @@ impl Command {
             Self::Grain(grain) => !grain.is_read(),
             Self::Client(client) => !client.is_read(),
             Self::Reminder(reminder) => !reminder.is_read(),
+            Self::Inbox(inbox) => !inbox.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
             Self::Data(data) => matches!(data, data::Command::Import(_) | data::Command::Erase { .. }),
@@ -155,6 +160,7 @@ impl Command {
             Self::Client(client) => client::run(client, session).await?.into(),
             Self::Room(room) => room::run(room, session).await?.into(),
             Self::Reminder(reminder) => reminder::run(reminder, session).await?.into(),
+            Self::Inbox(inbox) => inbox::run(inbox, session).await?.into(),
             Self::Data(data) => data::run(data, session).await?,
             Self::Store(store) => store::run(store, session).await?.into(),
             Self::Stub(stub) => stub::run(stub, session).await?.into(),

@@ -29,7 +29,7 @@ pub const EXITS: &str = "Exit codes:
     3  not found: no such node, type, method or grain
     4  unreachable, or no answer in time; nothing was done
     5  not allowed
-    6  conflict: changed meanwhile, or fenced; nothing was done
+    6  conflict: changed meanwhile, fenced, or a transaction was taken back; nothing was done
     7  partly done, an answer without some nodes, or the outcome is unknown: read back before repeating
   130  interrupted
 `check` exits as monitoring wants it: 0 ok, 1 warning, 2 critical, 3 unknown,

@@ -39,6 +39,9 @@ fn next(kind: &ErrorKind) -> &'static str {
             "find the id in the node's log; the next call loads the saved state again"
         }
         ErrorKind::ActivateFailed { .. } => "see the node's log for the grain's own words, then call again",
+        ErrorKind::Aborted { .. } => {
+            "nothing was changed: call again if a grain was busy or away, else mend what it names"
+        }
         // The enum may grow; a kind without words of its own still gets three lines.
         _ => "see docs/errors.md",
     }

@@ -18,6 +18,7 @@ mod exit;
 mod explain;
 mod global;
 mod grain;
+mod inbox;
 mod input;
 mod json;
 mod label;

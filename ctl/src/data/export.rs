@@ -13,6 +13,7 @@ use serde_json::json;
 use super::lines::{BEGIN, END};
 use crate::{
     exit::{Exit, Trouble},
+    inbox,
     new_file::NewFile,
     output::{self, Answer, Done},
     progress::{Progress, patiently},
@@ -43,6 +44,7 @@ pub struct Export {
 struct Sum {
     states: u64,
     rows: u64,
+    message_count: u64,
     changed_count: u64,
     changed: Vec<String>,
     skipped_stores: BTreeSet<String>,
@@ -77,7 +79,8 @@ impl Export {
         let (mut data, mut sum) = (session.data().await?, Sum::default());
         let mut progress = (self.to.is_some() || !io::stdout().is_terminal()).then(Progress::begin);
         write(&format!("{BEGIN}\n"))?;
-        for of in self.subjects(session).await? {
+        let subjects = self.subjects(session).await?;
+        for of in &subjects {
             let (ty, key) =
                 of.split_once('/').map_or((&of[..], None), |(ty, key)| (ty, Some(key.to_owned())));
             let operation_id = Once::default().id(session)?;
@@ -96,6 +99,9 @@ impl Export {
                     break;
                 }
             }
+        }
+        for of in if self.of.is_empty() { [String::new()].into() } else { subjects } {
+            sum.message_count += inbox::message_count(session, &of).await?;
         }
         write(&format!("{END}\n"))?;
         Ok(sum)
@@ -128,10 +134,15 @@ impl Sum {
 
     fn answer(self, path: &Path) -> Answer {
         let (file, skipped) = (path.display().to_string(), Vec::from_iter(self.skipped_stores.clone()));
-        let Self { states, rows, changed_count, .. } = self;
-        let value = json!({ "changedTables": changed_count, "file": file, "rows": rows, "skippedStores": skipped, "states": states });
+        let Self { states, rows, changed_count, message_count, .. } = self;
+        let value = json!({ "changedTables": changed_count, "file": file, "rows": rows, "skippedStores": skipped, "states": states, "waitingMessages": message_count });
         let mut answer =
             Answer::value(value, format!("{}: {}\n", clean(&file), self.text()), vec![file]).note(SCOPE);
+        if message_count > 0 {
+            let messages = count(message_count, "waiting message");
+            answer = answer
+                .note(format!("without {messages}, whose effects it may lack: see milletctl inbox list"));
+        }
         if changed_count > 0 {
             let (tables, first) = (count(changed_count, "table"), self.changed.join(", "));
             answer = answer.note(format!(

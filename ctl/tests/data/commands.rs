@@ -9,21 +9,21 @@ use millet_testkit::{until_async, until_ok};
 use super::hero::{Hero, HeroService};
 use crate::support::program;
 
-const LIMIT: Duration = Duration::from_secs(120);
+pub(super) const LIMIT: Duration = Duration::from_secs(120);
 const LAST: u64 = u64::MAX;
 
 /// A member that hosts no heroes and is asked by `milletctl`, and workers.
-struct Realm {
-    nodes: Vec<Node>,
-    dir: tempfile::TempDir,
+pub(super) struct Realm {
+    pub(super) nodes: Vec<Node>,
+    pub(super) dir: tempfile::TempDir,
 }
 
 impl Realm {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self { nodes: Vec::new(), dir: tempfile::tempdir().expect("a folder") }
     }
 
-    async fn add(&mut self, database: &str) {
+    pub(super) async fn add(&mut self, database: &str) {
         let mut config = crate::steady::steady();
         let node = &mut config.node;
         node.name = format!("n{}", self.nodes.len());
@@ -41,14 +41,14 @@ impl Realm {
         until_async("the member knows all nodes", are_known, LIMIT).await;
     }
 
-    async fn stop(&mut self, keep: usize) {
+    pub(super) async fn stop(&mut self, keep: usize) {
         for node in self.nodes.drain(keep..).rev() {
             node.shutdown().await;
         }
     }
 
     /// The exit code, standard output and standard error.
-    async fn attempt(&self, typed: &str) -> (i32, String, String) {
+    pub(super) async fn attempt(&self, typed: &str) -> (i32, String, String) {
         let mut command = program(self.dir.path());
         command
             .current_dir(self.dir.path())
@@ -60,7 +60,7 @@ impl Realm {
     }
 
     /// Returns standard output.
-    async fn run(&self, typed: &str, exit: i32, says: &str) -> String {
+    pub(super) async fn run(&self, typed: &str, exit: i32, says: &str) -> String {
         let (code, out, err) = self.attempt(typed).await;
         assert!(
             code == exit && (out.contains(says) || err.contains(says)),
@@ -73,7 +73,7 @@ impl Realm {
         self.attempt(&format!("doctor --port {}", self.nodes[0].addresses().admin.expect("listens"))).await.1
     }
 
-    async fn earn(&self, key: u64, gold: u64, items: u64) -> (u64, u64) {
+    pub(super) async fn earn(&self, key: u64, gold: u64, items: u64) -> (u64, u64) {
         self.nodes[1].get::<HeroService>(key).earn(gold, items).await.expect("an answer")
     }
 

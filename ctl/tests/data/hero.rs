@@ -21,7 +21,8 @@ pub struct Hero {
 impl Grain for Hero {
     type Service = HeroService;
     fn options() -> GrainOptions {
-        if IS_SHARDED.get() { GrainOptions::sharded(4) } else { GrainOptions::default() }
+        let options = if IS_SHARDED.get() { GrainOptions::sharded(4) } else { GrainOptions::default() };
+        options.message_tries(1)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self { born: c.state("born"), gold: c.state("gold"), bag: c.paged_table("bag") }
@@ -58,6 +59,51 @@ impl Hero {
 
     async fn delete_account(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
         ctx.erase().await
+    }
+
+    async fn pay(&mut self, _ctx: &Ctx<Self>, gold: u64) -> Result<(), String> {
+        *self.gold = self.gold.checked_sub(gold).ok_or("too poor")?;
+        Ok(())
+    }
+
+    async fn bill(
+        &mut self,
+        ctx: &Ctx<Self>,
+        heroes: Vec<u64>,
+        gold: u64,
+        seconds: u64,
+    ) -> Result<(), PlatformError> {
+        let delay = Duration::from_secs(seconds);
+        heroes.into_iter().try_for_each(|hero| ctx.send_after::<HeroService>(hero, delay).pay(gold))
+    }
+
+    #[once]
+    async fn redeem(&mut self, _ctx: &Ctx<Self>, gold: u64) -> u64 {
+        *self.gold += gold;
+        *self.gold
+    }
+
+    /// Each deposit costs one coin, and brings two tomorrow.
+    #[transaction]
+    async fn deposit(&mut self, ctx: &Ctx<Self>, names: Vec<String>) -> Result<(), CallError<String>> {
+        for name in names {
+            let args = hero::EarnArgs { gold: 2, items: 0 };
+            ctx.reminder(name).set_in_commit::<hero::Earn>(ctx, args, Schedule::after(DAY))?;
+            self.pay(ctx, 1).await.map_err(CallError::App)?;
+        }
+        Ok(())
+    }
+
+    async fn waive(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), PlatformError> {
+        ctx.reminder(name).cancel_in_commit(ctx)
+    }
+
+    /// Ignores the refusal.
+    #[transaction]
+    async fn vanish(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        *self.gold = 0;
+        let _refused = ctx.erase().await;
+        Ok(())
     }
 
     async fn count_the_rich(&self, ctx: &Ctx<Self>) -> Result<u64, PlatformError> {

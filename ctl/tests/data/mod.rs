@@ -1,5 +1,7 @@
-//! Stored data: `milletctl data` and `milletctl store` on real nodes, and what programs do with the same grain.
+//! Stored data: `milletctl data`, `store` and `inbox` on real nodes, and what programs do with the same grain.
 
 mod commands;
 mod hero;
+mod inboxes;
 mod programs;
+mod sends;

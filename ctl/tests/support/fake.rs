@@ -9,6 +9,7 @@ use millet_proto::{
         cluster_service_server::{ClusterService, ClusterServiceServer},
         data_service_server::DataServiceServer,
         grain_service_server::{GrainService, GrainServiceServer},
+        inbox_service_server::InboxServiceServer,
         node_service_server::{NodeService, NodeServiceServer},
         placement_service_server::{PlacementService, PlacementServiceServer},
         reminder_service_server::ReminderServiceServer,
@@ -39,6 +40,7 @@ pub async fn start() -> String {
         .add_service(GrainServiceServer::new(Fake))
         .add_service(PlacementServiceServer::new(Fake))
         .add_service(ClientServiceServer::new(Fake))
+        .add_service(InboxServiceServer::new(Fake))
         .add_service(ReminderServiceServer::new(Fake))
         .add_service(DataServiceServer::new(Fake))
         .add_service(StoreServiceServer::new(FakeStore::default()))

@@ -5,6 +5,7 @@ pub mod canned;
 pub mod fake;
 mod fake_clients;
 mod fake_data;
+mod fake_inboxes;
 mod fake_reminders;
 pub mod purse;
 pub mod typed;

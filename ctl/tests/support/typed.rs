@@ -68,6 +68,13 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "reminder cancel inn --dry-run --operation-id c-2",
         ],
     ),
+    ("inbox-list", &["* inbox list inn"]),
+    ("inbox-show", &["* inbox show inn/7"]),
+    (
+        "inbox-retry",
+        &["* inbox retry inn --parked --operation-id r-1", "inbox retry inn/7 parked-2 --parked"],
+    ),
+    ("inbox-drop", &["* inbox drop inn/7 parked-2 --operation-id d-1", "inbox drop inn/7"]),
     ("data-list", &["* data list inn", "data list inn --limit 1", "data list old"]),
     (
         "data-export",

@@ -13,6 +13,8 @@ use crate::{FIRST_PARKED, Sweeper, count, duty::Duty};
 
 /// Between two counts while no session changes.
 const PERIOD: Duration = Duration::from_secs(30);
+/// After a count that has failed.
+const RETRY: Duration = Duration::from_secs(2);
 /// After a count the node rests so many times as long as it took, up to [`LONGEST_REST`].
 const REST_FACTOR: u32 = 10;
 const LONGEST_REST: Duration = Duration::from_secs(600);
@@ -23,17 +25,21 @@ impl Sweeper {
     pub(crate) async fn keep_counting(&self, store: &dyn StateStore) {
         loop {
             let (seen, view, began) = (self.sessions(), self.directory.view(), self.clock.boottime());
-            match answered(parked(store, Duty::new(&view, self.directory.living_session(), 1))).await {
+            let duty = Duty::new(&view, self.directory.living_session(), 1);
+            let pause = match answered(parked(store, duty)).await {
                 Ok(parked) => {
                     self.report.set_parked(parked);
-                    tokio::time::sleep((self.clock.boottime().since(began) * REST_FACTOR).min(LONGEST_REST))
-                        .await;
+                    let took = self.clock.boottime().since(began);
+                    tokio::time::sleep((took * REST_FACTOR).min(LONGEST_REST)).await;
+                    PERIOD
                 }
+                Err(StoreError::Unsupported(_)) => PERIOD,
                 Err(error) => {
-                    tracing::debug!(%error, "parked messages were not counted; the last count stays")
+                    tracing::debug!(%error, "parked messages were not counted; the last count stays");
+                    RETRY
                 }
-            }
-            self.sessions_change(&seen, PERIOD).await;
+            };
+            self.sessions_change(&seen, pause).await;
         }
     }
 }
