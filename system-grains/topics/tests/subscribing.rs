@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use millet::{
     core::store::MessageId,
-    testing::{Cluster, Crashes, grain_id, pass},
+    testing::{Cluster, Crashes, StoreFault, Writes, grain_id, pass},
     topics::Topics,
 };
 use millet_runtime::commit::inbox::{Order, Verb};
 
-use crate::trader::{RECENT, TRADES, TraderService, axes, node, seen};
+use crate::trader::{RECENT, TRADES, Trade, TraderService, axes, node, seen};
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_at_any_commit_loses_doubles_and_reorders_nothing() {
+async fn crashes_around_commits_lose_double_and_reorder_nothing() {
     Crashes::new(3, node)
+        .sample(30)
         .run(async |trial| {
             let (seller, watcher) = (trial.get::<TraderService>(1), trial.get::<TraderService>(2));
             watcher.watch().await.unwrap();
@@ -60,6 +61,8 @@ async fn each_of_many_subscribers_gets_what_is_committed_while_it_subscribes() {
 async fn a_failing_subscriber_holds_up_only_itself_and_is_told_of_its_gap() {
     let cluster = Cluster::start(2, node).await.unwrap();
     let (failing, sound) = (cluster.get::<TraderService>(1), cluster.get::<TraderService>(2));
+    // Its parked batch will lie beyond the first page of its inbox.
+    failing.plan_sales(1100).await.unwrap();
     failing.watch_recent(Some(115)).await.unwrap();
     sound.watch_recent(None).await.unwrap();
     let recent = cluster.node(1).topic(&RECENT);
@@ -70,12 +73,30 @@ async fn a_failing_subscriber_holds_up_only_itself_and_is_told_of_its_gap() {
     }
     assert_eq!(failing.book().await.unwrap().prices, Vec::from_iter(100..110));
     let grain = grain_id::<TraderService>(1);
-    let inbox = cluster.store().inbox(&grain, MessageId::default(), 10).await.unwrap().items;
-    assert_eq!(Vec::from_iter(inbox.iter().map(|message| message.id.due_ms)), [MessageId::NEVER_MS]);
+    let parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
+    let inbox = cluster.store().inbox(&grain, parked, 10).await.unwrap().items;
+    assert_eq!(inbox.len(), 1);
 
     failing.watch_recent(None).await.unwrap();
     let retry = Order { verb: Verb::Retry, first: inbox[0].id, last: inbox[0].id };
     cluster.node(0).runtime().commits().order(&grain, retry).await.unwrap();
     let book = seen(&failing, 300).await;
     assert_eq!((book.missed, book.prices), (180, Vec::from_iter((100..120).chain(300..400))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscriber_that_falls_behind_the_memory_catches_up_with_the_largest_batches() {
+    let cluster = Cluster::start(2, node).await.unwrap();
+    let (watcher, trades) = (cluster.get::<TraderService>(1), cluster.node(0).topic(&TRADES));
+    watcher.watch().await.unwrap();
+    let stall = cluster.inject(Writes::of::<TraderService>(1), StoreFault::Hold);
+    for first in (0..3600).step_by(720) {
+        trades
+            .publish_all((first..first + 720).map(|price| ("k".repeat(1024), Trade { price })))
+            .await
+            .unwrap();
+        pass(Duration::from_millis(500)).await;
+    }
+    assert_eq!(stall.release().await, [Ok(())]);
+    assert_eq!(seen(&watcher, 3600).await.prices, Vec::from_iter(0..3600));
 }

@@ -79,6 +79,11 @@ impl Trader {
         ctx.topic(&TRADES).unsubscribe()
     }
 
+    async fn plan_sales(&mut self, ctx: &Ctx<Self>, count: u64) -> Result<(), PlatformError> {
+        let later = ctx.send_after::<TraderService>(ctx.int_key(), Duration::from_secs(3600));
+        (0..count).try_for_each(|price| later.sell("axe".into(), price))
+    }
+
     #[transaction]
     async fn sell_if_even(&mut self, ctx: &Ctx<Self>, price: u64) -> Result<(), CallError<String>> {
         self.sell(ctx, "axe".into(), price).await?;
