@@ -40,6 +40,8 @@ pub struct Cost {
     pub per_s: f64,
     cpu_us: f64,
     written_kb: f64,
+    /// What PostgreSQL has logged for a save.
+    logged: Figures,
     /// All saves that were made, measured or not.
     pub saves: u64,
     /// The saves between two snapshots; 0 if none were awaited.
@@ -49,7 +51,8 @@ pub struct Cost {
 impl Cost {
     /// The figures of one save.
     pub fn figures(&self) -> Figures {
-        vec![("per_s", self.per_s), ("cpu_us", self.cpu_us), ("written_kb", self.written_kb)]
+        let own = [("per_s", self.per_s), ("cpu_us", self.cpu_us), ("written_kb", self.written_kb)];
+        [&own[..], &self.logged].concat()
     }
 }
 
@@ -78,6 +81,7 @@ impl Rig {
     /// later one, except in the small form. PostgreSQL's CPU time and bytes include a final vacuum and checkpoint.
     pub fn measure(&self, target: &impl Target, callers: u64, keys: u64, saves: u64) -> Result<Cost> {
         self.settle();
+        let log_before = self.log_bytes()?;
         let has_snapshots = self.server.is_none() && !self.size.smoke;
         let load = Load::start(target, callers, keys);
         let first = if has_snapshots { self.next_snapshot(&load)? } else { load.until(|_| Ok(true))? };
@@ -92,13 +96,21 @@ impl Rig {
         self.settle();
         let (after, count) = (Usage::now()?, (saves - first) as f64);
         let copies = if self.server.is_some() { 1 } else { self.members.pids().len() };
+        let log_bytes = self.log_bytes()?.zip(log_before).map(|(after, before)| after - before);
         Ok(Cost {
             per_s: count / took.as_secs_f64(),
             cpu_us: (after.cpu_us - before.cpu_us) / count,
             written_kb: (after.written_bytes - before.written_bytes) / 1e3 / count / copies as f64,
+            logged: Vec::from_iter(log_bytes.map(|bytes| ("wal_kb", bytes / 1e3 / saves as f64))),
             saves,
             period,
         })
+    }
+
+    /// All that PostgreSQL has written to its log.
+    fn log_bytes(&self) -> Result<Option<f64>> {
+        let ask = |server: &Server| server.sql("SELECT pg_current_wal_lsn() - '0/0'").trim().parse();
+        Ok(self.server.as_ref().map(ask).transpose()?)
     }
 
     /// Makes PostgreSQL do the work that it has put off.

@@ -39,8 +39,8 @@ pub const POSTGRES: Sweep = Sweep {
     name: "data-postgres",
     work: "one PostgreSQL server with its default settings stores so many players of 10 KB of JSON. 64 tasks make \
            60,000 saves that change one number of a random player. `cpu_us` and `written_kb`: of all processes, the \
-           server's too, a save, with a final vacuum and checkpoint. `disk_mb`: the database without its log. Goal: \
-           `cpu_us` and `written_kb` grow at most 1.3 times",
+           server's too, a save, with a final vacuum and checkpoint. `wal_kb`: the server's log, a save. `disk_mb`: \
+           the database without its log. Goal: `cpu_us` and `written_kb` grow at most 1.3 times",
     run: |players, size| run(Store::Postgres, players, size),
     ..BUILT_IN
 };
