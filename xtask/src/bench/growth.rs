@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::{
     figures::{Spread, grouped, short},
     machine::Machine,
-    page,
+    page::{self, Scope},
     sweeps::{Measured, Sweep},
 };
 
@@ -61,13 +61,15 @@ impl<'a> Growth<'a> {
     }
 
     /// Overwrites the saved results and the manual's tables, and returns the file of the results.
-    pub fn save(&self, root: &Path) -> Result<PathBuf> {
+    pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
         let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
         for sweep in &self.sweeps {
             results += &format!("\n## {}\n\n{}.\n\n{}", sweep.name, sweep.work, page::table(sweep.lines()));
         }
-        page::save(root, "sweeps.md", &results, "scaling.md", |text| {
-            page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
+        page::save(root, "sweeps.md", &results, scope, "scaling.md", |text| {
+            if scope == Scope::All {
+                page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
+            }
             self.sweeps
                 .iter()
                 .try_for_each(|sweep| page::replace(text, sweep.name, |table| sweep.fill(table)))

@@ -43,7 +43,9 @@ pub const USAGE: &str =
   --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
   --mimalloc measures with mimalloc in place of the system's allocator, the peers too
   --no-peers neither builds nor runs benches/peers
-  --save     overwrites the results in benches/results and the tables of the manual; takes no FILTER
+  --save     overwrites the results in benches/results and the tables of the manual; with FILTER only those
+  --binary   runs this build of millet-benches, and builds none
+  --callers, --seconds  of the rows commit-*, which run for a time (by row; 3)
   --smoke    every row and the smallest points of every sweep once in small form: shows that they run,
              measures nothing; and the counts";
 
@@ -56,6 +58,10 @@ struct Options {
     runs: Option<usize>,
     /// The cargo profile, if the command line gives one.
     profile: Option<String>,
+    /// A program that is already built.
+    binary: Option<PathBuf>,
+    /// Options that are passed on to every side.
+    size: Vec<String>,
     mimalloc: bool,
     no_peers: bool,
     json: bool,
@@ -153,9 +159,9 @@ fn compare(root: &Path, options: &Options, binary: &Path, rows: &[rows::Row]) ->
     let peers = has_peers.then(|| build_peers(root, options)).transpose()?;
     let machine = machine::Machine::look(root, options.profile(), options.allocator())?;
     let runs = options.runs();
-    let measured = passes::measure(binary, rows, peers.as_deref(), runs);
+    let measured = passes::measure(binary, rows, peers.as_deref(), runs, &options.size);
     let result = report::Report::new(machine, rows, &measured, runs);
-    tell(options, &result, || result.print(), || result.save(root))?;
+    tell(options, &result, || result.print(), || result.save(root, options.scope()))?;
     Ok(measured.failures == 0)
 }
 
@@ -165,7 +171,7 @@ fn grow(root: &Path, options: &Options, binary: &Path, sweeps: &[sweeps::Sweep])
     let runs = options.runs();
     let measured = sweeps::measure(binary, sweeps, runs);
     let result = growth::Growth::new(machine, sweeps, &measured, runs);
-    tell(options, &result, || result.print(), || result.save(root))?;
+    tell(options, &result, || result.print(), || result.save(root, options.scope()))?;
     Ok(measured.failures == 0)
 }
 
@@ -218,6 +224,10 @@ impl Options {
         }
     }
 
+    fn scope(&self) -> page::Scope {
+        if self.filters.is_empty() { page::Scope::All } else { page::Scope::Chosen }
+    }
+
     fn allocator(&self) -> &'static str {
         if self.mimalloc { "mimalloc" } else { "the system's" }
     }
@@ -238,6 +248,8 @@ fn parse(words: &[&str]) -> Result<Options> {
                 options.runs = Some(runs.context("--runs needs a number from 1")?);
             }
             "--profile" => options.profile = Some(value()?.into()),
+            "--binary" => options.binary = Some(std::path::absolute(value()?)?),
+            "--callers" | "--seconds" => options.size.extend([word.into(), value()?.into()]),
             "--sweeps" => options.sweeps = true,
             "--mimalloc" => options.mimalloc = true,
             "--system-allocator" => options.mimalloc = false,
@@ -259,15 +271,21 @@ fn parse(words: &[&str]) -> Result<Options> {
         ensure!(!options.smoke, "--smoke has a profile of its own, the one that tests share");
     }
     ensure!(!(options.sweeps && options.counts), "--sweeps and --counts are built and run apart");
-    ensure!(
-        !options.save || options.filters.is_empty() && !options.no_peers,
-        "--save overwrites all results, so it takes no filter and no --no-peers"
-    );
+    if options.save {
+        ensure!(!options.no_peers, "--save overwrites whole rows, so it takes no --no-peers");
+        ensure!(
+            !options.counts || options.filters.is_empty(),
+            "--save overwrites all counts, so it takes no filter"
+        );
+    }
     Ok(options)
 }
 
 /// Builds the program; where it is.
 fn build(root: &Path, options: &Options) -> Result<PathBuf> {
+    if let Some(binary) = &options.binary {
+        return Ok(binary.clone());
+    }
     let mut cargo = cargo::command(root);
     if options.smoke {
         return cargo::executable(&mut cargo, "millet-benches", &crate::AS_TESTS);
@@ -346,7 +364,7 @@ mod tests {
             &["--profile", "dev"],
             &["--smoke", "--profile", "release"],
             &["--counts", "--save", "ask"],
-            &["--save", "ask"],
+            &["--callers"],
             &["--save", "--no-peers"],
             &["--counts", "--sweeps"],
         ] {

@@ -7,20 +7,51 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+/// Begins the section of a row or sweep in a file of results.
+const HEADING: &str = "\n## ";
+
+/// What a run has measured.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Scope {
+    /// Every row, or every sweep.
+    All,
+    /// Some of them. The figures of the others stay.
+    Chosen,
+}
+
 /// Writes `results` to this file of `benches/results`, then passes this page of `docs` through `fill`.
 pub fn save(
     root: &Path,
     file: &str,
     results: &str,
+    scope: Scope,
     page: &str,
     fill: impl FnOnce(&mut String) -> Result<()>,
 ) -> Result<PathBuf> {
     let (file, page) = (root.join("benches/results").join(file), root.join("docs").join(page));
-    std::fs::write(&file, results)?;
+    match scope {
+        Scope::All => std::fs::write(&file, results)?,
+        Scope::Chosen => std::fs::write(&file, merge(&std::fs::read_to_string(&file)?, results))?,
+    }
     let mut text = std::fs::read_to_string(&page)?;
     fill(&mut text).with_context(|| format!("filling {}", page.display()))?;
     std::fs::write(page, text)?;
     Ok(file)
+}
+
+/// Puts the sections of `new` into `old`. Each gets the head of `new`, which describes its run.
+fn merge(old: &str, new: &str) -> String {
+    let mut sections: Vec<_> = old.split(HEADING).map(str::to_owned).collect();
+    let mut new = new.split(HEADING);
+    let head = new.next().unwrap_or_default();
+    for section in new {
+        let section = format!("{section}\n{head}");
+        match sections.iter_mut().find(|old| old.lines().next() == section.lines().next()) {
+            Some(old) => *old = section,
+            None => sections.push(section),
+        }
+    }
+    sections.join(HEADING)
 }
 
 /// Replaces a block with what `new` makes of it.
@@ -58,6 +89,14 @@ pub fn table(lines: impl IntoIterator<Item = Vec<String>>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn chosen_results_replace_only_their_own_sections() {
+        let new = "run 2\n\n## a\nnew\n\n## c\nnew\n";
+        let merged = merge("run 1\n\n## ab\nold\n\n## a\nold\n", new);
+        assert_eq!(merged, "run 1\n\n## ab\nold\n\n## a\nnew\n\nrun 2\n\n## c\nnew\n\nrun 2\n");
+        assert_eq!(merge(&merged, new), merged);
+    }
 
     #[test]
     fn only_the_named_block_is_replaced() {

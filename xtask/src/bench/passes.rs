@@ -26,8 +26,8 @@ pub struct Measured {
     pub failures: usize,
 }
 
-/// Runs every side `runs` times, and every peer if their program is given.
-pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, runs: usize) -> Measured {
+/// Runs every side `runs` times, and every peer if their program is given. The sides get the options `size`.
+pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, runs: usize, size: &[String]) -> Measured {
     let mut measured = Measured::default();
     for pass in 0..runs {
         for row in rows {
@@ -37,12 +37,12 @@ pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, runs: usize) -
                     eprintln!("SKIPPED {}, {}: needs {program}", row.name, side.name);
                     continue;
                 }
-                let figures = one(binary, row, &side.name, false);
+                let figures = one(binary, row, &side.name, size, false);
                 measured.keep(pass, row, &side.name, figures);
             }
             let Some(peers) = peers else { continue };
             for peer in &row.peers {
-                measured.keep(pass, row, peer, one(peers, row, peer, false));
+                measured.keep(pass, row, peer, one(peers, row, peer, &[], false));
             }
         }
     }
@@ -75,7 +75,7 @@ pub fn smoke(binary: &Path, rows: &[Row]) -> bool {
                 continue;
             }
             sides += 1;
-            if let Err(error) = one(binary, row, &side.name, true) {
+            if let Err(error) = one(binary, row, &side.name, &[], true) {
                 failed += 1;
                 eprintln!("FAILED {}, {}: {error:#}", row.name, side.name);
             }
@@ -90,8 +90,9 @@ pub fn smoke(binary: &Path, rows: &[Row]) -> bool {
 }
 
 /// One side's work, once.
-fn one(binary: &Path, row: &Row, side: &str, smoke: bool) -> Result<BTreeMap<String, f64>> {
-    figures(&said(binary, &["run", &row.name, side], smoke)?)
+fn one(binary: &Path, row: &Row, side: &str, size: &[String], smoke: bool) -> Result<BTreeMap<String, f64>> {
+    let words: Vec<_> = ["run", &row.name, side].into_iter().chain(size.iter().map(String::as_str)).collect();
+    figures(&said(binary, &words, smoke)?)
 }
 
 /// Runs the benchmarks' program with these words, in full or in small form; what it said.

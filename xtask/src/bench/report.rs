@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{
     figures::{Judged, Samples, Spread, judge, short},
     machine::Machine,
-    page,
+    page::{self, Scope},
     passes::Measured,
     rows::{Goal, Row},
 };
@@ -30,7 +30,7 @@ pub struct Report<'a> {
 struct RowReport<'a> {
     name: &'a str,
     work: &'a str,
-    /// Ours first, floors, peers; by figure.
+    /// Ours first, floors, peers. A side that was skipped or has always failed has no figures.
     sides: Vec<SideReport<'a>>,
     goals: Vec<Judged>,
     missing: &'a [String],
@@ -76,24 +76,29 @@ impl<'a> Report<'a> {
     }
 
     /// Overwrites the saved results and the manual's table, and returns the file of the results.
-    pub fn save(&self, root: &Path) -> Result<PathBuf> {
+    pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
         let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
         for row in &self.rows {
             results += &format!("\n## {}\n\n{}.\n\n{}", row.name, row.work, row.table());
         }
-        page::save(root, "rows.md", &results, "performance.md", |text| {
-            page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
-            page::replace(text, "rows", |table| fill(table, &self.rows))
+        page::save(root, "rows.md", &results, scope, "performance.md", |text| {
+            if scope == Scope::All {
+                page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
+            }
+            page::replace(text, "rows", |table| fill(table, &self.rows, scope))
         })
     }
 }
 
 /// Fills the manual's table. The first two cells of a line name its row and its figure.
-fn fill(table: &str, rows: &[RowReport<'_>]) -> String {
+fn fill(table: &str, rows: &[RowReport<'_>], scope: Scope) -> String {
     let line = |line| {
         let mut cells = page::cells(line);
-        cells.resize(2, String::new());
         let row = rows.iter().find(|row| row.name == page::quoted(&cells[0]));
+        if row.is_none() && scope == Scope::Chosen {
+            return cells;
+        }
+        cells.resize(2, String::new());
         let figures = row.map(|row| row.cells(page::quoted(&cells[1]))).unwrap_or_default();
         cells.extend(figures.map(|cell| if cell.is_empty() { "–".into() } else { cell.join("<br>") }));
         cells
@@ -106,10 +111,11 @@ impl<'a> RowReport<'a> {
         let of = |side: &str| samples.get(&(row.name.clone(), side.to_owned()));
         let ours = row.sides.first().and_then(|side| of(&side.name));
         let names = row.sides.iter().map(|side| &side.name).chain(&row.peers).map(String::as_str);
+        let none = Samples::default();
         let side = |(n, name): (usize, &'a str)| {
-            let theirs = of(name)?;
+            let theirs = of(name).unwrap_or(&none);
             let ratio = |figure: &String| Some((figure.clone(), ours?.over(theirs, figure)?));
-            Some(SideReport {
+            SideReport {
                 name,
                 kind: match n {
                     0 => SideKind::Ours,
@@ -118,9 +124,9 @@ impl<'a> RowReport<'a> {
                 },
                 figures: theirs.spreads(),
                 ours_over_it: theirs.names().filter(|_| n > 0).filter_map(ratio).collect(),
-            })
+            }
         };
-        let sides = names.enumerate().filter_map(side).collect();
+        let sides = names.enumerate().map(side).collect();
         let judged =
             |goal: &Goal| judge(goal, goal.by.as_deref().map_or(ours, of), goal.of.as_deref().and_then(of));
         let goals = row.goals.iter().map(judged).collect();
@@ -142,13 +148,19 @@ impl<'a> RowReport<'a> {
     fn cells(&self, figure: &str) -> [Vec<String>; 3] {
         let [mut ours, mut others, mut peers] = [const { Vec::new() }; 3];
         for side in &self.sides {
-            let Some(spread) = side.figures.get(figure) else { continue };
             let ratio = side.ours_over_it.get(figure).map(|ratio| format!(" (× {})", short(ratio.median)));
-            let beside = format!("{}: {}{}", side.name, short(spread.median), ratio.unwrap_or_default());
+            let text = match (side.figures.get(figure), &side.kind) {
+                (Some(spread), SideKind::Ours) => spread.show(),
+                (Some(spread), _) => {
+                    format!("{}: {}{}", side.name, short(spread.median), ratio.unwrap_or_default())
+                }
+                (None, _) if side.figures.is_empty() => format!("{}: not measured", side.name),
+                (None, _) => continue,
+            };
             match side.kind {
-                SideKind::Ours => ours.push(spread.show()),
-                SideKind::Other => others.push(beside),
-                SideKind::Peer => peers.push(beside),
+                SideKind::Ours => ours.push(text),
+                SideKind::Other => others.push(text),
+                SideKind::Peer => peers.push(text),
             }
         }
         [ours, others, peers]
@@ -158,6 +170,9 @@ impl<'a> RowReport<'a> {
         println!("\n== {}", self.name);
         println!("   {}", self.work);
         for side in &self.sides {
+            if side.figures.is_empty() {
+                println!("   {:<24} not measured", side.name);
+            }
             for (figure, spread) in &side.figures {
                 let ratio = side.ours_over_it.get(figure).map(|r| format!("ours / it = {}", r.show()));
                 println!(
@@ -214,16 +229,18 @@ mod tests {
             samples.insert(("ask".to_owned(), side.to_owned()), one);
         }
         let report = RowReport::new(&row, &samples);
-        assert_eq!(report.sides.len(), 2);
+        assert_eq!(report.sides.len(), 3);
         assert!(report.sides[0].ours_over_it.is_empty());
         assert_eq!(report.sides[1].ours_over_it["per_s"].median, 0.8);
         assert_eq!(report.goals.iter().map(|g| g.met).collect::<Vec<_>>(), [Some(true), Some(false), None]);
-        let filled =
-            fill("| head |\n|---|\n| `ask` | asks, `per_s` | old |\n| `gone` | `per_s` | old |", &[report]);
+        let (table, rows) =
+            ("| head |\n|---|\n| `ask` | asks, `per_s` | old |\n| `gone` | `per_s` | old |", [report]);
+        let filled = fill(table, &rows, Scope::All);
+        assert_eq!(fill(table, &rows, Scope::Chosen), filled.replace("– | – | –", "old"));
         assert_eq!(
             filled.lines().skip(2).collect::<Vec<_>>(),
             [
-                "| `ask` | asks, `per_s` | 8.00 (8.00 .. 8.00) | floor: 10.0 (× 0.800) | – |",
+                "| `ask` | asks, `per_s` | 8.00 (8.00 .. 8.00) | floor: 10.0 (× 0.800) | peer: not measured |",
                 "| `gone` | `per_s` | – | – | – |",
             ]
         );
