@@ -36,16 +36,15 @@ impl Realm {
         self.add(database).await;
     }
 
-    /// Stops this cluster, and starts the member of a new one from its backup.
+    /// Stops this cluster, and restores its backup for another one's member.
     async fn restored(&mut self) -> Self {
         self.run("meta backup backup", 0, "").await;
         let addr = self.nodes[0].addresses().peer.expect("listens").to_string();
         self.stop(0).await;
-        let (mut heir, World { disk, threads, entropy, clock, .. }) = (Self::new(), World::here());
+        let (heir, World { disk, threads, entropy, clock, .. }) = (Self::new(), World::here());
         let (dir, name, ttl) = (heir.dir.path().join("n0"), "heir".into(), Duration::from_secs(1));
         let new = NewMember { dir, addr, name, ttl, generation: None, disk, threads, entropy, clock };
         restore(&self.dir.path().join("backup"), &new).expect("restored");
-        heir.add("").await;
         heir
     }
 
@@ -113,12 +112,17 @@ async fn t12_parked_messages_outlive_a_restore_and_are_shown_retried_and_dropped
     realm.until_metric(r#"millet_transactions_total{outcome="aborted"} 1"#).await;
     realm.until_metric("millet_messages_sent_total 75").await;
     let mut heir = realm.restored().await;
-    assert_eq!(heir.run("inbox list -o name", 0, "").await.lines().count(), 71);
-    heir.run("inbox show game.Hero/2", 0, r#"{"gold":7}"#).await;
-    heir.run("data list game.Hero --limit 1", 0, "millet.requests").await;
-    heir.stop(0).await;
-    realm.restart("").await;
-    realm.settle().await;
+    let looking = async {
+        heir.add("").await;
+        assert_eq!(heir.run("inbox list -o name", 0, "").await.lines().count(), 71);
+        heir.run("inbox show game.Hero/2", 0, r#"{"gold":7}"#).await;
+        heir.run("data list game.Hero --limit 1", 0, "millet.requests").await;
+        heir.stop(0).await;
+    };
+    tokio::join!(looking, async {
+        realm.restart("").await;
+        realm.settle().await;
+    });
     assert_eq!(realm.earn(1, 0, 0).await.0, 5);
 
     let exported = fs::read_to_string(realm.dir.path().join("all.jsonl")).unwrap();
