@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::{Context, Error, Result, bail};
 use millet::{Node, NodeBuilder, config::Config};
+use millet_runtime::commit::Counter;
 use millet_testkit::process::said;
 use tempfile::TempDir;
 
@@ -20,6 +21,7 @@ use crate::{
     counter::Count,
     drive,
     echo::Echoing,
+    rows::commit::grain::Account,
     spread::Spread,
     stored::{Leased, LeasedCounters},
 };
@@ -30,6 +32,8 @@ const NODE: &str = "node";
 const WORKER: &str = "worker";
 /// A node of the sweeps' grains that joins members.
 const HOST: &str = "host";
+/// A node of accounts that joins members.
+const ACCOUNTS: &str = "accounts";
 /// Runs the rest of its words under a launcher.
 const LAUNCH: &str = "launch";
 
@@ -44,6 +48,9 @@ pub fn run(words: &[&str]) -> Result<()> {
         [HOST, dir, members] => {
             serve(joining(Path::new(dir), &list(members), "").grain::<Spread>().grain::<Echoing>(), false)
         }
+        [ACCOUNTS, dir, members] => {
+            serve(joining(Path::new(dir), &list(members), "").grain::<Account>(), false)
+        }
         #[cfg(target_os = "linux")]
         [LAUNCH, rest @ ..] => {
             let mut command = vec![std::env::current_exe()?.into_os_string(), "child".into()];
@@ -52,7 +59,7 @@ pub fn run(words: &[&str]) -> Result<()> {
         }
         _ => {
             bail!(
-                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER} or {HOST} FOLDER MEMBERS, {LAUNCH} …"
+                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER}, {HOST} or {ACCOUNTS} FOLDER MEMBERS, {LAUNCH} …"
             )
         }
     }
@@ -72,7 +79,8 @@ fn host(dir: &str, peer: &str, members: &str, first: bool, store: &str) -> Resul
 }
 
 /// Runs a node until the parent ends. When it is ready it says its address, and a member also its cluster. Told
-/// `leave`, it leaves in order. Told anything else, it says how often it has synced its log.
+/// `leave`, it leaves in order. Told `taken` or `repeated`, it says that counter. Told anything else, it says how often
+/// it has synced its log.
 fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
     let told = child::end_with_parent();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
@@ -93,8 +101,12 @@ fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
             runtime.block_on(node.shutdown());
             return child::say_ready("");
         }
-        let syncs = node.member().and_then(|member| member.log_syncs()).context("a member that runs")?;
-        child::say_ready(&syncs.count().to_string())?;
+        let count = match line.as_str() {
+            "taken" => node.runtime().commits().read(Counter::Taken),
+            "repeated" => node.runtime().commits().read(Counter::Repeated),
+            _ => node.member().and_then(|member| member.log_syncs()).context("a member that runs")?.count(),
+        };
+        child::say_ready(&count.to_string())?;
     }
     Ok(())
 }
@@ -212,6 +224,12 @@ impl Members {
     pub fn host_process(&self, name: &str) -> Result<Child> {
         let dir = self.folder.path().join(name).display().to_string();
         Child::spawn(&["child", HOST, &dir, &self.addresses.join(",")])
+    }
+
+    /// A ready node of accounts, in a process of its own.
+    pub fn accounts_process(&self, name: &str) -> Result<Child> {
+        let dir = self.folder.path().join(name).display().to_string();
+        Child::start(&["child", ACCOUNTS, &dir, &self.addresses.join(",")])
     }
 
     /// How often they have synced their logs, together.

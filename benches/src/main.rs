@@ -44,7 +44,7 @@ use sweeps::SWEEPS;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "usage: millet-benches list
-       millet-benches run ROW SIDE [--smoke]
+       millet-benches run ROW SIDE [--smoke] [--callers N] [--seconds N]
        millet-benches sweeps
        millet-benches sweep NAME POINT [--smoke]
        millet-benches counts
@@ -67,11 +67,9 @@ fn main() -> ExitCode {
 fn act(words: &[&str]) -> Result<()> {
     match words {
         ["list"] => println!("{}", serde_json::to_string(ROWS)?),
-        ["run", row, side] => run(row, side, Size { smoke: false })?,
-        ["run", row, side, "--smoke"] => run(row, side, Size { smoke: true })?,
+        ["run", row, side, size @ ..] => run(row, side, Size::parse(size)?)?,
         ["sweeps"] => println!("{}", serde_json::to_string(SWEEPS)?),
-        ["sweep", name, point] => sweep(name, point, Size { smoke: false })?,
-        ["sweep", name, point, "--smoke"] => sweep(name, point, Size { smoke: true })?,
+        ["sweep", name, point, size @ ..] => sweep(name, point, Size::parse(size)?)?,
         ["counts"] => println!("{}", serde_json::to_string(COUNTS)?),
         ["count", name, ops] => count(name, ops.parse().context("OPS is a number")?)?,
         ["reminders", "kill", count] => {
@@ -183,7 +181,7 @@ mod tests {
     #[test]
     fn placement_is_within_its_goals() {
         let row = ROWS.iter().find(|r| r.name == "placement").unwrap();
-        let figures = (row.sides[0].run)(Size { smoke: true }).unwrap();
+        let figures = (row.sides[0].run)(Size::parse(&["--smoke"]).unwrap()).unwrap();
         for (name, value) in figures.into_iter().filter(|(name, _)| *name != "place_us") {
             assert!(value <= 1.1, "{name} is {value}");
         }

@@ -2,20 +2,52 @@
 //!
 //! The runner (`cargo xtask bench`) reads all of this as JSON; it knows no row by name.
 
-use anyhow::Result;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
 use serde::Serialize;
 
 /// What one run of one side gives: figures by name. Names are shared by all sides of a row.
 pub type Figures = Vec<(&'static str, f64)>;
 
 /// How much work a run does.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Default, Debug)]
 pub struct Size {
     /// The small form: shows that the row runs, measures nothing.
     pub smoke: bool,
+    callers: Option<u64>,
+    seconds: Option<u64>,
 }
 
 impl Size {
+    /// Reads `--smoke`, `--callers N` and `--seconds N`.
+    pub fn parse(words: &[&str]) -> Result<Self> {
+        let (mut size, mut words) = (Self::default(), words.iter());
+        while let Some(&word) = words.next() {
+            let mut number = || {
+                let number = words.next().and_then(|n| n.parse().ok()).filter(|n| (1..=100_000).contains(n));
+                number.with_context(|| format!("{word} needs a number from 1 to 100000"))
+            };
+            match word {
+                "--smoke" => size.smoke = true,
+                "--callers" => size.callers = Some(number()?),
+                "--seconds" => size.seconds = Some(number()?),
+                _ => bail!("unknown option {word}; there are --smoke, --callers N and --seconds N"),
+            }
+        }
+        Ok(size)
+    }
+
+    /// The callers of a row that runs for a time.
+    pub fn callers(self, default: u64) -> u64 {
+        self.callers.unwrap_or(self.of(default, 4))
+    }
+
+    /// How long such a row measures.
+    pub fn time(self) -> Duration {
+        self.seconds.map_or(Duration::from_millis(self.of(3_000, 100)), Duration::from_secs)
+    }
+
     /// So much in full, so much in the small form.
     pub fn of(self, full: u64, small: u64) -> u64 {
         if self.smoke { small } else { full }

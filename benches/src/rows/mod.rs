@@ -3,6 +3,7 @@
 mod activate;
 mod ask_key;
 mod ask_one;
+pub mod commit;
 mod failover;
 mod idle_bytes;
 mod idle_cluster;
@@ -37,4 +38,9 @@ pub const ROWS: &[Row] = &[
     timers::ROW,
     placement::ROW,
     probes::ROW,
+    commit::transfer::UNIFORM,
+    commit::transfer::SKEWED,
+    commit::send::ROW,
+    commit::hot::ROW,
+    commit::topic::ROW,
 ];
