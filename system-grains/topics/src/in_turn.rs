@@ -9,9 +9,11 @@ use millet_runtime::{Ctx, Grain, RowValue};
 use crate::{
     bad,
     batch::JsonBatch,
-    feed::{self, FeedService, Subscriber},
     log::{BATCH_MESSAGES, Record},
-    partition::PartitionService,
+    partition::{
+        PartitionService,
+        feed::{self, FeedService, Subscriber},
+    },
     registry::Registry,
     topic::{Declaration, Topic, encode, encode_all},
 };

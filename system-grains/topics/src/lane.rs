@@ -10,9 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::{
-    log::{BATCH_BYTES, Record, Terms, bytes_of},
+    log::{BATCH_BYTES, Record, bytes_of},
     overloaded,
-    partition::PartitionRef,
 };
 
 /// The calls that gather, wait or are under way. The next publish is `Overloaded`.
@@ -20,6 +19,9 @@ const CALLS: usize = 64;
 
 /// Gives the offset of its first message.
 type Call = BoxFuture<'static, Result<u64, PlatformError>>;
+
+/// Calls the partition.
+pub(crate) type Append = Box<dyn FnOnce(Vec<Record>) -> Call + Send>;
 
 /// The way from one node to one partition.
 pub(crate) struct Lane {
@@ -44,18 +46,17 @@ impl Lane {
         }
     }
 
-    /// Returns the offset of the first message.
+    /// Returns the offset of the first message. `prepare` runs only if the messages begin a call.
     pub(crate) async fn append(
         &self,
-        partition: impl FnOnce() -> Result<PartitionRef, PlatformError>,
-        terms: Terms,
+        prepare: impl FnOnce() -> Result<Append, PlatformError>,
         mut records: Vec<Record>,
     ) -> Result<u64, PlatformError> {
         let (call, index) = {
             let mut last = self.last.lock();
             match last.as_mut().and_then(|last| last.join(&mut records)) {
                 Some(joined) => joined,
-                None => (self.open(&mut last, partition()?, terms, records)?, 0),
+                None => (self.open(&mut last, prepare()?, records)?, 0),
             }
         };
         Ok(call.await? + index)
@@ -64,8 +65,7 @@ impl Lane {
     fn open(
         &self,
         last: &mut Option<Gathering>,
-        partition: PartitionRef,
-        terms: Terms,
+        append: Append,
         records: Vec<Record>,
     ) -> Result<Shared<Call>, PlatformError> {
         let behind = || overloaded("earlier publishes of this node still wait for the partition".into());
@@ -78,7 +78,7 @@ impl Lane {
             tokio::task::yield_now().await;
             let records = gathered.lock().take().unwrap_or_default();
             let _held = (place, permit.map_err(|_| behind())?);
-            Ok(partition.append(terms, records).await?)
+            append(records).await
         };
         let call = call.boxed().shared();
         *last = call.downgrade().map(|call| Gathering { call, records, bytes });

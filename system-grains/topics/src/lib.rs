@@ -1,16 +1,14 @@
 //! Topics: stored messages in partitions, which each subscriber or reader goes through at its own pace.
 //!
 //! - `topic`, `batch`: what users declare and get. `in_turn`, `handle`, `publisher`: for grains, programs, outside callers.
-//! - `registry`: a node's topics. `lane`: joins its concurrent publishes into one call.
-//! - `partition`: the grain that appends. No turn of it reads the store, so its turns share commits.
-//! - `feed`: the grain with one subscriber's cursor. `keeper`: the grain that has old messages removed.
+//! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: joins concurrent ones.
+//! - `partition`: the grain that appends, with a `feed` for each subscriber and a `keeper` that has old messages removed.
 //! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
 
+mod acknowledged;
 mod batch;
-mod feed;
 mod handle;
 mod in_turn;
-mod keeper;
 mod lane;
 mod log;
 mod partition;
@@ -50,8 +48,8 @@ pub mod outside {
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
     builder
         .grain::<partition::Partition>()
-        .grain::<feed::Feed>()
-        .grain::<keeper::Keeper>()
+        .grain::<partition::feed::Feed>()
+        .grain::<partition::keeper::Keeper>()
         .grain::<publisher::Publisher>()
 }
 

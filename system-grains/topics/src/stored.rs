@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millet_core::{
-    GrainId, GrainType, Key, PlatformError, Service as _, limits,
+    GrainId, GrainType, Key, PlatformError, limits,
     store::{KeyPart, MessageId, RowRange, StateStore},
 };
 use millet_runtime::{Detached, commit::inbox::Message};
@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     batch::JsonBatch,
     log::{Chunk, TABLE},
-    partition::PartitionService,
     topic::partition_key,
     unavailable,
 };
@@ -52,7 +51,7 @@ pub(crate) async fn chunks(
     from: u64,
     limit: usize,
 ) -> Result<Vec<Chunk>, PlatformError> {
-    let grain = GrainId::new(GrainType::of_service(PartitionService::NAME)?, partition);
+    let grain = GrainId::new(GrainType::of_service("millet.Topic")?, partition);
     let unread = |why: String| unavailable(format!("the messages of {grain} cannot be read: {why}"));
     let range = RowRange { start: KeyPart::encode(&[from.into()]), limit, ..RowRange::all(&grain, TABLE) };
     let page = store(node)?.rows(range).await.map_err(|error| unread(error.to_string()))?;

@@ -1,5 +1,7 @@
 //! Topics on whole nodes.
 
+#![cfg(test)]
+
 mod outside;
 mod publishing;
 mod subscribing;

@@ -3,6 +3,8 @@
 //! It is hot, and no turn reads the store. It sends only to its keeper and to feeds that have asked for it, whose inboxes
 //! cannot fill. `writing` appends and removes, `reading` serves readers, and `tail` has the newest rows.
 
+pub(crate) mod feed;
+pub(crate) mod keeper;
 mod reading;
 mod tail;
 mod writing;

@@ -6,11 +6,9 @@ use millet_core::{Key, PlatformError};
 use millet_runtime::Ctx;
 use serde::{Deserialize, Serialize};
 
-use super::{Partition, PartitionService};
+use super::{Partition, PartitionService, feed::FeedService, keeper::KeeperService};
 use crate::{
     bad, check_size,
-    feed::FeedService,
-    keeper::KeeperService,
     log::{BATCH_BYTES, Record, Terms, bytes_of},
     now_ms,
     topic::{parse_key, partition_key},

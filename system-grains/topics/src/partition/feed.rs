@@ -12,7 +12,8 @@ use millet_core::{ErrorKind, GrainId, Key, PlatformError};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
-use crate::{batch::JsonBatch, now_ms, partition::PartitionService, stored};
+use super::PartitionService;
+use crate::{batch::JsonBatch, now_ms, stored};
 
 /// The pauses between one round's looks at the subscriber's inbox.
 const LOOKS_MS: [u64; 7] = [2, 4, 8, 16, 32, 64, 64];

@@ -6,7 +6,8 @@
 use millet_core::{PlatformError, limits};
 use millet_runtime::{Create, Ctx, Grain, GrainOptions};
 
-use crate::{log::Trim, partition::PartitionService, stored, unavailable};
+use super::PartitionService;
+use crate::{log::Trim, stored, unavailable};
 
 /// The pages of rows that one removal takes. They fit into a commit.
 const TRIM_PAGES: usize = 8;
