@@ -35,8 +35,9 @@ const USAGE: [&str; 15] = [
     "       cargo xtask tidy [--save]
        cargo xtask features
        cargo xtask paths [--save]
-       cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--json] [--keep]
-       cargo xtask torture --controls
+       cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank] [--json] [--keep]
+       cargo xtask torture --controls [--bank]
+       cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
        cargo xtask sbom",
     tables::USAGE,
     chart::USAGE,
@@ -69,6 +70,7 @@ fn main() -> ExitCode {
         ["tidy"] => tidy::report(&root()),
         ["tidy", "--save"] => tidy::write(&root()).and_then(|()| tidy::report(&root())),
         ["torture", options @ ..] => torture::run(&root(), options),
+        ["bank", options @ ..] => torture::bank(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),
         ["chart", options @ ..] => chart::run(&root(), options),

@@ -18,12 +18,13 @@ use campaign::{Campaign, Sums};
 
 /// How `xtask sim` is called.
 pub const USAGE: &str =
-    "       cargo xtask sim --seeds A..B [--players] [--only FAULT] [--aim AIM] [--resume FILE] [--jobs N]
+    "       cargo xtask sim --seeds A..B [--players] [--bank] [--only FAULT] [--aim AIM] [--resume FILE] [--jobs N]
        cargo xtask sim --controls [--only RULE] [--resume FILE] [--jobs N]
-       cargo xtask sim --twice A..B [--players] [--jobs N]
+       cargo xtask sim --twice A..B [--players] [--bank] [--jobs N]
        cargo xtask sim --table FILE
   --seeds    these seeds, the last one not
   --players  with gateways and players; give such runs seeds or a FILE of their own
+  --bank     with transactions, sends and repeated requests as the load; the same holds for its seeds
   --aim      aimed at one rule, as its control is
   --resume   adds to the sums in FILE, which is made where it is missing; no seed is counted twice
   --controls switches one rule off at a time, or leaves a part of the runs out; each must be caught
@@ -82,6 +83,7 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--controls" => options.controls = true,
             "--as-tests" => options.as_tests = true,
             "--players" => options.campaign.players = true,
+            "--bank" => options.campaign.bank = true,
             "--only" => options.campaign.only = Some(value()?.to_owned()),
             "--aim" => options.campaign.aim = Some(value()?.to_owned()),
             "--resume" => options.resume = Some(value()?.into()),

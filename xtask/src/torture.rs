@@ -1,5 +1,5 @@
-//! `cargo xtask torture`: builds the torture binary in the profile that tests share, and runs its driver
-//! with the options given. The driver says which there are: `cargo xtask torture --help`.
+//! `cargo xtask torture` and `cargo xtask bank`: build the torture binary in the profile that tests share, and run a
+//! driver with the options given. The driver says which there are: `cargo xtask torture --help`.
 
 use std::{
     path::Path,
@@ -17,6 +17,13 @@ const CONTROLS: [(&str, &str, &str, &str); 3] = [
     ("Remind", "kill_worker", "15", "I6"),
     ("G8", "kill_worker", "10", "I1"),
 ];
+/// The same with the bank's load.
+const BANK_CONTROLS: [(&str, &str, &str, &str); 4] = [
+    ("T12", "reset_links", "5", "B1"),
+    ("T9", "reset_links", "5", "B5"),
+    ("G11", "reset_links", "5", "B8"),
+    ("Gate", "isolate_worker", "30", "B9"),
+];
 /// Real processes do not repeat, so a control has this many runs to show its harm.
 const TRIES: usize = 6;
 
@@ -28,13 +35,17 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         command.arg("run").current_dir(root);
         command
     };
-    if options != ["--controls"] {
-        return Ok(succeeds(command().args(options))?);
-    }
+    let (controls, load) = match options {
+        ["--controls"] => (&CONTROLS[..], None),
+        ["--controls", "--bank"] | ["--bank", "--controls"] => (&BANK_CONTROLS[..], Some("--bank")),
+        _ => return Ok(succeeds(command().args(options))?),
+    };
     let mut all_caught = true;
-    for (rule, only, seconds, breaks) in CONTROLS {
+    for &(rule, only, seconds, breaks) in controls {
         let options = ["--json", "--only", only, "--seconds", seconds, "--must-break", breaks];
-        let run = |_| succeeds(command().args(options).env("MILLET_RULE_OFF", rule).stdout(Stdio::null()));
+        let run = |_| {
+            succeeds(command().args(options).args(load).env("MILLET_RULE_OFF", rule).stdout(Stdio::null()))
+        };
         let is_caught =
             (0..TRIES).map(run).find(|caught| !matches!(caught, Ok(false))).transpose()?.is_some();
         println!(
@@ -44,4 +55,11 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         all_caught &= is_caught;
     }
     Ok(all_caught)
+}
+
+/// Runs the bank; true if it has had work and faults, and nothing was wrong.
+pub fn bank(root: &Path, options: &[&str]) -> Result<bool> {
+    let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &crate::AS_TESTS)?;
+    // Not `succeeds`, whose error shows the arguments: they may hold a password.
+    Ok(Command::new(torture).arg("bank").args(options).current_dir(root).status()?.success())
 }

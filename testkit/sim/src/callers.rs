@@ -108,10 +108,11 @@ async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
         recorder: shared.recorder.clone(),
         time: shared.true_time(),
         seed: shared.params.seed_of(5),
-        accounts: 150,
+        accounts: 300,
         callers: 6,
         pause: Duration::from_millis(shared.params.pause_ms),
         recovery: shared.params.bound(),
+        committed: 0.into(),
     });
     let orders = bank.clone().run(stop).await;
     shared.done.lock().stopped += 1;

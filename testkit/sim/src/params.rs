@@ -200,10 +200,22 @@ impl Params {
     /// The same cluster and faults for the bank. Two other clients stay, for the checks that every run requires.
     pub fn with_bank(self) -> Self {
         let clients = vec![(Workload::Counter, 1), (Workload::Register, 1)];
-        let faults = self.faults.min(Duration::from_secs(30));
+        // Controls use aimed runs, which should be cheap.
+        let (seconds, step_ms) = if self.aim.is_some() { (20, 7) } else { (30, self.step_ms) };
+        let faults = Duration::from_secs(seconds);
         // The failover bound is stated for clocks that run at the true rate.
         let skewed = self.skewed && self.aim != Some(Aim::Failover);
-        Self { bank: true, clients, faults, skewed, split: false, pause_ms: 300, linger_ms: 0, ..self }
+        Self {
+            bank: true,
+            clients,
+            faults,
+            step_ms,
+            skewed,
+            split: false,
+            pause_ms: 300,
+            linger_ms: 0,
+            ..self
+        }
     }
 
     /// Runs that are aimed at failovers hold a send to G9's own bound: the failover time and 1 s, from the crash on.

@@ -130,6 +130,7 @@ impl Traffic {
                 callers: 4,
                 pause,
                 recovery: RECOVERY,
+                committed: 0.into(),
             });
             clients.spawn(async move { bank.read_back(&bank.clone().run(stop).await).await });
         }

@@ -87,10 +87,10 @@ const CLIENTS: &[Step] = &[
 const SIMULATION: &[Step] = &[
     BUILD,
     step("build-tests", "cargo test --quiet --workspace --benches --no-run"),
-    // Without the largest model.
+    // Without the largest models.
     step(
         "models",
-        "cargo test --benches --package millet-model --package millet-sim -- --skip opens_1_node_7_quarters_1_stall_1_one_way_cut",
+        "cargo test --benches --package millet-model --package millet-sim -- --skip g10_2_faults --skip opens_1_node_7_quarters_1_stall_1_one_way_cut",
     ),
     // One control each for fencing, players, and a run that is empty.
     step(
@@ -99,6 +99,8 @@ const SIMULATION: &[Step] = &[
     ),
     step("sim", "cargo xtask sim --as-tests --seeds 1..5"),
     step("sim-players", "cargo xtask sim --as-tests --seeds 1..3 --players"),
+    // A control ends with a run that has all rules on, which is the bank's seed here.
+    step("sim-bank", "cargo xtask sim --as-tests --controls --only Gate"),
 ];
 
 const FAULTS: &[Step] = &[
@@ -111,6 +113,7 @@ const FAULTS: &[Step] = &[
     ),
     step("torture", "cargo xtask torture --seconds 60"),
     step("torture-controls", "cargo xtask torture --controls"),
+    step("bank", "cargo xtask bank --seconds 5"),
     step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
 ];
 
@@ -126,6 +129,10 @@ const LONG: &[Step] = &[
     step("all-sim-controls", "cargo xtask sim --controls"),
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
+    step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
+    step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
+    step("torture-bank-controls", "cargo xtask torture --controls --bank"),
+    step("whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
     step("getting-started", "cargo xtask new-project"),
     step(
         "all-storage",

@@ -31,6 +31,8 @@ pub struct Campaign {
     pub binary: PathBuf,
     /// Whether players connect too.
     pub players: bool,
+    /// Whether the bank is most of the load.
+    pub bank: bool,
     /// Faults of this kind only.
     pub only: Option<String>,
     /// What runs are aimed at.
@@ -99,14 +101,16 @@ impl Sums {
     }
 
     /// The judgement on all of them together: enough seeds have had every kind of fault, and, unless they
-    /// are `narrowed` to an aim or one kind, something for every check. Memory is judged here, not by the oracle.
+    /// are `narrowed` to an aim, one kind or the bank, something for every check. Memory is judged here, not by the oracle.
     fn judged(&self, narrowed: bool) -> Verdict {
         let mut verdict = self.verdict.clone();
         if self.done.len() >= ENOUGH {
             verdict.cover(&self.kinds.iter().map(|kind| (kind.clone(), 1)).collect());
             for (invariant, tally) in &mut verdict.invariants {
-                // A seed with players fails by itself if their checks have nothing.
-                let may_idle = *invariant == Invariant::Memory || Invariant::OF_PLAYERS.contains(invariant);
+                // A seed with players or the bank fails by itself if their checks have nothing.
+                let may_idle = *invariant == Invariant::Memory
+                    || Invariant::OF_PLAYERS.contains(invariant)
+                    || Invariant::OF_BANK.contains(invariant);
                 if !narrowed && !may_idle && tally.grade() == Grade::Idle {
                     tally.invalid.push("no seed had anything to check".into());
                 }
@@ -189,7 +193,7 @@ impl Campaign {
             }
             Ok(true)
         })?;
-        let judged = sums.judged(self.aim.is_some() || self.only.is_some());
+        let judged = sums.judged(self.aim.is_some() || self.only.is_some() || self.bank);
         println!("{}", judged.screen());
         println!(
             "  wall {:.0} s, next seed {}, most memory of a run {} MB, seeds that failed {:?}",
@@ -277,6 +281,7 @@ impl Campaign {
     fn args(&self, seed: u64) -> Vec<String> {
         let mut args = vec!["--seed".to_owned(), seed.to_string()];
         args.extend(self.players.then(|| "--players".to_owned()));
+        args.extend(self.bank.then(|| "--bank".to_owned()));
         args.extend(self.only.iter().flat_map(|kind| ["--only".to_owned(), kind.clone()]));
         args.extend(self.without.iter().flat_map(|part| ["--without".to_owned(), part.clone()]));
         args.extend(self.aim.iter().flat_map(|aim| ["--aim".to_owned(), aim.clone()]));

@@ -35,6 +35,8 @@ enum Show {
     Only(&'static str),
     /// Players, in runs with this aim.
     Players(&'static str),
+    /// The bank, in runs with this aim.
+    Bank(&'static str),
     /// Runs aimed at it.
     Aim(&'static str),
 }
@@ -61,7 +63,7 @@ impl Control {
         let (only, aim) = match self.show {
             Show::Any => (None, None),
             Show::Only(kind) => (Some(kind.to_owned()), None),
-            Show::Aim(aim) | Show::Players(aim) => (None, Some(aim.to_owned())),
+            Show::Aim(aim) | Show::Players(aim) | Show::Bank(aim) => (None, Some(aim.to_owned())),
         };
         let (off, without) = match self.off {
             _ if !is_off => (None, None),
@@ -69,7 +71,8 @@ impl Control {
             Off::Part(part) => (None, Some(part.to_owned())),
         };
         let players = matches!(self.show, Show::Players(_));
-        Campaign { binary: binary.to_owned(), players, only, aim, off, without, jobs }
+        let bank = matches!(self.show, Show::Bank(_));
+        Campaign { binary: binary.to_owned(), players, bank, only, aim, off, without, jobs }
     }
 }
 
@@ -98,6 +101,10 @@ const CONTROLS: &[Control] = &[
     Control::rule("G8", Show::Only("node_crash"), "I1 ", "a turn's states saved one by one"),
     Control::rule("E3", Show::Players("failover"), "C1 ", "the current connection in memory only"),
     Control::rule("E10", Show::Players("failover"), "C2 ", "a stream that keeps its id over a crash"),
+    Control::rule("T11", Show::Bank("failover"), "B1 ", "no sweep: a wake is lost with its node"),
+    Control::rule("T9", Show::Bank("failover"), "B5 ", "an abort that restores nothing"),
+    Control::rule("G11", Show::Bank("lease"), "B8 ", "a repeated request runs again"),
+    Control::rule("Gate", Show::Bank("lease"), "B9 ", "a hot grain answers before its commit"),
     Control::part("load", "INVALID I2 ", "nobody calls"),
     Control::part("faults", "I12", "no fault begins"),
     Control::part("read_back", "INVALID I2 ", "nothing is read once more at the end"),

@@ -30,7 +30,7 @@ use crate::{
 use counts::Counts;
 use schema::Schema;
 
-/// Each has two to ten calls under way.
+/// Each makes about three calls at once.
 const CALLERS: u64 = 12;
 /// Mean pause of a caller.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -117,10 +117,11 @@ async fn under_faults(options: &Options, seed: u64, cluster: &Cluster, history: 
         callers: CALLERS,
         pause: PAUSE,
         recovery: RECOVERY,
+        committed: 0.into(),
     });
     let (stop, stopped) = watch::channel(false);
     let (orders, faults) = tokio::join!(bank.clone().run(stopped), async {
-        let faults = faults::in_turn(cluster, &recorder, options.seconds).await;
+        let faults = faults::in_turn(cluster, &bank, options.seconds).await;
         recorder.phase(Phase::FaultsOver);
         stop.send_replace(true);
         faults

@@ -1,12 +1,18 @@
 //! The bank's callers. They record every call, and repeat requests with an id: at once, after the answer, and much later.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use millet::{CallError, Key, Ran, client::Client};
 use millet_core::RequestId;
 use millet_oracle::bank::{End, Order, Record, Via};
-use tokio::time::sleep;
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 use super::{
     Bank,
@@ -19,6 +25,8 @@ use crate::{Dice, Stop};
 pub(super) const DEADLINE: Duration = Duration::from_secs(6);
 /// The longest deadline of a hasty order: about what a transaction takes.
 const HASTY_MS: u64 = 120;
+/// After this a caller goes on beside its open calls. Else all would soon wait for the same lost node.
+const PATIENCE: Duration = Duration::from_secs(1);
 /// Between two tries to subscribe or to read.
 pub(super) const AGAIN: Duration = Duration::from_millis(200);
 
@@ -40,35 +48,47 @@ impl Bank {
     pub(super) async fn caller(self: Arc<Self>, number: u64, stop: Stop) -> Vec<Order> {
         let (mut made, mut dice) = (Vec::<Order>::new(), Dice::new(self.seed, number));
         let mut source = Orders { dice: Dice::new(dice.roll(), 0), accounts: self.accounts };
+        let mut rounds = JoinSet::new();
         while !*stop.borrow() {
-            let mut orders = source.draw(self.recorder.wall_ms());
+            let mut orders =
+                if number == 0 { source.hot_changes() } else { source.draw(self.recorder.wall_ms()) };
             for order in &mut orders {
                 order.number = self.recorder.number();
                 self.record(Record::Ordered(order.clone()));
             }
             let old = made.get(dice.below(made.len() as u64) as usize);
             let repeats = orders.iter().chain(made.last()).chain(old).filter(|order| order.is_once);
-            let calls: Vec<_> =
-                orders.iter().chain(repeats).map(|order| self.call(order, dice.roll())).collect();
-            join_all(calls).await;
+            let calls =
+                orders.iter().chain(repeats).map(|order| self.clone().call(order.clone(), dice.roll()));
+            rounds.spawn(join_all(calls));
+            let all_ended = async {
+                while let Some(round) = rounds.join_next().await {
+                    round.expect("a call does not panic");
+                }
+            };
+            drop(timeout(PATIENCE, all_ended).await);
             made.extend(orders);
             sleep(self.pause * dice.below(200) as u32 / 100).await;
         }
+        rounds.join_all().await;
         made
     }
 
-    async fn call(&self, order: &Order, seed: u64) {
+    async fn call(self: Arc<Self>, order: Order, seed: u64) {
         let (mut dice, began) = (Dice::new(seed, 0), self.recorder.now());
         let deadline =
             if order.is_hasty { Duration::from_millis(1 + dice.below(HASTY_MS)) } else { DEADLINE };
         let way = self.way(dice.roll());
         let way = if dice.percent(50) { way.clone() } else { way.without_repeats() };
-        let end = match Box::pin(ask(&way, order, deadline)).await {
+        let end = match Box::pin(ask(&way, &order, deadline)).await {
             Ok(views) => End::Answered(views),
             Err(CallError::App(view)) => End::Refused(view),
             Err(CallError::Platform(error)) if error.ran() == Ran::No => End::Failed(error.to_string()),
             Err(CallError::Platform(error)) => End::Unknown(error.to_string()),
         };
+        if matches!(end, End::Answered(_)) && order.legs[0].via == Via::Transaction {
+            self.committed.fetch_add(1, Ordering::Relaxed);
+        }
         self.record(Record::Ended(order.number, began, end));
     }
 }
@@ -82,7 +102,9 @@ async fn ask(way: &Client, order: &Order, deadline: Duration) -> Views {
         }
         (true, false) => way.call::<m::Transact>(key, m::TransactArgs { turn }, deadline).await,
         (false, true) => way.call::<m::PlainOnce>(key, m::PlainOnceArgs { id, turn }, deadline).await,
-        (false, false) if order.legs.len() == 1 => way.call::<m::Look>(key, m::LookArgs {}, deadline).await,
+        (false, false) if order.legs.len() == 1 && first.amount.is_none() => {
+            way.call::<m::Look>(key, m::LookArgs {}, deadline).await
+        }
         (false, false) => way.call::<m::Plain>(key, m::PlainArgs { turn }, deadline).await,
     })
 }

@@ -10,7 +10,10 @@ mod callers;
 mod journals;
 mod orders;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 
 use millet::{NodeBuilder, client::Client};
 use millet_oracle::{
@@ -37,12 +40,14 @@ pub struct Bank {
     pub seed: u64,
     /// How many accounts there are; at least [`Bank::BUSY_ACCOUNTS`].
     pub accounts: u64,
-    /// How many callers there are.
+    /// How many callers there are. The first only changes hot accounts.
     pub callers: u64,
     /// Mean pause of a caller.
     pub pause: Duration,
     /// After so much time without a fault, every message must have arrived.
     pub recovery: Duration,
+    /// Counts the answers of transactions, so that a driver can wait for progress.
+    pub committed: AtomicU64,
 }
 
 impl Bank {

@@ -8,7 +8,9 @@ use crate::Dice;
 /// The most accounts that an audit reads.
 const AUDITED: u64 = Bank::BUSY_ACCOUNTS;
 /// Long enough for a fault to begin before a timed send is due.
-pub(super) const DELAY_MS: u64 = 2_000;
+pub(super) const DELAY_MS: u64 = 3_000;
+/// Enough for every worker to have one, mostly.
+const STEADY_ACCOUNTS: usize = 6;
 
 pub(super) struct Orders {
     pub(super) dice: Dice,
@@ -28,6 +30,13 @@ impl Orders {
             _ => self.burst(&accounts),
         };
         trees.into_iter().map(|legs| self.order(legs)).collect()
+    }
+
+    /// A change of each of the last hot accounts. Transactions seldom hold these, so they run on while their store is away.
+    pub(super) fn hot_changes(&self) -> Vec<Order> {
+        let accounts = (0..self.accounts).rev().filter(|account| is_hot(*account)).take(STEADY_ACCOUNTS);
+        let change = |account| Leg { amount: Some(0), ..read(account, 0, Via::Call) };
+        accounts.map(|account| Order { legs: vec![change(account)], ..Order::default() }).collect()
     }
 
     fn order(&mut self, legs: Vec<Leg>) -> Order {
@@ -80,7 +89,9 @@ impl Orders {
     /// Adds a message. If that begins a transaction, its receiver pays `onward`.
     fn send(&mut self, legs: &mut Vec<Leg>, parent: usize, to: u64, onward: u64, now_ms: u64) {
         let leg = match self.dice.below(10) {
-            0 | 1 => read(to, parent, Via::SendAt(now_ms + self.dice.below(DELAY_MS))),
+            0 | 1 => {
+                read(self.dice.below(self.accounts), parent, Via::SendAt(now_ms + self.dice.below(DELAY_MS)))
+            }
             2 | 3 => read(SUBSCRIBER, parent, Via::Topic),
             4 => read(to, parent, Via::SendTransaction),
             roll => Leg { refuses: roll == 5, ..read(to, parent, Via::Send) },
