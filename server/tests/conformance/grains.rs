@@ -184,6 +184,45 @@ impl Subject {
         text(ctx.reminder(name).cancel().await)?;
         Ok(text(ctx.reminders().await)?.into_iter().map(|set| set.name).collect())
     }
+    /// Appends a digit to `through`, which so shows the order and the number of such turns.
+    async fn digit(&mut self, _ctx: &Ctx<Self>, digit: u64) {
+        *self.through = *self.through * 10 + digit;
+    }
+    /// Sends digits, each at once or after its milliseconds.
+    async fn send_digits(
+        &mut self,
+        ctx: &Ctx<Self>,
+        to: u64,
+        digits: Vec<(u64, Option<u64>)>,
+    ) -> Result<(), String> {
+        text(digits.into_iter().try_for_each(|(digit, ms)| match ms {
+            None => ctx.send::<SubjectService>(to).digit(digit),
+            Some(ms) => ctx.send_after::<SubjectService>(to, Duration::from_millis(ms)).digit(digit),
+        }))
+    }
+    /// Adds 1 here and along `path`. The last grain may send a digit to a grain, and may then refuse.
+    #[transaction]
+    async fn add_along(
+        &mut self,
+        ctx: &Ctx<Self>,
+        path: Vec<u64>,
+        sends: Option<(u64, u64)>,
+        refuses: bool,
+    ) -> Result<(), CallError<u64>> {
+        *self.through += 1;
+        if let Some((next, rest)) = path.split_first() {
+            return Box::pin(ctx.get::<SubjectService>(*next).add_along(rest.to_vec(), sends, refuses)).await;
+        }
+        if let Some((to, digit)) = sends {
+            ctx.send::<SubjectService>(to).digit(digit)?;
+        }
+        if refuses { Err(CallError::App(ctx.int_key())) } else { Ok(()) }
+    }
+    #[once(receipt)]
+    async fn redeem(&mut self, _ctx: &Ctx<Self>, receipt: u64, n: u64) -> (u64, u64) {
+        *self.through += n;
+        (receipt, *self.through)
+    }
     /// Has a worker double a number; says whether that ran on this grain's node.
     async fn double(&self, ctx: &Ctx<Self>, n: u64) -> Result<(u64, bool), String> {
         text(ctx.get::<DoublerService>(0).double(n).await).map(|(n, node)| (n, node == ctx.node()))

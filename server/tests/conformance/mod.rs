@@ -3,6 +3,7 @@
 //!
 //! `cargo xtask conformance [--json]`
 
+mod commits;
 mod grains;
 mod rows;
 mod scene;
@@ -49,7 +50,8 @@ async fn table() -> (u64, u64) {
         grains::describe(millet::Node::builder().config(config))
     };
     let cluster = Arc::new(Cluster::of(describe).await);
-    let all = rows::all().into_iter().flat_map(|row| Place::ALL.map(|place| (row, place)));
+    let all =
+        rows::all().into_iter().chain(commits::all()).flat_map(|row| Place::ALL.map(|place| (row, place)));
     let lines =
         stream::iter(all.zip(1..)).map(|((row, place), number)| run(cluster.clone(), row, place, number));
     let count = async |(rows, failed), (line, is_ok): (String, bool)| {

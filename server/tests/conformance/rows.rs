@@ -26,6 +26,7 @@ macro_rules! rows {
         vec![$(($name, |$s| async move { $body }.boxed())),+]
     };
 }
+pub(super) use rows;
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -46,7 +47,7 @@ async fn raw(s: &Scene, method: MethodId, args: &'static [u8]) -> Outcome {
 }
 
 #[track_caller]
-fn kind<T: Debug, E: Debug>(result: Result<T, CallError<E>>) -> &'static str {
+pub fn kind<T: Debug, E: Debug>(result: Result<T, CallError<E>>) -> &'static str {
     match result {
         Err(CallError::Platform(error)) => error.kind().name(),
         other => panic!("no error of the platform, but {other:?}"),
