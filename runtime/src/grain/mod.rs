@@ -12,6 +12,7 @@ pub(crate) mod place;
 mod save;
 pub(crate) mod send;
 pub(crate) mod timer;
+mod upgrade;
 
 use std::future::Future;
 

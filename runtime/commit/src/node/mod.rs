@@ -8,7 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -30,6 +30,8 @@ pub struct Node {
     full: Mutex<BTreeSet<GrainId>>,
     /// Not with their activations, which a failure may end.
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
+    /// The store is known to take commits.
+    pub(crate) is_upgraded: AtomicBool,
     numbers: AtomicU64,
     counts: [AtomicU64; Counter::COUNT],
 }
@@ -42,8 +44,8 @@ impl Node {
         owners: Arc<dyn Owners>,
         store: Option<Arc<dyn StateStore>>,
     ) -> Arc<Self> {
-        let (wakes, full, failures, numbers, counts) = Default::default();
-        Arc::new(Self { clock, spawner, owners, store, wakes, full, failures, numbers, counts })
+        let (wakes, full, failures, is_upgraded, numbers, counts) = Default::default();
+        Arc::new(Self { clock, spawner, owners, store, wakes, full, failures, is_upgraded, numbers, counts })
     }
 
     /// The store that has the inboxes and takes the commits. The error says what the node lacks.

@@ -1,0 +1,34 @@
+//! Each rule is switched off in the product, and the test that is about it must fail.
+
+use std::process::Command;
+
+#[test]
+fn without_its_rule_each_test_fails() {
+    let run = |rule: &str, test: &str| {
+        let output = Command::new(std::env::current_exe().unwrap())
+            .arg(test)
+            .env("MILLET_RULE_OFF", rule)
+            .output()
+            .unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let controls = [
+        ("T1 T2 T6", "t1_t2_t6_"),
+        ("T3 T4", "t3_t4_"),
+        ("T5 T5Refusal T8Output", "t5_t8_"),
+        ("T7", "t7_"),
+        ("T8", "t8_transactions_"),
+        ("T9", "t9_"),
+        ("T10 T11", "t10_t11_"),
+        ("T10Order T12 T12Park", "t12_a_failing_"),
+        ("G11", "g11_a_repeat_"),
+        ("Gate", "nothing_leaves_"),
+    ];
+    let mut unseen: Vec<_> =
+        controls.iter().flat_map(|(rules, test)| rules.split(' ').map(move |rule| (rule, test))).collect();
+    unseen.retain(|(rule, test)| {
+        let said = run(rule, test);
+        !said.contains("0 passed; 1 failed") || said.contains("names no rule")
+    });
+    assert_eq!(unseen, []);
+}

@@ -1,0 +1,53 @@
+//! Requests with an id.
+
+use millet::testing::{CrashAt, StoreFault, Writes, pass};
+
+use crate::stage::{SECOND, Stage, Step::*, assert_error, refused};
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn g11_a_repeat_after_a_crash_gets_the_first_answer() {
+    for at in [CrashAt::Before, CrashAt::During, CrashAt::Late] {
+        let stage = Stage::start().await;
+        let (one, trade) = (stage.get(1), vec![Add(2), Join(2, vec![Add(2)])]);
+        let _trap = stage.cluster.inject(Writes::any(), StoreFault::Crash(at));
+        assert_error(one.once(1, vec![Add(1)]).await, "Unknown", "");
+        assert_eq!(one.once(1, vec![Add(1)]).await, Ok(1));
+        let _trap = stage.cluster.inject(Writes::any(), StoreFault::Crash(at));
+        assert_error(one.both(1, trade.clone()).await, "Unknown", "");
+        assert_eq!(tokio::join!(one.both(1, trade.clone()), one.both(1, trade)), (Ok(2), Ok(2)));
+        assert_eq!([stage.log(1).await, stage.log(2).await], [vec![1, 2], vec![2]]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn g11_a_refusal_is_an_answer_too() {
+    let stage = Stage::start().await;
+    for _ in 0..2 {
+        assert_eq!(stage.get(1).once(1, vec![Need(1)]).await, refused());
+        assert_eq!(stage.get(1).both(1, vec![Add(9), Join(2, vec![Add(9)]), Need(2)]).await, refused());
+        stage.get(1).plain(vec![Add(1)]).await.unwrap();
+    }
+    assert_eq!([stage.log(1).await, stage.log(2).await], [vec![1, 1], vec![]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn g11_answers_are_kept_for_a_day_and_then_leave_the_store_without_a_call() {
+    let stage = Stage::start().await;
+    for id in 0..300 {
+        stage.get(1).once(id, vec![]).await.unwrap();
+    }
+    stage.cluster.skip(23 * 3600 * SECOND).await;
+    assert_eq!(
+        (stage.get(1).once(300, vec![Add(1)]).await, stage.get(1).once(0, vec![]).await),
+        (Ok(1), Ok(0))
+    );
+    // One row has the time of the next round.
+    for (hours, rows, messages) in [(2, 2, 1), (25, 0, 0)] {
+        stage.cluster.skip(hours * 3600 * SECOND).await;
+        pass(11 * SECOND).await;
+        assert_eq!(stage.stored::<serde_json::Value>(1, "millet.requests").await["millet.rows"], rows);
+        assert_eq!(stage.inbox(1).await.len(), messages);
+    }
+    assert_eq!(stage.get(1).once(0, vec![]).await, Ok(1));
+}

@@ -1,0 +1,237 @@
+//! One grain type that does what its caller lists, in each kind of turn.
+
+use std::{cell::RefCell, time::Duration};
+
+use futures::FutureExt as _;
+use millet::{
+    PagedTable, Table,
+    core::store::MessageId,
+    prelude::*,
+    testing::{Cluster, grain_id, pass},
+};
+use millet_commit::inbox::Message;
+use serde::{Deserialize, Serialize};
+
+pub const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Step {
+    /// Appends to the state and to both tables.
+    Add(u32),
+    /// Sets the write-behind state and the manual one.
+    Note(u32),
+    SaveManual,
+    Join(u64, Vec<Step>),
+    /// As `Join`, with a second's time, and ignores any error.
+    Try(u64, Vec<Step>),
+    /// As `Join`, and drops the call.
+    Abandon(u64, Vec<Step>),
+    Call(u64, Vec<Step>),
+    Tell(u64, Vec<Step>),
+    Post(u64, Vec<Step>),
+    PostAtomic(u64, Vec<Step>),
+    PostAfter(u64, u32, Vec<Step>),
+    Timer,
+    WaitMs(u64),
+    /// Fails while the state has fewer items.
+    Need(usize),
+    Refuse,
+    Panic,
+}
+
+pub struct Script {
+    log: Persistent<Vec<u32>>,
+    whole: Table<u64, u32>,
+    paged: PagedTable<u64, u32>,
+    behind: Persistent<u32>,
+    manual: Persistent<u32>,
+}
+
+thread_local! {
+    /// A test and its nodes have one thread.
+    static OPTIONS: RefCell<GrainOptions> = RefCell::default();
+}
+
+impl Grain for Script {
+    type Service = ScriptService;
+    fn options() -> GrainOptions {
+        OPTIONS.with_borrow(Clone::clone)
+    }
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        let (behind, manual) =
+            (c.state::<u32>("behind").write_behind(3600 * SECOND), c.state::<u32>("manual").manual());
+        Self { log: c.state("log"), whole: c.table("whole"), paged: c.paged_table("paged"), behind, manual }
+    }
+    millet::states!(log, whole, paged, behind, manual);
+}
+
+/// Each method that takes steps returns the length of the state.
+#[millet::grain(name = "test.Script", key = int)]
+impl Script {
+    async fn plain(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
+        for step in steps {
+            self.take(ctx, step).await?;
+        }
+        Ok(self.log.len())
+    }
+
+    #[transaction]
+    async fn atomic(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
+        self.plain(ctx, steps).await
+    }
+
+    #[once(_id)]
+    async fn once(
+        &mut self,
+        ctx: &Ctx<Self>,
+        _id: u32,
+        steps: Vec<Step>,
+    ) -> Result<usize, CallError<String>> {
+        self.plain(ctx, steps).await
+    }
+
+    #[transaction]
+    #[once(_id)]
+    async fn both(
+        &mut self,
+        ctx: &Ctx<Self>,
+        _id: u32,
+        steps: Vec<Step>,
+    ) -> Result<usize, CallError<String>> {
+        self.plain(ctx, steps).await
+    }
+
+    #[transaction(join)]
+    async fn only_joins(&mut self, _: &Ctx<Self>) {}
+
+    async fn log(&self, _: &Ctx<Self>) -> Result<Vec<u32>, PlatformError> {
+        let paged = self.paged.range(.., usize::MAX).await?;
+        assert!(
+            self.whole.iter().map(|row| row.1).eq(&*self.log)
+                && paged.iter().map(|row| &row.1).eq(&*self.log)
+        );
+        Ok(self.log.clone())
+    }
+
+    async fn notes(&self, _: &Ctx<Self>) -> (u32, u32) {
+        (*self.behind, *self.manual)
+    }
+}
+
+impl Script {
+    async fn take(&mut self, ctx: &Ctx<Self>, step: Step) -> Result<(), CallError<String>> {
+        let other = |key: u64| ctx.get::<ScriptService>(key);
+        match step {
+            Step::Add(item) => {
+                self.log.push(item);
+                self.whole.insert(self.whole.len() as u64, item);
+                match ctx.grain_options().is_hot {
+                    // A read would wait for the commit that is under way.
+                    true => self.paged.insert_unread(self.paged.len() as u64, item),
+                    false => _ = self.paged.insert(self.paged.len() as u64, item).await?,
+                }
+            }
+            Step::Note(note) => (*self.behind, *self.manual) = (note, note),
+            Step::SaveManual => self.manual.save(ctx).await?,
+            Step::Join(key, steps) => _ = other(key).atomic(steps).await?,
+            Step::Try(key, steps) => {
+                _ = ctx.get_with_deadline::<ScriptService>(key, SECOND).atomic(steps).await
+            }
+            Step::Abandon(key, steps) => _ = other(key).atomic(steps).now_or_never(),
+            Step::Call(key, steps) => _ = other(key).plain(steps).await?,
+            Step::Tell(key, steps) => _ = other(key).tell::<script::Plain>(script::PlainArgs { steps }),
+            Step::Post(key, steps) => ctx.send::<ScriptService>(key).plain(steps)?,
+            Step::PostAtomic(key, steps) => ctx.send::<ScriptService>(key).atomic(steps)?,
+            Step::PostAfter(key, seconds, steps) => {
+                ctx.send_after::<ScriptService>(key, seconds * SECOND).plain(steps)?
+            }
+            Step::Timer => _ = ctx.timer(SECOND, None, |_, _| Box::pin(async {})),
+            Step::WaitMs(ms) => pass(Duration::from_millis(ms)).await,
+            Step::Need(count) if self.log.len() >= count => {}
+            Step::Need(_) | Step::Refuse => return Err(CallError::App("no".into())),
+            Step::Panic => panic!("this test panics on purpose"),
+        }
+        Ok(())
+    }
+}
+
+/// Three hosts, and a node that calls.
+pub struct Stage {
+    pub cluster: Cluster,
+    caller: usize,
+}
+
+impl Stage {
+    pub async fn start() -> Self {
+        Self::with(|options| options).await
+    }
+
+    pub async fn with(options: fn(GrainOptions) -> GrainOptions) -> Self {
+        OPTIONS.set(options(GrainOptions::sharded(12)));
+        let mut cluster = Cluster::start(3, |node| node.grain::<Script>()).await.expect("nodes start");
+        let caller = cluster.add_caller().await.expect("a node starts");
+        // The shards have spread, and the sweeps of the start are over.
+        pass(4 * SECOND).await;
+        Self { cluster, caller }
+    }
+
+    pub fn node(&self) -> &Node {
+        self.cluster.node(self.caller)
+    }
+
+    pub fn get(&self, key: u64) -> ScriptRef {
+        self.node().get::<ScriptService>(key)
+    }
+
+    /// What the grain has. The store must have the same.
+    pub async fn log(&self, key: u64) -> Vec<u32> {
+        let log = self.get(key).log().await.expect("the state and both tables agree");
+        assert_eq!(log, self.stored::<Vec<u32>>(key, "log").await, "memory and store of {key}");
+        log
+    }
+
+    /// Activates nothing.
+    pub async fn stored<T: Default + serde::de::DeserializeOwned>(&self, key: u64, slot: &str) -> T {
+        let stored =
+            self.cluster.store().look(&grain_id::<ScriptService>(key), slot).await.expect("it is in memory");
+        stored.value.map(|json| serde_json::from_slice(&json).expect("JSON")).unwrap_or_default()
+    }
+
+    pub async fn inbox(&self, key: u64) -> Vec<Message> {
+        let page = self
+            .cluster
+            .store()
+            .inbox(&grain_id::<ScriptService>(key), MessageId::default(), usize::MAX)
+            .await;
+        page.expect("it is in memory").items.iter().flat_map(|stored| Message::decode(&stored.body)).collect()
+    }
+
+    pub async fn host_of(&self, key: u64) -> usize {
+        self.log(key).await;
+        self.cluster.node_of::<ScriptService>(key).await.expect("it is active")
+    }
+
+    /// A grain on another node than that of grain 1.
+    pub async fn far(&self) -> u64 {
+        for key in 100..200 {
+            if self.host_of(key).await != self.host_of(1).await {
+                return key;
+            }
+        }
+        panic!("one node has all shards")
+    }
+}
+
+#[track_caller]
+pub fn assert_error<T: std::fmt::Debug, E: std::fmt::Debug>(
+    result: Result<T, CallError<E>>,
+    kind: &str,
+    words: &str,
+) {
+    let fits = matches!(&result, Err(CallError::Platform(error)) if error.kind().name() == kind && error.to_string().contains(words));
+    assert!(fits, "{result:?} is not {kind} with {words:?}");
+}
+
+pub fn refused() -> Result<usize, CallError<String>> {
+    Err(CallError::App("no".into()))
+}
