@@ -30,7 +30,6 @@ pub async fn erase(
     token: Token,
 ) -> Result<Erased, StoreError> {
     let base = Write { grain, slot: INBOX_SLOT, shard, token, version: Version(0) };
-    let message_count = remove_messages(store, base).await?;
     let mut parts = Vec::new();
     for slot in store.slots(&grain.ty).await? {
         let stored = store.open(grain, &slot, token).await?;
@@ -39,6 +38,8 @@ pub async fn erase(
             TableHeader::decode(&value).map_or(Change::Clear, |_| Change::Save(TableHeader::Void.encode()));
         parts.push(Part::new(Write { slot: &slot, version: stored.version, ..base }, change));
     }
+    // Only the opens have refused an old owner, if the new one has not read its inbox yet.
+    let message_count = remove_messages(store, base).await?;
     let mut erased = Erased { state_count: parts.len() as u64, row_count: 0, message_count };
     if !parts.is_empty() {
         store.commit(Commit::new(parts.clone())?).await?;

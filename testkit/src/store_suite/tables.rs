@@ -47,6 +47,8 @@ pub(super) async fn rows_are_read_in_order_in_both_directions(s: &impl StateStor
         ("", None, "12345"),
         ("B", Some("a\0"), "23"),
         ("C", None, "345"),
+        ("a", Some("a\0"), "3"),
+        ("C", Some("C\0"), ""),
         ("a", Some("a"), ""),
         ("b", Some("a"), ""),
     ] {
