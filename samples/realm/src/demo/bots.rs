@@ -2,7 +2,6 @@
 //! the next, so a slow cluster shows as latency and not as less load.
 
 use std::{
-    collections::BTreeSet,
     sync::Arc,
     sync::atomic::{AtomicU64, AtomicUsize, Ordering},
     time::{Duration, Instant},
@@ -35,8 +34,6 @@ pub struct Bots {
     start: Instant,
     next_deed: AtomicU64,
     heard: AtomicU64,
-    /// The guilds whose transfer is under way.
-    paying: Mutex<BTreeSet<u64>>,
 }
 
 /// One thing a bot does.
@@ -60,7 +57,6 @@ impl Bots {
             start: Instant::now(),
             next_deed: AtomicU64::new(1),
             heard: AtomicU64::new(0),
-            paying: Mutex::default(),
         })
     }
 
@@ -164,7 +160,12 @@ impl Bots {
                 let board = dice.below(BOARDS);
                 self.record(Target::Board(board), player, self.calls.top(board, player)).await;
             }
-            Act::Transfer => self.transfer(player, dice).await,
+            Act::Transfer => {
+                let from = dice.below(self.guilds());
+                let to = (from + 1 + dice.below(self.guilds() - 1)) % self.guilds();
+                let transfer = pb::TransferRequest { id: dice.next(), to, gold: 1 + dice.below(50) };
+                self.record(Target::Org(from), player, self.calls.transfer(from, player, transfer)).await;
+            }
             Act::Hear => {
                 let since = self.heard.load(Ordering::Relaxed);
                 if let Some(last) = self.record(Target::Gm, player, self.calls.hear(player, since)).await {
@@ -176,20 +177,6 @@ impl Bots {
             }
         }
         self.in_flight.fetch_sub(1, Ordering::Relaxed);
-    }
-
-    /// A guild makes one transfer at a time; meanwhile its players look at the treasury. A transfer holds two of the few
-    /// guilds for a commit, so those that a failover had piled up could take longer than their deadline.
-    async fn transfer(&self, player: u64, dice: &mut Dice) {
-        let from = dice.below(self.guilds());
-        if !self.paying.lock().insert(from) {
-            self.record(Target::Org(from), player, self.calls.treasury(from)).await;
-            return;
-        }
-        let to = (from + 1 + dice.below(self.guilds() - 1)) % self.guilds();
-        let transfer = pb::TransferRequest { id: dice.next(), to, gold: 1 + dice.below(50) };
-        self.record(Target::Org(from), player, self.calls.transfer(from, player, transfer)).await;
-        self.paying.lock().remove(&from);
     }
 
     async fn deed(&self, player: u64, dice: &mut Dice) {
