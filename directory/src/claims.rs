@@ -114,6 +114,14 @@ impl Owners for Directory {
         self.me.upgrade().map_or_else(forward::stopped, |me| forward::call(me, envelope))
     }
 
+    fn call_within(&self, envelope: Envelope, patience: Duration) -> BoxFuture<'static, Outcome> {
+        self.me.upgrade().map_or_else(forward::stopped, |me| forward::call_within(me, envelope, patience))
+    }
+
+    fn dispatch_here(&self, envelope: Envelope) -> Option<BoxFuture<'static, Outcome>> {
+        Some(self.residents()?.dispatch(envelope))
+    }
+
     fn carry(&self, envelope: Envelope, version: Option<u32>) -> BoxFuture<'static, Carried> {
         match self.me.upgrade() {
             Some(me) => forward::carry(me, envelope, version),

@@ -1,33 +1,17 @@
-//! The call path: carries a call to wherever its grain is and follows it there.
-//!
-//! Only `Moved` and `Fenced` are resent (R13, R30): twice, then once more after asking the metadata
-//! store. What was surely not sent, because the holder can not be reached, waits for the holder or for
-//! the end of its session (R26). Everything ends at the caller's deadline (G5).
+//! The call path: sends a call to wherever its grain is. If one try is not enough, a `trip` follows the grain.
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Grant, Outcome, PlatformError, SessionId,
-    lease::Holder, limits, model::Ownership, wait::Backoff,
-};
+use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, SessionId};
 
 use crate::{
-    cache::Route,
     directory::Directory,
-    locate::{Target, no_session, peer_id},
-    node_call::NodeCall,
-    owners::{Carried, WHO_WAITS},
-    peer::{PeerId, Sent},
-    placement::BACKOFF,
-    view::Liveness,
+    locate::{Target, peer_id},
+    owners::Carried,
+    peer::Sent,
+    trip::{Tried, Trip, fail, sender_has_ended},
     wish::Wish,
 };
-
-/// A frozen node, this one or the callee's, may thaw: calls wait for one metadata failover (G3), then
-/// answer `Unavailable` (R4).
-const FROZEN_PATIENCE: Duration = Duration::from_millis(2500);
-/// The runtime ends calls at their deadline itself; this long after it the call path does (G5).
-const GRACE: Duration = Duration::from_millis(500);
 
 /// Carries `envelope` to its grain; ends at the latest shortly after its deadline.
 pub(crate) fn call(directory: Arc<Directory>, envelope: Envelope) -> BoxFuture<'static, Outcome> {
@@ -76,6 +60,20 @@ fn start<T>(
     })
 }
 
+/// As [`call`], but waits at most about `patience` for the grain to have an owner that can be reached.
+pub(crate) fn call_within(
+    directory: Arc<Directory>,
+    envelope: Envelope,
+    patience: Duration,
+) -> BoxFuture<'static, Outcome> {
+    Box::pin(async move {
+        let target = envelope.target.clone();
+        let mut trip = Trip::new(&directory, envelope, None);
+        trip.parks_until = Some(directory.deps.clock.boottime().after(patience));
+        trip.run(None).await.map_err(|error| error.at(&target))
+    })
+}
+
 /// Sends to this peer once, wherever the grain is believed to be. `None` if that is not possible now.
 pub(crate) fn send_to(directory: &Directory, holder: SessionId, envelope: &mut Envelope) -> Option<Sent> {
     let now = directory.deps.clock.boottime();
@@ -100,14 +98,6 @@ pub(crate) fn stopped() -> BoxFuture<'static, Outcome> {
     Box::pin(async { fail(ErrorKind::Unavailable { what: "the node has stopped".to_owned() }) })
 }
 
-/// The result of a call's first try.
-struct Tried {
-    peer: PeerId,
-    outcome: Outcome,
-    /// The number of changes of the view before the try.
-    seen: u64,
-}
-
 /// Returns the outcome, and the peer that was tried last.
 async fn travel(
     directory: Arc<Directory>,
@@ -119,376 +109,4 @@ async fn travel(
     let mut trip = Trip::new(&directory, envelope, version);
     let outcome = trip.run(tried).await;
     (outcome.map_err(|error| error.at(&target)), trip.last_peer)
-}
-
-/// One call under way.
-struct Trip<'d> {
-    directory: &'d Directory,
-    envelope: Envelope,
-    /// See [`Wish::version`].
-    version: Option<u32>,
-    /// `None` if the last try was on this node.
-    last_peer: Option<SessionId>,
-    /// Changes of the view when it was last looked at.
-    seen: u64,
-    /// `Moved` and `Fenced` followed since the metadata store was last asked or the holder ended.
-    hops: u32,
-    /// The metadata store has been asked, and its answer is the last to be tried.
-    asked: bool,
-    /// Sessions that placement should not choose again while there are others.
-    avoid: Vec<SessionId>,
-    /// Sessions that said they are leaving or full: they hold nothing, whatever others still say.
-    leaving: Vec<SessionId>,
-    backoff: Backoff,
-    /// Why the call has not been delivered yet.
-    waiting_for: Option<String>,
-    frozen_until: Option<BootTime>,
-}
-
-/// What follows from one try.
-enum Next {
-    Done(Outcome),
-    /// Locate again at once.
-    Again,
-    /// Locate again after a change of the view or the backoff.
-    Park(String),
-    /// As `Park`, but only the end of this session cuts the backoff short.
-    Unreachable(PeerId),
-}
-
-impl<'d> Trip<'d> {
-    fn new(directory: &'d Directory, envelope: Envelope, version: Option<u32>) -> Self {
-        Self {
-            directory,
-            envelope,
-            version,
-            last_peer: None,
-            seen: 0,
-            hops: 0,
-            asked: false,
-            avoid: Vec::new(),
-            leaving: Vec::new(),
-            backoff: BACKOFF,
-            waiting_for: None,
-            frozen_until: None,
-        }
-    }
-
-    async fn run(&mut self, mut tried: Option<Tried>) -> Outcome {
-        loop {
-            let next = match tried.take() {
-                Some(Tried { peer, outcome, seen }) => {
-                    self.seen = seen;
-                    self.answered(peer, outcome).await
-                }
-                None => self.one_try().await,
-            };
-            match next {
-                Next::Done(outcome) => return outcome,
-                Next::Again => {}
-                Next::Park(why) => {
-                    self.waiting_for = Some(why);
-                    self.park(None).await;
-                }
-                Next::Unreachable(peer) => {
-                    self.waiting_for = Some(format!(
-                        "node {} ({}), which holds or should hold it, is unreachable",
-                        peer.node, peer.session
-                    ));
-                    self.park(Some(peer.session)).await;
-                    if self.has_ended(peer.session) {
-                        (self.hops, self.asked) = (0, false);
-                    }
-                }
-            }
-        }
-    }
-
-    async fn one_try(&mut self) -> Next {
-        self.seen = self.directory.changes_so_far();
-        let now = self.directory.deps.clock.boottime();
-        if self.envelope.deadline <= now {
-            return Next::Done(fail(self.too_late()));
-        }
-        if sender_has_ended(self.directory, &self.envelope) {
-            let what = "the session that sends has ended".into();
-            return Next::Done(fail(ErrorKind::Unavailable { what }));
-        }
-        let wish = Wish { avoid: &self.avoid, version: self.version };
-        match self.directory.locate(&self.envelope.target, wish, now) {
-            Target::Refuse(kind) => Next::Done(fail(kind)),
-            Target::Wait(why) => {
-                // With nobody else to choose, those that refused are asked again.
-                self.avoid.clear();
-                Next::Park(why)
-            }
-            Target::Unfit { .. } if self.envelope.method == WHO_WAITS => {
-                Next::Done(fail(ErrorKind::Unavailable { what: "its host serves another version".into() }))
-            }
-            Target::Unfit { holder, grant } => self.move_first(holder, grant).await,
-            Target::NoSession => self.frozen(no_session()),
-            Target::Here { grant } => self.here(grant).await,
-            Target::Peer { peer, grant } => {
-                self.envelope.grant = grant;
-                // The transport ends it at its deadline: a timer for every call would be one too many.
-                let outcome = self.directory.deps.peers.call(&peer, &self.envelope).await;
-                self.answered(peer, outcome).await
-            }
-        }
-    }
-
-    async fn here(&mut self, grant: Option<Grant>) -> Next {
-        let Some(residents) = self.directory.residents() else {
-            return Next::Done(fail(ErrorKind::Unavailable { what: "this node runs no grains".into() }));
-        };
-        self.last_peer = None;
-        let dispatched = residents.dispatch(self.stamped(grant));
-        let outcome = self.bounded(dispatched).await;
-        match self.own_error(outcome) {
-            Err(outcome) => Next::Done(outcome),
-            Ok(ErrorKind::Unavailable { what }) if self.directory.valid_session().is_none() => {
-                self.frozen(what)
-            }
-            Ok(kind) => self.follow(kind, grant, None).await,
-        }
-    }
-
-    /// What follows from the answer of a peer that was called under the envelope's grant.
-    async fn answered(&mut self, peer: PeerId, outcome: Outcome) -> Next {
-        self.last_peer = Some(peer.session);
-        let (grant, answered) = (self.envelope.grant, named(&outcome));
-        match self.own_error(outcome) {
-            Err(outcome) => Next::Done(outcome),
-            Ok(ErrorKind::Unavailable { .. }) if self.has_ended(peer.session) => {
-                (self.hops, self.asked) = (0, false);
-                Next::Again
-            }
-            // The callee itself says so: frozen, or its store is. Not for ever.
-            Ok(ErrorKind::Unavailable { what }) if answered => self.frozen(what),
-            Ok(ErrorKind::Unavailable { .. }) => {
-                // Nobody is known to hold it there: placement may choose another node.
-                self.shun(grant.is_none().then_some(peer.session));
-                Next::Unreachable(peer)
-            }
-            Ok(kind) => self.follow(kind, grant, Some(peer.session)).await,
-        }
-    }
-
-    /// Follows `Moved` and `Fenced`; every other error is the caller's.
-    async fn follow(&mut self, kind: ErrorKind, tried: Option<Grant>, at: Option<SessionId>) -> Next {
-        // "Not here, and I know nobody": a node that is leaving or full.
-        let adrift = matches!(kind, ErrorKind::Moved { holder: None, .. });
-        let hint = match kind {
-            ErrorKind::Moved { holder: Some(session), node, grant: Some(grant) } => {
-                Some((session, node, grant))
-            }
-            ErrorKind::Moved { .. } | ErrorKind::Fenced => None,
-            kind => return Next::Done(fail(kind)),
-        };
-        let grain = self.envelope.target.clone();
-        if grain.addressed().is_some() {
-            // An address has no lease to ask for.
-            return Next::Park(format!("{grain} takes no calls at the moment"));
-        }
-        if self.is_sharded() {
-            // The shard table is the only truth: a change of it wakes the call, and each try backs off.
-            return Next::Park(format!("the owner of the shard of {grain} is changing"));
-        }
-        let refused_by = at.or_else(|| self.directory.session().map(|mine| mine.id()));
-        if adrift {
-            // A leave ends by itself, and a full node makes room: it costs no resend.
-            (self.hops, self.asked) = (0, false);
-            self.leaving.extend(refused_by.filter(|by| !self.leaving.contains(by)));
-            let next = self.ask(&grain, tried, refused_by).await;
-            self.asked = false;
-            return next;
-        }
-        if let Some((session, ..)) = hint.filter(|(session, ..)| self.leaving.contains(session)) {
-            return self.handing_back(session);
-        }
-        self.hops += 1;
-        let higher =
-            hint.filter(|(session, _, grant)| tried.is_none_or(|t| *grant > t) && !self.has_ended(*session));
-        if self.asked {
-            return Next::Done(fail(ErrorKind::Unavailable { what: format!("{grain} keeps moving") }));
-        }
-        if let Some((session, _, grant)) = higher.filter(|_| self.hops <= limits::RESENDS) {
-            self.directory.routes.learn(&grain, Route { session, grant });
-            return Next::Again;
-        }
-        // Here as well: an old turn may run on, and another node take the grain meanwhile.
-        self.ask(&grain, tried, refused_by).await
-    }
-
-    /// Asks the metadata store who holds the grain.
-    async fn ask(&mut self, grain: &GrainId, tried: Option<Grant>, at: Option<SessionId>) -> Next {
-        let lookup = self.directory.deps.meta.lookup(grain);
-        let found = tokio::time::timeout(self.remaining(), lookup).await;
-        if let Some(grant) = tried {
-            self.directory.routes.forget(grain, grant);
-        }
-        match found {
-            Ok(Ok(Some(holder))) if self.leaving.contains(&holder.session) => {
-                self.handing_back(holder.session)
-            }
-            Ok(Ok(Some(Holder { session, grant, .. }))) => {
-                self.asked = true;
-                self.outrank(grain, session, grant);
-                self.directory.routes.learn(grain, Route { session, grant });
-                Next::Again
-            }
-            // Nobody holds it, and whoever was tried did not want it: placement chooses another.
-            Ok(Ok(None)) => {
-                self.hops = 0;
-                if self.shun(at) {
-                    Next::Again
-                } else {
-                    Next::Park(format!("no node accepts {grain} at the moment"))
-                }
-            }
-            Ok(Err(error)) => Next::Park(error.to_string()),
-            Err(_) => Next::Again, // the deadline has passed
-        }
-    }
-
-    /// Placement does not choose this session again. False if that is nothing new.
-    fn shun(&mut self, session: Option<SessionId>) -> bool {
-        let new = session.filter(|session| !self.avoid.contains(session));
-        self.avoid.extend(new);
-        new.is_some()
-    }
-
-    /// Waits for a node that has refused the grain to give its lease back. Then that node is tried again if it still has
-    /// it: it may have room by now, or its drain may have been taken back.
-    fn handing_back(&mut self, by: SessionId) -> Next {
-        self.leaving.retain(|session| *session != by);
-        Next::Park(format!("{} is being handed back by {by}", self.envelope.target))
-    }
-
-    /// Has the grain moved from a holder that does not serve the call's version to one that does.
-    async fn move_first(&mut self, holder: SessionId, grant: Grant) -> Next {
-        let (directory, grain) = (self.directory, self.envelope.target.clone());
-        let avoid = &[&self.avoid[..], &[holder]].concat();
-        let moved = match directory.chosen(&grain, Wish { avoid, version: self.version }) {
-            Err(why) => {
-                self.avoid.clear();
-                Err(why)
-            }
-            Ok(to) => {
-                // It may be full: the next try chooses another.
-                self.shun(Some(to));
-                let call = NodeCall::Move { grain: grain.clone(), to };
-                let moved = directory.call_node(holder, call, self.remaining()).await;
-                moved.map_err(|e| {
-                    format!("{holder} serves another version of {grain}, and has not moved it: {e}")
-                })
-            }
-        };
-        directory.routes.forget(&grain, grant);
-        (self.hops, self.asked) = (0, false);
-        Next::Park(moved.err().unwrap_or_else(|| format!("{grain} moves to a node that serves this version")))
-    }
-
-    /// An activation here below a grant that the store has given to somebody else ends at once (R30).
-    fn outrank(&self, grain: &GrainId, holder: SessionId, grant: Grant) {
-        if self.directory.session().is_none_or(|mine| mine.id() != holder)
-            && let Some(residents) = self.directory.residents()
-        {
-            residents.outranked(grain, grant);
-        }
-    }
-
-    /// Waits for a thaw, within limits.
-    fn frozen(&mut self, what: String) -> Next {
-        let now = self.directory.deps.clock.boottime();
-        let until = *self.frozen_until.get_or_insert(now.after(FROZEN_PATIENCE));
-        if now < until { Next::Park(what) } else { Next::Done(fail(ErrorKind::Unavailable { what })) }
-    }
-
-    /// Waits for the backoff, or for the view to change (for `unreachable`: for the end of its session).
-    async fn park(&mut self, unreachable: Option<SessionId>) {
-        let wait = self.directory.jittered(self.backoff.pause()).min(self.remaining());
-        let (directory, mut changes) = (self.directory, self.directory.changes());
-        // What has changed since the last look wakes no new subscriber.
-        let mut more = directory.changes_so_far() != self.seen;
-        let woken = async {
-            while std::mem::take(&mut more) || changes.changed().await.is_ok() {
-                if unreachable.is_none_or(|session| ended(directory, session)) {
-                    return;
-                }
-            }
-            std::future::pending().await
-        };
-        let _ = tokio::time::timeout(wait, woken).await;
-    }
-
-    /// The backstop of G5: what the runtime did not end.
-    async fn bounded(&self, call: impl Future<Output = Outcome>) -> Outcome {
-        match tokio::time::timeout(self.remaining() + GRACE, call).await {
-            Ok(outcome) => outcome,
-            Err(_) => fail(ErrorKind::Unknown { why: "no answer at the deadline".into() }),
-        }
-    }
-
-    /// Splits off the errors of this very call, whose turn did not start. An error that names another
-    /// grain comes from inside a turn that ran: it is the caller's, and nothing is resent (R13).
-    fn own_error(&self, outcome: Outcome) -> Result<ErrorKind, Outcome> {
-        match outcome {
-            Err(CallError::Platform(error)) if error.grain().is_none_or(|g| *g == self.envelope.target) => {
-                match error.kind() {
-                    ErrorKind::Moved { .. } | ErrorKind::Fenced | ErrorKind::Unavailable { .. } => {
-                        Ok(error.into_parts().0)
-                    }
-                    _ => Err(Err(CallError::Platform(error))), // ErrorKind is non-exhaustive
-                }
-            }
-            outcome => Err(outcome),
-        }
-    }
-
-    fn stamped(&self, grant: Option<Grant>) -> Envelope {
-        Envelope { grant, ..self.envelope.clone() }
-    }
-
-    fn remaining(&self) -> Duration {
-        self.envelope.deadline.since(self.directory.deps.clock.boottime())
-    }
-
-    fn too_late(&mut self) -> ErrorKind {
-        match self.waiting_for.take() {
-            Some(what) => ErrorKind::Unavailable { what },
-            None => ErrorKind::DeadlineExceeded { blocker: None },
-        }
-    }
-
-    fn is_sharded(&self) -> bool {
-        let view = self.directory.glance();
-        view.type_row(&self.envelope.target.ty).is_some_and(|row| match row.ownership {
-            Ownership::Sharded { .. } => true,
-            Ownership::Leased => false,
-        })
-    }
-
-    fn has_ended(&self, session: SessionId) -> bool {
-        ended(self.directory, session)
-    }
-}
-
-/// A call that is still here is an output of its sender: with the sender's session, one of this node's,
-/// it ends, however long it has waited (R12, G1c).
-fn sender_has_ended(directory: &Directory, envelope: &Envelope) -> bool {
-    envelope.sender.is_some_and(|sender| directory.living_session() != Some(sender.session))
-}
-
-fn ended(directory: &Directory, session: SessionId) -> bool {
-    directory.glance().session_state(session) == Liveness::Ended
-}
-
-/// Whether somebody who looked at the call made the error: the transport's own errors name no grain.
-fn named(outcome: &Outcome) -> bool {
-    matches!(outcome, Err(CallError::Platform(error)) if error.grain().is_some())
-}
-
-fn fail(kind: ErrorKind) -> Outcome {
-    Err(CallError::Platform(PlatformError::new(kind)))
 }

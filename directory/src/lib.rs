@@ -1,6 +1,6 @@
 //! The call path: finds the owner of a grain, and follows it when it moves.
 //!
-//! `locate` decides where a call goes, and `place` where a new grain does, with the loads of `census`. `forward` carries it there and follows `Moved`, `keeper` keeps
+//! `locate` decides where a call goes, and `place` where a new grain does, with the loads of `census`. `forward` carries it there, `trip` follows `Moved`, `keeper` keeps
 //! the node's session, `view` is the cluster as the watch stream tells it, `leases` and `shards` hold
 //! what this node owns and has given up (R1, R8). This crate knows no tonic, no Raft and no activation:
 //! it reaches them through [`Meta`], [`Peers`] and [`Residents`].
@@ -29,6 +29,7 @@ mod session_figures;
 pub mod shards;
 pub mod snowflake;
 pub mod timing;
+mod trip;
 pub mod view;
 mod watch;
 mod wish;

@@ -119,6 +119,17 @@ pub trait Owners: Send + Sync + 'static {
     /// the future is polled.
     fn call(&self, envelope: Envelope) -> BoxFuture<'static, Outcome>;
 
+    /// As `call`, for a caller that holds others up. It ends as `Unavailable` once it has waited for about `patience`
+    /// because the grain has no owner that can be reached.
+    fn call_within(&self, envelope: Envelope, _patience: Duration) -> BoxFuture<'static, Outcome> {
+        self.call(envelope)
+    }
+
+    /// Hands an envelope to this node's runtime at once, also if the grain is leaving. `None`: not handed over.
+    fn dispatch_here(&self, _envelope: Envelope) -> Option<BoxFuture<'static, Outcome>> {
+        None
+    }
+
     /// As `call`, and says who has answered. With a `version` the call goes to a host that serves that version of the
     /// interface, or a later one once no host does.
     fn carry(&self, envelope: Envelope, _version: Option<u32>) -> BoxFuture<'static, Carried> {

@@ -213,8 +213,17 @@ impl Stage {
 
     /// A grain on another node than that of grain 1.
     pub async fn far(&self) -> u64 {
+        self.other(false).await
+    }
+
+    /// Another grain on the node of grain 1.
+    pub async fn near(&self) -> u64 {
+        self.other(true).await
+    }
+
+    async fn other(&self, is_near: bool) -> u64 {
         for key in 100..200 {
-            if self.host_of(key).await != self.host_of(1).await {
+            if (self.host_of(key).await == self.host_of(1).await) == is_near {
                 return key;
             }
         }

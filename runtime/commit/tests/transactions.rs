@@ -148,3 +148,33 @@ async fn g10_a_grain_is_free_when_its_coordinators_session_has_ended() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn g3_a_leaving_node_and_its_transactions_do_not_wait_for_each_other() {
+    for calls_again in [false, true] {
+        let mut stage = Stage::start().await;
+        let (host, near, one) = (stage.host_of(1).await, stage.near().await, stage.get(1));
+        let last = if calls_again { Join(near, vec![]) } else { Need(0) };
+        let began = Instant::now();
+        let leave = async {
+            pass(SECOND / 10).await;
+            stage.cluster.leave(host).await
+        };
+        assert_eq!(join!(one.atomic(vec![Join(near, vec![Add(1)]), WaitMs(1000), last]), leave).0, Ok(0));
+        assert!(began.elapsed() < 4 * SECOND, "{:?} of the test's clock", began.elapsed());
+        assert_eq!(stage.log(near).await, [1]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn g3_a_transaction_holds_nothing_while_it_waits_for_a_failover() {
+    let mut stage = Stage::start().await;
+    let (far, one) = (stage.far().await, stage.get(1));
+    let host = stage.host_of(far).await;
+    stage.cluster.crash(host);
+    let read = async {
+        pass(SECOND).await;
+        tokio::time::timeout(SECOND / 2, one.log()).await
+    };
+    assert_eq!(join!(one.atomic(vec![Add(1), Join(far, vec![Add(1)])]), read), (Ok(1), Ok(Ok(vec![]))));
+}

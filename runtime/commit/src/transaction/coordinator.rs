@@ -192,6 +192,10 @@ impl Coordinator {
         let mut envelope =
             Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(TELL_WITHIN));
         let peer = session.filter(|session| *session != self.attempt.age.session);
+        // A call would wait for a shard that is being handed over, and the shard waits for this verdict.
+        if peer.is_none() && node.owners.dispatch_here(envelope.clone()).is_some() && session.is_some() {
+            return;
+        }
         let sent = peer.and_then(|peer| node.owners.send_to(peer, &mut envelope));
         let told = async move {
             if let Some(sent) = sent

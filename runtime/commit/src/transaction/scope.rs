@@ -1,7 +1,7 @@
 //! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference of its activation,
 //! also one that is kept in a field.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use millet_core::{
@@ -19,6 +19,10 @@ use crate::{
     },
     wire::{self, Join, Kind, Returned},
 };
+
+/// So long an attempt waits for a grain that is between two owners. Its shard may be waiting for a grain that the attempt
+/// holds, and a failover should not stop the grains of other nodes.
+const OWNER_PATIENCE: Duration = Duration::from_millis(2);
 
 tokio::task_local! {
     static SCOPE: Arc<Scope>;
@@ -104,11 +108,17 @@ impl Scope {
                 call: Some((call.method.0, call.args.clone())),
             };
             let (method, args, chain) = (wire::METHOD, wire::encode(&Kind::Join(join)), self.chain.clone());
-            let sent = self.active.node().owners.call(Envelope { method, args, deadline, chain, ..call });
+            let envelope = Envelope { method, args, deadline, chain, ..call };
+            let sent = self.active.node().owners.call_within(envelope, OWNER_PATIENCE);
             let mut flight = Flight { scope: &self, grain: &grain, answer: None };
             let answer = flight.answer.insert(sent).await;
             flight.answer = None;
             let mut members = self.members.lock();
+            if let Err(CallError::Platform(error)) = &answer
+                && matches!(error.kind(), ErrorKind::Unavailable { .. })
+            {
+                members.abort(Doom::Conflict(grain.clone()));
+            }
             match (hear(&mut members, &grain, answer), &members.doom) {
                 (Some(returned), None | Some(Doom::Refused(_))) => returned.into_outcome(),
                 (_, doom) => fail(doom.as_ref().map_or_else(unanswered, Doom::error)),
