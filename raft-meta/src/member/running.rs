@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, io, sync::Arc};
 
-use millet_core::{Clock, Histogram, NodeId};
-use parking_lot::RwLock;
+use millet_core::{BootTime, Clock, Histogram, NodeId};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::{
@@ -49,7 +49,7 @@ pub(crate) struct Running {
     pub(crate) admitted: Arc<AdmittedStarts>,
     pub(crate) presence_state: PresenceState,
     pub(super) latencies: Latencies,
-    pub(super) clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     pub(crate) meta: Group,
     pub(crate) state: Group,
     pub(crate) machine: Arc<RwLock<Machine>>,
@@ -62,6 +62,8 @@ pub(crate) struct Running {
     /// The same for the `state` group.
     pub(crate) state_in_flight: Semaphore,
     pub(crate) reader: StateReader,
+    /// Until then, rows at a known version are read without a read index.
+    pub(crate) state_recent_until: Mutex<BootTime>,
     readers: Executor,
     reads: Semaphore,
     engine: Arc<dyn engine::Engine>,
@@ -154,6 +156,7 @@ impl Running {
             in_flight: Semaphore::new(IN_FLIGHT),
             state_in_flight: Semaphore::new(IN_FLIGHT),
             reader,
+            state_recent_until: Mutex::default(),
             readers: storage.readers,
             reads: Semaphore::new(READS),
             engine: storage.engine,

@@ -1,5 +1,5 @@
 //! The `State` service: batches of writes become log entries, batches of reads wait for a read index and
-//! read the applied state. Rows at a version that their owner names need no read index.
+//! read the applied state. Rows at a version that their owner names need only a recent read index.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -24,6 +24,9 @@ use crate::{
 
 /// An entry that is not committed after this is answered as unknown: the client asks elsewhere.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a read index serves rows at a known version. A table's versions begin again once it is emptied, its owner's
+/// session has ended, and its head is swept. All that and a change of leader must take longer than this.
+const RECENT: Duration = Duration::from_millis(100);
 /// Bytes of one log entry. It travels whole between members, whose messages are twice as long.
 const ENTRY_BYTES: usize = MESSAGE_BYTES / 2;
 /// An entry takes one in-flight permit, and one more for every this many bytes.
@@ -63,7 +66,9 @@ async fn read<T: Send + 'static>(
     running: &Running,
     work: impl FnOnce(&StateReader) -> io::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
+    let until = running.clock.boottime().after(RECENT);
     confirm_read(&running.state, COMMIT_TIMEOUT).await?;
+    *running.state_recent_until.lock() = until;
     read_applied(running, work).await
 }
 
@@ -79,10 +84,11 @@ async fn read_applied<T: Send + 'static>(
         .map_err(|e| not_done(format!("the state engine: {e}"), None))
 }
 
-/// Answers the first queries. A table has the same rows at one version on every member, so those need no quorum.
+/// Answers the first queries. Rows at a known version need no quorum within [`RECENT`] of a read index.
 async fn query(running: &Running, queries: Arc<[Query]>) -> Result<Vec<Found>, Status> {
     let known = |query: &Query| if let Query::Rows(range) = query { range.known } else { None };
-    if queries.iter().all(|query| known(query).is_some()) {
+    let is_recent = running.clock.boottime() < *running.state_recent_until.lock();
+    if is_recent && queries.iter().all(|query| known(query).is_some()) {
         let asked = queries.clone();
         let found = read_applied(running, move |reader| reader.query(&asked)).await?;
         let version = |found: &Found| if let Found::Rows(page) = found { Some(page.version) } else { None };

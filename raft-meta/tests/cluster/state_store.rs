@@ -108,7 +108,7 @@ async fn r2_the_store_learns_of_the_oldest_living_session() {
     cluster.end().await;
 }
 
-/// For all that it knows, the others have a new leader and newer states. Only rows at a named version are the same there.
+/// For all that it knows, the others have a new leader and newer states. A table may be made anew there, with the same version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
     // It does not find out that it is alone.
@@ -123,17 +123,22 @@ async fn r24_a_leader_that_reaches_no_majority_answers_no_load() {
     let table = Commit::new(vec![table]).unwrap();
     millet_testkit::until_ok("the level is raised", async || store.commit(table.clone()).await, LIMIT).await;
     load().await.unwrap();
+    let rows = |known| store.rows(RowRange { known: Some(Version(known)), ..RowRange::all(&grain, "main") });
+    assert_eq!(rows(1).await.unwrap().rows.items, [("k".into(), "v".into())]);
     let leader = cluster.groups(0).await.groups[1].leader;
     for n in 0..3 {
         if cluster.id_of(n) != leader {
             cluster.kill(n).await;
         }
     }
-    let rows = |known| store.rows(RowRange { known: Some(Version(known)), ..RowRange::all(&grain, "main") });
-    assert_eq!(rows(1).await.unwrap().rows.items, [("k".into(), "v".into())]);
     let limit = Duration::from_secs(2);
     let answers = tokio::join!(tokio::time::timeout(limit, load()), tokio::time::timeout(limit, rows(2)));
     assert!(!matches!(answers, (Ok(Ok(_)), _) | (_, Ok(Ok(_)))), "{answers:?}");
+    // A new client, whose query waits behind no other.
+    let (store, range) =
+        (cluster.state(), RowRange { known: Some(Version(1)), ..RowRange::all(&grain, "main") });
+    let refused = async || !matches!(tokio::time::timeout(limit, store.rows(range.clone())).await, Ok(Ok(_)));
+    until_async("rows at the stored version are refused too", refused, LIMIT).await;
     cluster.end().await;
 }
 
