@@ -50,7 +50,7 @@ impl OnceMethods {
 
 impl Ids {
     fn read(self, head: &Parts) -> Result<Option<RequestId>, ErrorKind> {
-        let principal = head.extensions.get::<Principal>().filter(|_| self != Self::Plain);
+        let principal = head.extensions.get::<Principal>();
         let scoped = |header: &str, id: &[u8]| {
             let principal = principal.map_or(&[][..], |principal| &principal.0);
             hash([header.as_bytes(), principal, head.uri.path().trim_start_matches('/').as_bytes(), id])
@@ -60,9 +60,10 @@ impl Ids {
         {
             return Ok(Some(scoped(IDEMPOTENCY_KEY, &key)));
         }
-        Ok(number(&head.headers)?.map(|id| match principal {
-            Some(_) => scoped(REQUEST, &id.to_be_bytes()),
-            None => RequestId(id),
+        Ok(number(&head.headers)?.map(|id| match self {
+            // Also without a principal: anybody can compute the id of a player's request.
+            Self::Scoped | Self::Once => scoped(REQUEST, &id.to_be_bytes()),
+            Self::Plain => RequestId(id),
         }))
     }
 }
@@ -134,6 +135,16 @@ mod tests {
             assert!(matches!(key(bad), Err(ErrorKind::BadArgument { .. })), "{bad}");
         }
         assert!(read(Ids::Once, 1, &[(IDEMPOTENCY_KEY, "a"), SEVEN]).is_err());
+    }
+
+    #[test]
+    fn a_caller_without_a_token_cannot_choose_the_id_of_a_stored_answer() {
+        let request = http::Request::post("/shop.Till/pay").header(SEVEN.0, SEVEN.1);
+        let head = request.body(()).unwrap().into_parts().0;
+        let id = |ids: Ids| ids.read(&head).unwrap().unwrap();
+        assert_eq!(id(Ids::Plain), RequestId(7));
+        assert_ne!(id(Ids::Scoped), RequestId(7));
+        assert_ne!(id(Ids::Once), RequestId(7));
     }
 
     #[test]
