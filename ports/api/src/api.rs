@@ -74,7 +74,8 @@ impl Api {
         secured: bool,
     ) -> Self {
         let (calls, bytes) = (Semaphore::new(API_CALLS), Semaphore::new(API_BYTES));
-        let (denied_calls, streams) = (AtomicU64::new(0), Streams::new(caller.clone(), clock.clone()));
+        let denied_calls = AtomicU64::new(0);
+        let streams = Streams::new(caller.clone(), clock.clone(), entropy.clone());
         Self(Arc::new(Inner {
             interfaces,
             caller,

@@ -18,7 +18,9 @@ use futures::{
 use http::{HeaderMap, HeaderValue, Response, header::CONTENT_TYPE};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use millet_core::{AppError, Call, CallError, Caller, Clock, ErrorKind, PlatformError, limits};
+use millet_core::{
+    AppError, Call, CallError, Caller, Clock, ErrorKind, PlatformError, RequestId, limits, world::Entropy,
+};
 use millet_grpc::timeout;
 use millet_proto::status::fit;
 use millet_stream::{Page, Reader};
@@ -38,6 +40,7 @@ pub const API_STREAMS: usize = 4096;
 pub(crate) struct Streams {
     caller: Arc<dyn Caller>,
     clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
     places: Arc<Semaphore>,
     /// For pages that are not sent yet, and the arguments of the next.
     pub(crate) bytes: Arc<Semaphore>,
@@ -61,9 +64,13 @@ pub(crate) struct Opened {
 type Error = CallError<AppError>;
 
 impl Streams {
-    pub(crate) fn new(caller: Arc<dyn Caller>, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(
+        caller: Arc<dyn Caller>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Arc<Self> {
         let [places, bytes] = [API_STREAMS, API_BYTES].map(|permits| Arc::new(Semaphore::new(permits)));
-        Arc::new(Self { caller, clock, places, bytes, ends: OnceLock::new() })
+        Arc::new(Self { caller, clock, entropy, places, bytes, ends: OnceLock::new() })
     }
 
     /// The response. `status` words the error that ends it.
@@ -109,7 +116,9 @@ impl Streams {
             return Err(PlatformError::new(ErrorKind::Unauthenticated).into());
         }
         let deadline = self.clock.boottime().after(limits::DEFAULT_DEADLINE);
-        let page = self.caller.call(Call { args, deadline, ..opened.call.clone() }).await?;
+        // The ids of a turn's own calls follow from this one, so pages must not share it.
+        let request = RequestId(self.entropy.next_u128());
+        let page = self.caller.call(Call { args, request, deadline, ..opened.call.clone() }).await?;
         Ok(self.framed(&opened, page).map_err(PlatformError::new)?)
     }
 
