@@ -26,7 +26,11 @@ impl Registered {
         let appends = topic.split(records)?.into_iter().map(|(number, records)| async move {
             let partition = || topic.key(number).map(reach);
             let first = match id {
-                Some(id) => Box::pin(partition()?.append_once(id.into(), topic.terms, records)).await?,
+                Some(id) => {
+                    let partition = partition()?;
+                    Box::pin(partition.settle(topic.terms)).await?;
+                    Box::pin(partition.append_once(id.into(), records)).await?
+                }
                 None => {
                     self.lanes[number as usize]
                         .append(|| Ok(append_to(partition()?, topic.terms)), records)

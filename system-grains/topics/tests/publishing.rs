@@ -97,3 +97,15 @@ async fn what_would_break_order_or_types_or_bounds_is_refused_and_stores_nothing
         assert!(error.as_ref().is_some_and(|error| error.to_string().contains(words)), "{words}: {error:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_build_with_another_retention_goes_on_with_the_topic() {
+    const BRIEF: Topic<Trade> = TRADES.keep_for(Duration::from_secs(60));
+    let mut cluster = Cluster::start(1, node).await.unwrap();
+    let once = cluster.node(0).topic(&TRADES).publish_once("order 1", axes(0..2)).await.unwrap();
+    cluster.add_with(|node| node.topics(&[&BRIEF])).await.unwrap();
+    cluster.crash(0);
+    let (brief, partition) = (cluster.node(1).topic(&BRIEF), once[0].partition);
+    eventually(async || brief.status(partition).await.ok()).await;
+    assert_eq!(brief.publish_once("order 1", axes(0..2)).await.unwrap(), once);
+}

@@ -24,6 +24,7 @@ use crate::{
     now_ms, overloaded,
     registry::Registry,
     stored::Found,
+    unavailable,
 };
 
 /// The feeds that a partition wakes. Further ones ask from time to time.
@@ -184,16 +185,17 @@ impl Partition {
         self.write(ctx, terms, records)
     }
 
-    /// As `append`. A repeat gets the first answer.
+    /// As `append`. A repeat gets the first answer. The terms come by `settle`, because a repeat may have others.
     #[once(id)]
     async fn append_once(
         &mut self,
         ctx: &Ctx<Self>,
         id: String,
-        terms: Terms,
         records: Vec<Record>,
     ) -> Result<u64, PlatformError> {
         drop(id);
+        let terms =
+            self.upkeep.terms.ok_or_else(|| unavailable(format!("{} has just been erased", ctx.key())))?;
         self.append(ctx, terms, records).await
     }
 
@@ -210,7 +212,7 @@ impl Partition {
 
     /// Fixes the number of partitions. Each asks partition 0 before its first message.
     async fn settle(&mut self, ctx: &Ctx<Self>, terms: Terms) -> Result<(), PlatformError> {
-        self.adopt(ctx, terms).map(drop)
+        self.agree(ctx, terms).await.map(drop)
     }
 
     /// A removal for the keeper to fill, if one is due.
