@@ -108,4 +108,8 @@ async fn a_build_with_another_retention_goes_on_with_the_topic() {
     let (brief, partition) = (cluster.node(1).topic(&BRIEF), once[0].partition);
     eventually(async || brief.status(partition).await.ok()).await;
     assert_eq!(brief.publish_once("order 1", axes(0..2)).await.unwrap(), once);
+
+    brief.publish_all(axes(2..3)).await.unwrap();
+    pass(Duration::from_secs(120)).await;
+    assert_eq!(brief.status(partition).await.unwrap().first, 3);
 }

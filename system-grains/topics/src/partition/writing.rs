@@ -97,7 +97,9 @@ impl Partition {
             ctx.send::<KeeperService>(ctx.key().clone()).tend(None)?;
             self.upkeep.is_keeper_called = true;
         }
-        if let (None, Some(at_ms)) = (self.upkeep.alarm_ms, self.head.alarm_ms(terms, now_ms)) {
+        if let Some(at_ms) = self.head.alarm_ms(terms, now_ms)
+            && self.upkeep.alarm_ms.is_none_or(|set_ms| at_ms < set_ms)
+        {
             ctx.send_after::<KeeperService>(ctx.key().clone(), Duration::from_millis(at_ms - now_ms))
                 .tend(Some(at_ms))?;
             self.upkeep.alarm_ms = Some(at_ms);
