@@ -94,7 +94,8 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         for (feed, partition, next) in try_join_all(starts).await? {
             ctx.send::<FeedService>(feed).start(subscriber.clone(), partition, next)?;
         }
-        Ok(())
+        // A partition that a later build adds would have no feed.
+        ctx.send::<PartitionService>(topic.key(0)?).settle(topic.terms)
     }
 
     /// Ends this grain's subscription, and forgets its cursors. Batches that are on their way still arrive.

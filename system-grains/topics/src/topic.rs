@@ -56,7 +56,7 @@ impl<T: RowValue> Topic<T> {
         Self { declaration, message: PhantomData }
     }
 
-    /// Spreads the keys over so many partitions. The number cannot change after the first message.
+    /// Spreads the keys over so many partitions. The number cannot change after the first message or subscription.
     ///
     /// # Panics
     /// Unless it is 1 to 256.

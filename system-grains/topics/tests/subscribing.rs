@@ -5,7 +5,7 @@ use std::time::Duration;
 use millet::{
     core::store::MessageId,
     testing::{Cluster, Crashes, StoreFault, Writes, grain_id, pass},
-    topics::Topics,
+    topics::{Topic, Topics},
 };
 use millet_runtime::commit::inbox::{Order, Verb};
 
@@ -99,4 +99,15 @@ async fn a_subscriber_that_falls_behind_the_memory_catches_up_with_the_largest_b
     }
     assert_eq!(stall.release().await, [Ok(())]);
     assert_eq!(seen(&watcher, 3600).await.prices, Vec::from_iter(0..3600));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_build_cannot_add_partitions_that_a_subscriber_would_miss() {
+    const WIDER: Topic<Trade> = TRADES.partitions(8);
+    let mut cluster = Cluster::start(1, node).await.unwrap();
+    cluster.get::<TraderService>(1).watch().await.unwrap();
+    pass(Duration::from_secs(1)).await;
+    cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap();
+    let refusal = cluster.node(1).topic(&WIDER).publish_all(axes(0..1)).await.unwrap_err().to_string();
+    assert!(refusal.contains("with 2 partitions, not 8"), "{refusal}");
 }

@@ -20,7 +20,7 @@ const WAKES: usize = 64;
 /// What seldom changes.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Upkeep {
-    /// `None` before the topic's first message.
+    /// `None` until it knows the number of partitions.
     pub(super) terms: Option<Terms>,
     /// The keeper has a send without a time.
     is_keeper_called: bool,
