@@ -14,6 +14,8 @@ pub(crate) const BATCH_MESSAGES: usize = 1000;
 const MESSAGE_OVERHEAD_BYTES: usize = 48;
 /// A row takes no further message after so many bytes.
 const CHUNK_BYTES: u64 = 64 * 1024;
+/// About the most rows of one append, however little the partition keeps. They fit into a commit.
+const APPEND_ROWS: u64 = 1024;
 /// A partition with messages is looked at so often, so that a changed retention reaches it without a publish.
 const LOOK_MS: u64 = 60 * 60 * 1000;
 /// So far removal may fall behind, beyond twice the size to keep. Then publishes are `Overloaded`.
@@ -82,13 +84,14 @@ impl Head {
         if self.first == self.next {
             self.oldest_ms = at_ms;
         }
+        let row_bytes = CHUNK_BYTES.min(terms.keep_bytes / 8).max(bytes_of(&records) as u64 / APPEND_ROWS);
         let (mut chunks, mut full_at) = (Vec::<Chunk>::new(), 0);
         for record in records {
             let bytes = record.bytes() as u64;
             match chunks.last_mut().filter(|_| self.bytes < full_at) {
                 Some(chunk) => chunk.records.push(record),
                 None => {
-                    full_at = self.bytes + CHUNK_BYTES.min(terms.keep_bytes / 8);
+                    full_at = self.bytes + row_bytes;
                     chunks.push(Chunk { first: self.next, at_ms, records: vec![record] });
                 }
             }

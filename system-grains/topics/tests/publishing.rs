@@ -113,3 +113,11 @@ async fn a_build_with_another_retention_goes_on_with_the_topic() {
     pass(Duration::from_secs(120)).await;
     assert_eq!(brief.status(partition).await.unwrap().first, 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_topic_that_keeps_little_takes_more_messages_than_a_commit_has_rows() {
+    const TINY: Topic<Trade> = Topic::new("tiny").keep_bytes(400);
+    let cluster = Cluster::start(1, |node| node.topics(&[&TINY])).await.unwrap();
+    let stored = cluster.node(0).topic(&TINY).publish_all(axes(0..10_001)).await.unwrap();
+    assert_eq!(stored[10_000].offset, 10_000);
+}
