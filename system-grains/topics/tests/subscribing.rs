@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use millet::{
-    core::store::MessageId,
+    Key,
+    core::{GrainId, GrainType, store::MessageId},
     testing::{Cluster, Crashes, StoreFault, Writes, grain_id, pass},
     topics::{Topic, Topics},
 };
@@ -110,4 +111,27 @@ async fn a_later_build_cannot_add_partitions_that_a_subscriber_would_miss() {
     cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap();
     let refusal = cluster.node(1).topic(&WIDER).publish_all(axes(0..1)).await.unwrap_err().to_string();
     assert!(refusal.contains("with 2 partitions, not 8"), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscriber_with_a_full_inbox_does_not_fill_that_of_its_feed() {
+    let cluster = Cluster::start(1, node).await.unwrap();
+    let (watcher, trades) = (cluster.get::<TraderService>(1), cluster.node(0).topic(&TRADES));
+    watcher.watch().await.unwrap();
+    for _ in 0..4 {
+        watcher.plan_sales(2500).await.unwrap();
+    }
+    for price in 0..30 {
+        trades.publish("axe", &Trade { price }).await.unwrap();
+        pass(Duration::from_secs(10)).await;
+    }
+    let name = format!("{}/1", grain_id::<TraderService>(1).ty.as_str());
+    let key = format!(
+        "trades:{}:{:032x}",
+        TRADES.partition_of("axe"),
+        xxhash_rust::xxh3::xxh3_128(name.as_bytes())
+    );
+    let feed = GrainId::new(GrainType::of_service("millet.TopicFeed").unwrap(), Key::text(&key).unwrap());
+    let inbox = cluster.store().inbox(&feed, MessageId::default(), 100).await.unwrap().items;
+    assert!((1..8).contains(&inbox.len()), "{} messages", inbox.len());
 }

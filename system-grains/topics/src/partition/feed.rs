@@ -17,6 +17,8 @@ use crate::{batch::JsonBatch, now_ms, stored};
 
 /// The pauses between one round's looks at the subscriber's inbox.
 const LOOKS_MS: [u64; 7] = [2, 4, 8, 16, 32, 64, 64];
+/// A round that finds that inbox full takes so long. It bounds the timed sends that such rounds leave.
+const FULL_WAIT: Duration = Duration::from_millis(200);
 /// The longest pause between two rounds that find the subscriber busy.
 const PAUSE_MS: u64 = 30_000;
 /// Between the rounds of a feed for which the partition's list has no room.
@@ -113,13 +115,23 @@ impl Subscription {
             return Ok((!is_listed).then_some(POLL));
         }
         if !to.becomes_free(ctx).await? {
-            let busy_ms = now_ms(ctx).saturating_sub(self.sent_ms);
-            return Ok(Some(Duration::from_millis((busy_ms / 4).min(PAUSE_MS))));
+            return Ok(Some(self.busy_pause(ctx)));
         }
         let batch = found.complete(&ctx.detached(), to.limit).await?;
-        ctx.send_encoded(to.grain.clone(), &to.method, arguments(&to.parameter, &batch)?)?;
+        let sent = ctx.send_encoded(to.grain.clone(), &to.method, arguments(&to.parameter, &batch)?);
+        if sent.as_ref().is_err_and(|error| matches!(error.kind(), ErrorKind::Overloaded { .. })) {
+            // The subscriber's inbox is full. If the round failed, the partition's sends would pile up behind it.
+            tokio::time::sleep(FULL_WAIT).await;
+            return Ok(Some(self.busy_pause(ctx)));
+        }
+        sent?;
         (self.next, self.sent_ms) = (batch.next, now_ms(ctx));
         Ok((!is_listed).then_some(Duration::ZERO))
+    }
+
+    /// Grows with the time since the last batch.
+    fn busy_pause(&self, ctx: &Ctx<Feed>) -> Duration {
+        Duration::from_millis((now_ms(ctx).saturating_sub(self.sent_ms) / 4).min(PAUSE_MS))
     }
 }
 
