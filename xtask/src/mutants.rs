@@ -46,7 +46,7 @@ const FILES: [(&str, &str); 19] = [
     ("millet-runtime", "runtime/src/checks.rs"),
     ("millet-runtime", "runtime/src/state/loading.rs"),
     ("millet-runtime", "runtime/src/state/saving.rs"),
-    ("millet-runtime", "runtime/src/state/owner.rs"),
+    ("millet-runtime", "runtime/src/activation/owner.rs"),
     ("millet-table", "runtime/table/src/loading.rs"),
     ("millet-table", "runtime/table/src/saving.rs"),
     ("millet-table", "runtime/table/src/writing.rs"),

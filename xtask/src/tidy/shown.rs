@@ -124,6 +124,6 @@ mod tests {
     fn a_clause_without_a_test_and_a_mark_without_either_are_found() {
         assert!(says(&tree("")).contains("no test shows G1a"));
         assert!(says(&tree("/// Shows G1a.\nfn helps() {}\n")).contains("a.rs:1: G1a must"));
-        assert!(says(&tree("/// Shows G9.\n#[test]\nfn holds() {}\n")).contains("a.rs:1: G9 must"));
+        assert!(says(&tree("/// Shows G99.\n#[test]\nfn holds() {}\n")).contains("a.rs:1: G99 must"));
     }
 }
