@@ -69,7 +69,7 @@ impl Runtime {
         routed::call::<M>(args, |key| GrainRef::new(self.binding(), key, None)).await
     }
 
-    #[inline]
+    #[inline(always)]
     fn binding<S: Hosted>(&self) -> Arc<Binding<S>> {
         self.bindings[stripe()].get_or(|| Binding::foreign(&self.deps))
     }

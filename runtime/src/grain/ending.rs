@@ -10,8 +10,8 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::Commits;
 use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome, PlatformError,
-    Sender, envelope::no_context, marks::Marks, passed,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome,
+    PlatformError, Sender, envelope::no_context, marks::Marks, passed,
 };
 use millet_hooks::{End, run::HookedTurn};
 use millet_table::Owner as _;
@@ -223,26 +223,35 @@ impl<G: Grain> Ctx<G> {
 
     /// The exit check, with a fresh clock read (R12). A tell has no reply to check, so it reads the clock only if its
     /// turn is timed. A turn with hooks ends in `wait_and_reply`.
-    #[inline]
+    #[inline(always)]
     fn leaves_at_once<M: Method>(&self, reply: &Reply<M>) -> bool {
-        let waited = self.header.waited.read();
-        if waited.is_none() && reply.is_to_nobody() {
+        let is_timed = self.header.waited.read().is_some();
+        if !is_timed && reply.is_to_nobody() {
             return true;
         }
         let now = self.act.host.deps.clock.boottime();
-        if now > self.header.sent.after(LONG) {
-            self.act.warn_if_slow(M::INFO.name, now);
-            if DEPTH.get() > 0 {
-                self.act.host.meter.note_pace(M::INFO.id, now.since(self.header.sent));
-            }
-        }
-        if let Some(waited) = waited {
-            self.act.host.meter.ended(M::INFO.id, waited, now.since(self.header.sent));
-            if self.act.host.hooks.is_some() {
+        if is_timed || now > self.header.sent.after(LONG) {
+            self.note_time(&M::INFO, now);
+            if is_timed && self.act.host.hooks.is_some() {
                 return false;
             }
         }
         self.act.lease_status_at(now) == LeaseStatus::Valid
+    }
+
+    /// Records a turn that is timed, or was long.
+    #[inline(never)]
+    fn note_time(&self, method: &MethodInfo, now: BootTime) {
+        let (meter, took) = (&self.act.host.meter, now.since(self.header.sent));
+        if took > LONG {
+            self.act.warn_if_slow(method.name, now);
+            if DEPTH.get() > 0 {
+                meter.note_pace(method.id, took);
+            }
+        }
+        if let Some(waited) = self.header.waited.read() {
+            meter.ended(method.id, waited, took);
+        }
     }
 
     /// Waits for a valid lease and replies. Answers `Unknown` if the lease ends or the deadline passes first.
