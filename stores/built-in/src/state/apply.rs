@@ -1,7 +1,7 @@
 //! The rules of the state store over any view of its rows: floors, versions, generations, sessions (R2,
 //! R3, R11). Pure but for reading the view; the caller commits what comes out.
 
-use std::{cell::OnceCell, collections::BTreeMap, io};
+use std::{cell::RefCell, collections::BTreeMap, io};
 
 use bytes::Bytes;
 use millet_core::{
@@ -37,8 +37,8 @@ pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<
 pub(super) struct Rows<'a, S: ?Sized = dyn Engine> {
     pub engine: &'a S,
     pub changes: BTreeMap<Bytes, Option<Bytes>>,
-    /// The row `SEALED`, once it was read. Every operation asks for it.
-    pub seal: OnceCell<Option<Bytes>>,
+    /// The engine's rows that every operation asks for, once they were read: a few, and one for each type.
+    common: RefCell<Vec<Put>>,
 }
 
 impl<S: RowSource + ?Sized> RowSource for Rows<'_, S> {
@@ -49,7 +49,7 @@ impl<S: RowSource + ?Sized> RowSource for Rows<'_, S> {
 
 impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     pub fn new(engine: &'a S) -> Self {
-        Self { engine, changes: BTreeMap::new(), seal: OnceCell::new() }
+        Self { engine, changes: BTreeMap::new(), common: RefCell::default() }
     }
 
     /// The changes, in the order of their keys.
@@ -62,6 +62,18 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
             Some(changed) => Ok(changed.clone()),
             None => self.engine.row(key),
         }
+    }
+
+    /// As `get`, and asks the engine only once.
+    fn get_common(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        let mut common = self.common.borrow_mut();
+        let known = || common.iter().find(|row| row.0 == key).map(|row| &row.1);
+        if let Some(row) = self.changes.get(key).or_else(known) {
+            return Ok(row.clone());
+        }
+        let row = self.engine.row(key)?;
+        common.push((Bytes::copy_from_slice(key), row.clone()));
+        Ok(row)
     }
 
     pub fn put(&mut self, key: Bytes, value: Bytes) {
@@ -92,17 +104,16 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     }
 
     pub fn oldest(&self) -> io::Result<SessionId> {
-        Ok(SessionId(self.get(OLDEST)?.map_or(Ok(0), |b| rows::decode_u64(&b))?))
+        Ok(SessionId(self.get_common(OLDEST)?.map_or(Ok(0), |b| rows::decode_u64(&b))?))
     }
 
     pub fn ledger(&self) -> io::Result<Option<Ledger>> {
-        self.get(LEDGER)?.as_deref().map(Ledger::decode).transpose()
+        self.get_common(LEDGER)?.as_deref().map(Ledger::decode).transpose()
     }
 
     /// The database that the store is sealed for.
     pub fn moved_to(&self) -> io::Result<Option<String>> {
-        let row = self.seal.get().cloned().map_or_else(|| self.get(SEALED), Ok)?;
-        Ok(self.seal.get_or_init(|| row).as_deref().map(rows::decode_text).transpose()?.map(str::to_owned))
+        Ok(self.get_common(SEALED)?.as_deref().map(rows::decode_text).transpose()?.map(str::to_owned))
     }
 
     fn check_unsealed(&self) -> Result<(), Fault> {
@@ -137,7 +148,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     /// The type's generation floor, or that of all types.
     pub fn generation(&self, ty: &GrainType) -> io::Result<u32> {
         let floor = |key: &[u8]| {
-            let grant = self.get(key)?.map_or(Ok(Grant::default()), |b| rows::decode_grant(&b))?;
+            let grant = self.get_common(key)?.map_or(Ok(Grant::default()), |b| rows::decode_grant(&b))?;
             Ok::<_, io::Error>(grant.generation)
         };
         Ok(floor(&rows::generation_key(ty))?.max(floor(GENERATION)?))

@@ -109,7 +109,6 @@ impl Rows<'_> {
             self.moved_to()?.is_some() || only_if_empty && (has(keys::VALUES)? || has(keys::MESSAGES)?);
         if !stays {
             self.put(Bytes::from_static(SEALED), target.into());
-            self.seal.take();
         }
         self.moved_to()
     }
