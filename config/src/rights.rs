@@ -102,7 +102,9 @@ pub enum Denied {
     /// The token is for another audience.
     #[error("the token is not for this cluster: its claim `aud` must name what security.jwt_audience says")]
     Elsewhere,
-    /// The token's role is missing or unknown.
-    #[error("the token's claim `role` is none of call, view, operate, destroy")]
+    /// The token's role is missing or unknown, or it is `push` where that gives nothing.
+    #[error(
+        "the token's `role` is none of call, view, operate, destroy; the role push is for millet.Push only"
+    )]
     Roleless,
 }

@@ -50,3 +50,13 @@ impl Marks {
         Self { transaction, once }
     }
 }
+
+/// Who may watch a view.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Audience {
+    /// The user whose id is the grain's key.
+    Owner,
+    /// The members of this room. `{key}` stands for the grain's key.
+    Room(&'static str),
+}

@@ -3,7 +3,10 @@
 
 use bytes::Bytes;
 
-use crate::{CallError, ErrorKind, KeyKind, MethodId, Outcome, marks::Marks};
+use crate::{
+    CallError, ErrorKind, KeyKind, MethodId, Outcome,
+    marks::{Audience, Marks},
+};
 
 /// A grain interface; implemented by one generated marker type per service.
 pub trait Service: Sized + Send + Sync + 'static {
@@ -27,6 +30,8 @@ pub trait Service: Sized + Send + Sync + 'static {
     const MARKS: &'static [(MethodId, Marks)] = &[];
     /// The methods that answer with a stream, by name.
     const STREAMS: &'static [&'static str] = &[];
+    /// The methods whose results clients can watch, by name.
+    const VIEWS: &'static [(&'static str, Audience)] = &[];
 }
 
 impl Marks {

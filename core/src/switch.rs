@@ -148,11 +148,33 @@ pub enum Rule {
     G11,
     /// The outputs of a hot grain wait for the commit of what they have seen.
     Gate,
+    /// An outbox is bounded.
+    E18,
+    /// A client is told of pushes that have expired or were dropped.
+    E18Told,
+    /// An acknowledgement is answered after the removal is stored.
+    E19,
+    /// The id of a push does not repeat after an erase.
+    E19Id,
+    /// The hint leaves before the commit of its push.
+    E19Hint,
+    /// A hint that has failed is repeated.
+    E19Again,
+    /// A view is read again after a transaction or a message, as after a plain turn.
+    C7Lent,
+    /// Gateways are told when the activation behind a view ends.
+    C7End,
+    /// A gateway reads a view again when its host's session ends.
+    C7Crash,
+    /// A watch begins with a value that was read after it.
+    C7Fresh,
+    /// Only members of its room see a room's view.
+    C7Room,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 72] = [
+    pub const ALL: [Rule; 83] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -225,6 +247,17 @@ impl Rule {
         Rule::T12Park,
         Rule::G11,
         Rule::Gate,
+        Rule::E18,
+        Rule::E18Told,
+        Rule::E19,
+        Rule::E19Id,
+        Rule::E19Hint,
+        Rule::E19Again,
+        Rule::C7Lent,
+        Rule::C7End,
+        Rule::C7Crash,
+        Rule::C7Fresh,
+        Rule::C7Room,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -37,7 +37,7 @@ pub fn run(command: &Command) -> Result<Done, Trouble> {
             "correct the file or the path; -I names a folder with imports",
         )
     })?;
-    if module.routes + module.events == 0 {
+    if module.routes + module.events + module.views == 0 {
         let next = "name the folder with the grains; mark methods with #[client] or option (millet.client)";
         return Err(Trouble::new(
             Exit::NotFound,

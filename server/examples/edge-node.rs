@@ -1,30 +1,77 @@
 //! A node for the tests of clients in other languages. It reads its settings from the environment, makes the cluster
 //! with `--init`, prints its addresses as one line of JSON when it is ready, and leaves on SIGTERM.
+//! The variable `CONFIRMED_PUSHES` turns those on.
 
 #[path = "../tests/edge/grains.rs"]
 mod grains;
 
-use millet::{Node, config::Config, prelude::*};
+use std::time::Duration;
+
+use millet::{
+    Node,
+    config::Config,
+    confirmed::{Confirmed, ConfirmedPush},
+    prelude::*,
+};
 
 /// Logs every turn, so that a test sees what a client has repeated.
 struct Till {
     log: Persistent<Vec<String>>,
+    /// The value of both views. It is not saved.
+    shown: serde_json::Value,
 }
 
 impl Grain for Till {
     type Service = TillService;
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { log: c.state("log") }
+        Self { log: c.state("log"), shown: serde_json::Value::Null }
     }
     millet::states!(log);
 }
 
 #[millet::grain(name = "test.Till", key = text)]
 impl Till {
+    #[view]
+    async fn own(&self, _: &Ctx<Self>) -> serde_json::Value {
+        self.shown.clone()
+    }
+
+    #[view(room = "till:{key}")]
+    async fn shared(&self, _: &Ctx<Self>) -> serde_json::Value {
+        self.shown.clone()
+    }
+
+    #[client(any)]
+    #[idempotent]
+    async fn show(&mut self, _: &Ctx<Self>, json: String) -> Result<serde_json::Value, String> {
+        self.shown = serde_json::from_str(&json).map_err(|e| e.to_string())?;
+        Ok(self.shown.clone())
+    }
+
     #[client(any)]
     async fn plain(&mut self, _: &Ctx<Self>, text: String) -> String {
         self.log.push(text);
         self.log.join(" ")
+    }
+
+    #[client]
+    async fn give(
+        &mut self,
+        ctx: &Ctx<Self>,
+        to: String,
+        event: String,
+        texts: Vec<String>,
+        seconds: u64,
+    ) -> Result<(), PlatformError> {
+        texts.iter().try_for_each(|text| {
+            let push = Confirmed::json(&event, &serde_json::json!(text).to_string())?;
+            ctx.user(&to).push_confirmed(ctx, push.expires_after(Duration::from_secs(seconds)))
+        })
+    }
+
+    #[client]
+    async fn waiting(&self, ctx: &Ctx<Self>, user: String) -> Result<usize, PlatformError> {
+        Ok(ctx.user(user).outbox().await?.waiting)
     }
 
     #[client(any)]
@@ -44,7 +91,11 @@ impl Till {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().with_env_filter("warn,openraft=off").with_writer(std::io::stderr).init();
     let init = std::env::args().any(|argument| argument == "--init");
-    let node = Node::builder()
+    let mut builder = Node::builder();
+    if std::env::var_os("CONFIRMED_PUSHES").is_some() {
+        builder = builder.confirmed_pushes();
+    }
+    let node = builder
         .config(Config::from_env()?)
         .grain::<grains::Player>()
         .grain::<Till>()

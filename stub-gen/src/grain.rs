@@ -51,7 +51,7 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
 }
 
 /// What may stand on a method, beside the marks of [`attributes`].
-const MARKS: [&str; 3] = ["client", "idempotent", "outside"];
+const MARKS: [&str; 4] = ["client", "idempotent", "outside", "view"];
 
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
@@ -130,6 +130,7 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
     let marks =
         named().filter(|(_, m)| !m.marks.is_plain()).map(|(name, m)| (name, m.marks.clone())).collect();
     let streams = named().filter_map(|(name, m)| m.streams.then_some(name)).collect();
+    let views = named().filter_map(|(name, m)| Some((name, m.view.clone()?))).collect();
     if !crate::ir::is_type_name(&options.name.value()) {
         let why =
             "a grain type's name is 1 to 128 ASCII letters, digits, `_`, `.` and `-`, such as \"realm.Rank\"";
@@ -149,7 +150,7 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         descriptors: None,
         root: options.root,
     };
-    let details = Details { clients, marks, streams, ..Details::of(&interface) };
+    let details = Details { clients, marks, streams, views, ..Details::of(&interface) };
     Ok((interface, details))
 }
 
@@ -159,6 +160,7 @@ struct Marked {
     client: Option<ClientMark>,
     marks: Marks,
     streams: bool,
+    view: Option<crate::view::Audience>,
 }
 
 fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
@@ -202,7 +204,8 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
     };
     let client = client_mark(f)?;
     let (marks, streams) = attributes::read(f, &method, &ir::snake(&ty.to_string()), client.is_some())?;
-    Ok(Marked { method, client, marks, streams })
+    let view = crate::view::read(f, shared, marks.is_plain() && !streams)?;
+    Ok(Marked { method, client, marks, streams, view })
 }
 
 /// Reads `#[client]` or `#[client(…)]`.

@@ -51,6 +51,8 @@ pub(crate) struct Details {
     pub(crate) marks: Vec<(String, Marks)>,
     /// The methods that answer with a stream, by name.
     pub(crate) streams: Vec<String>,
+    /// The methods whose results clients can watch, by name.
+    pub(crate) views: Vec<(String, crate::view::Audience)>,
 }
 
 impl Details {
@@ -64,6 +66,7 @@ impl Details {
             clients: Vec::new(),
             marks: Vec::new(),
             streams: Vec::new(),
+            views: Vec::new(),
         }
     }
 

@@ -16,3 +16,4 @@ pub mod proto;
 mod recursion;
 #[cfg(feature = "proto")]
 pub mod typescript;
+mod view;

@@ -24,6 +24,9 @@ pub struct JsonCall<'a> {
     pub timeout: Duration,
 }
 
+/// Programs forward their callers' names to a [`JsonCaller`], which knows no roles. These interfaces need one.
+const GUARDED: [&str; 2] = ["millet.Push", "millet.Outbox"];
+
 /// Makes calls by name. Cheap to clone.
 #[derive(Clone)]
 pub struct JsonCaller {
@@ -53,6 +56,10 @@ impl JsonCaller {
     pub async fn call(&self, call: JsonCall<'_>) -> Result<String, CallError<serde_json::Value>> {
         let early = |e: ErrorKind| CallError::Platform(PlatformError::new(e));
         let (interface, method) = self.interfaces.by_name(call.service, call.method).map_err(early)?;
+        if GUARDED.contains(&call.service) {
+            let method = format!("{}.{} through a JsonCaller", call.service, call.method);
+            return Err(early(ErrorKind::PermissionDenied { method }));
+        }
         let target = interface.grain(call.key).map_err(early)?;
         let args = method.args_from_json(call.args).map_err(early)?;
         if args.len() > limits::API_MESSAGE_BYTES {

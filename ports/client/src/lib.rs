@@ -9,6 +9,7 @@
 //! - [`login`]: one user's session, as the grain `millet.User` keeps it.
 //! - [`stream`]: numbered messages, at their owner and in a gateway's copy.
 //! - [`hub`]: a member's place in such a copy.
+//! - [`view`]: values that clients watch, between a grain's node and a gateway's copy.
 //! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
 //! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call. `repeats`: and repeat.
 //! - [`proxy`]: the address of a client behind a proxy.
@@ -29,6 +30,7 @@ mod reason;
 mod repeats;
 pub mod routes;
 pub mod stream;
+pub mod view;
 pub mod wire;
 
 pub use reason::{Farewell, Reason};

@@ -146,6 +146,7 @@ requests! {
     Ordered: "connection" -> Stage;
     ToStream: "append" -> Appended;
     Count: "count" -> u64;
+    Hint: "hint" -> bool;
     ListClients: "clients" -> Vec<ClientRow>;
     ListRooms: "rooms" -> Vec<(Arc<str>, u64)>;
 }
@@ -232,6 +233,14 @@ pub struct ToStream {
 pub struct Count {
     /// The room's name.
     pub room: Arc<str>,
+}
+
+/// Confirmed pushes wait for a user. The gateway tells those of the user's clients that have asked for hints.
+/// It answers whether it offers confirmed pushes.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Hint {
+    /// The user's id.
+    pub user: Arc<str>,
 }
 
 /// A part of a sorted list.

@@ -4,11 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{
-    AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo, marks::Marks,
+    AppError, ClientMark, ErrorKind, GrainId, GrainType, Key, KeyKind, MethodId, ServiceInfo,
+    marks::{Audience, Marks},
 };
 use serde_json::Value;
 
-use crate::{Reason, login::Hook, protocol::StreamName, repeats::Repeat};
+use crate::{Reason, login::Hook, protocol::StreamName, repeats::Repeat, view::Carrier};
 
 /// Converts between clients' JSON and what one method takes and gives.
 pub trait Codec: Send + Sync {
@@ -49,6 +50,14 @@ impl Route {
     }
 }
 
+/// One view that clients may watch.
+pub(crate) struct ViewRoute {
+    pub(crate) ty: GrainType,
+    pub(crate) keys: KeyKind,
+    pub(crate) audience: Audience,
+    pub(crate) carrier: Carrier,
+}
+
 /// The routes of a gateway.
 #[derive(Default)]
 pub struct Routes {
@@ -56,11 +65,15 @@ pub struct Routes {
     routes: BTreeMap<&'static str, BTreeMap<&'static str, Arc<Route>>>,
     /// Why a route may be repeated, by interface and method, as clients are told.
     pub(crate) repeatable: BTreeMap<&'static str, BTreeMap<&'static str, &'static str>>,
+    /// By interface, then by method.
+    pub(crate) views: BTreeMap<&'static str, BTreeMap<&'static str, ViewRoute>>,
     pub(crate) hooks: Vec<Hook>,
     /// A type whose key is the user's id has integer keys.
     has_numbered_users: bool,
 }
 
+/// The interface from which clients fetch confirmed pushes.
+pub(crate) const OUTBOX: &str = "millet.Outbox";
 /// The key of an open method's grain where the client names none. It is valid as an integer and as text.
 pub(crate) const OPEN_KEY: &str = "0";
 
@@ -110,6 +123,21 @@ impl Routes {
         Ok(())
     }
 
+    /// Adds one of `Service::VIEWS`.
+    ///
+    /// # Errors
+    /// The service's name is no valid one.
+    pub fn add_view(
+        &mut self,
+        service: &ServiceInfo,
+        (name, audience): (&'static str, Audience),
+        carrier: Carrier,
+    ) -> Result<(), ErrorKind> {
+        let (ty, keys) = (GrainType::of_service(service.name)?, service.keys);
+        self.views.entry(service.name).or_default().insert(name, ViewRoute { ty, keys, audience, carrier });
+        Ok(())
+    }
+
     /// The method and the key that `Interface.Method` or `Interface/key.Method` means for this user.
     pub(crate) fn find<'a>(
         &self,
@@ -128,6 +156,11 @@ impl Routes {
             (_, Some(_)) => return Err(Reason::OtherKey),
         };
         Ok((route.clone(), key))
+    }
+
+    /// Whether clients can fetch confirmed pushes.
+    pub(crate) fn has_outbox(&self) -> bool {
+        self.routes.contains_key(OUTBOX)
     }
 
     /// Whether an id is a valid key of all grains that a user has (E29, E30).

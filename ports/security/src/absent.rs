@@ -117,7 +117,10 @@ impl Tokens {
         match *self {}
     }
 
-    pub(crate) fn identify(&self, _: Option<&[u8]>) -> Result<(Bearer, millet_grpc::Principal), Denied> {
+    pub(crate) fn identify(
+        &self,
+        _: Option<&[u8]>,
+    ) -> Result<(crate::grant::Holder, millet_grpc::Principal), Denied> {
         match *self {}
     }
 }

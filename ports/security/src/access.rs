@@ -19,7 +19,7 @@ use millet_grpc::Principal;
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
-use crate::{Bearer, Current, Denied, Tokens};
+use crate::{Bearer, Current, Denied, Tokens, grant::Holder};
 
 /// The path prefix of the health service.
 pub const HEALTH: &str = "/grpc.health.v1.Health/";
@@ -47,19 +47,26 @@ impl Access {
     ///
     /// # Errors
     /// The reason for the refusal. It is also logged each time the count of refusals doubles.
+    /// A token with the role `push` is [`Denied::Roleless`].
     pub fn bearer(&self, headers: &HeaderMap) -> Result<Option<Bearer>, Denied> {
-        Ok(self.identify(headers)?.map(|(bearer, _)| bearer))
+        self.identify(headers)?
+            .map(|(holder, _)| holder.into_bearer())
+            .transpose()
+            .inspect_err(|denied| self.count(*denied))
     }
 
-    fn identify(&self, headers: &HeaderMap) -> Result<Option<(Bearer, Principal)>, Denied> {
+    fn identify(&self, headers: &HeaderMap) -> Result<Option<(Holder, Principal)>, Denied> {
         let Some(inner) = &self.0 else { return Ok(None) };
         let shown = headers.get(AUTHORIZATION).map(http::HeaderValue::as_bytes);
-        inner.tokens.get().identify(shown).map(Some).inspect_err(|denied| {
-            let count = inner.denied.fetch_add(1, Ordering::Relaxed) + 1;
-            if count.is_power_of_two() {
-                tracing::warn!(listener = inner.listener, count, "a caller was not let in: {denied}");
-            }
-        })
+        inner.tokens.get().identify(shown).map(Some).inspect_err(|denied| self.count(*denied))
+    }
+
+    fn count(&self, denied: Denied) {
+        let Some(inner) = &self.0 else { return };
+        let count = inner.denied.fetch_add(1, Ordering::Relaxed) + 1;
+        if count.is_power_of_two() {
+            tracing::warn!(listener = inner.listener, count, "a caller was not let in: {denied}");
+        }
     }
 }
 
@@ -93,17 +100,14 @@ fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<Option<Pri
     if path.starts_with(HEALTH) {
         return Ok(None);
     }
-    match access.identify(headers) {
-        Err(why) => Err(unauthenticated(why)),
-        Ok(Some((bearer, _))) if !bearer.role.calls() && !REFLECTION.iter().any(|r| path.starts_with(r)) => {
-            let method: String = path.trim_start_matches('/').replace('/', ".").chars().take(128).collect();
-            let text = format!(
-                "not allowed to call {method}: the token is for looking only; use one with the role call"
-            );
-            Err(status_with(ErrorKind::PermissionDenied { method }, &text))
-        }
-        Ok(known) => Ok(known.map(|(_, principal)| principal)),
-    }
+    let Some((holder, principal)) = access.identify(headers).map_err(unauthenticated)? else {
+        return Ok(None);
+    };
+    let is_reflection = REFLECTION.iter().any(|r| path.starts_with(r));
+    let Some(why) = holder.grant.refusal(path, is_reflection) else { return Ok(Some(principal)) };
+    let method: String = path.trim_start_matches('/').replace('/', ".").chars().take(128).collect();
+    let text = format!("not allowed to call {method}: {why}");
+    Err(status_with(ErrorKind::PermissionDenied { method }, &text))
 }
 
 impl<S> Layer<S> for Access {

@@ -7,8 +7,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
-    Bearer, Denied, Role,
+    Denied,
     causes::{Cause, Causes, Refused},
+    grant::{Grant, Holder},
     keys::{Header, Keys},
 };
 
@@ -100,7 +101,7 @@ impl Signed {
     }
 
     /// Authenticates `token`, whose SHA-256 is `digest`, at `now` in seconds since 1970. The name is the whole `sub`.
-    pub fn bearer(&self, token: &[u8], digest: [u8; 32], now: u64) -> Result<Bearer, Denied> {
+    pub(super) fn bearer(&self, token: &[u8], digest: [u8; 32], now: u64) -> Result<Holder, Denied> {
         let known = self.good.lock().get(&digest).cloned();
         let claims = match known {
             Some(claims) => claims,
@@ -125,8 +126,8 @@ impl Signed {
         if claims.nbf.is_some_and(|begin| now + LEEWAY_SECONDS < begin) {
             return Err(Denied::Early);
         }
-        let role = claims.role.as_deref().and_then(Role::parse).ok_or(Denied::Roleless)?;
-        Ok(Bearer { role, name: claims.sub })
+        let grant = claims.role.as_deref().and_then(Grant::parse).ok_or(Denied::Roleless)?;
+        Ok(Holder { grant, name: claims.sub })
     }
 
     /// Like [`read`], subject to the limit on failed checks.
@@ -187,6 +188,7 @@ mod tests {
     use rcgen::{KeyPair, PublicKeyData as _, SigningKey as _};
 
     use super::*;
+    use crate::Role;
 
     const NOW: u64 = 1_700_000_000;
 
@@ -207,7 +209,7 @@ mod tests {
     fn judge(key: &Signed, token: &str) -> Result<Role, Denied> {
         let mut digest = [0; 32];
         digest.copy_from_slice(digest::digest(&digest::SHA256, token.as_bytes()).as_ref());
-        key.bearer(token.as_bytes(), digest, NOW).map(|bearer| bearer.role)
+        key.bearer(token.as_bytes(), digest, NOW)?.into_bearer().map(|bearer| bearer.role)
     }
 
     fn good() -> String {
@@ -239,6 +241,14 @@ mod tests {
                 assert_eq!(judge(&key, &token), wanted, "{claims}, also when remembered");
             }
         }
+    }
+
+    #[test]
+    fn a_signed_token_can_have_the_role_push() {
+        let key = keys(&[b"hs256:", OURS].concat(), &Wanted::default());
+        let token = token("HS256", &format!(r#"{{"exp":{},"role":"push"}}"#, NOW + 60), hs256);
+        assert_eq!(key.bearer(token.as_bytes(), [0; 32], NOW).map(|holder| holder.grant), Ok(Grant::Push));
+        assert_eq!(judge(&key, &token), Err(Denied::Roleless));
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! - `reasons`: describes and counts failed handshakes.
 //! - `idle_handshakes`: evicts idle connections at the handshake limit.
 //! - `access`: the authentication layer. `tokens`, `jwt`: callers' tokens. `keys`, `jwk`: the keys that verify them.
+//! - `grant`: which role may call what on the port `api`.
 //! - `key_kind`, `der`: signature verification for each kind of key, and its encoding.
 //! - `client_tokens`: the login tokens of a gateway's clients. `published`, `download`: their keys from a URL.
 //! - `causes`: why a token was refused, for the log.
@@ -32,6 +33,7 @@ mod dev_ca;
 mod download;
 #[cfg(feature = "tls")]
 mod expiry;
+mod grant;
 #[cfg(feature = "tls")]
 mod identity;
 #[cfg(feature = "tls")]

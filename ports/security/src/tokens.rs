@@ -6,9 +6,9 @@ use aws_lc_rs::{constant_time::verify_slices_are_equal, digest};
 use millet_core::{Clock, text};
 use millet_grpc::Principal;
 
-pub(super) use super::{Bearer, Denied, Role};
 use super::{
-    SecurityError,
+    Bearer, Denied, SecurityError,
+    grant::{Grant, Holder},
     jwt::{Signed, Wanted},
     keys::Keys,
     watched::Part,
@@ -23,7 +23,7 @@ const LONGEST_NAME: usize = 64;
 /// The tokens that a node accepts from callers.
 pub struct Tokens {
     /// SHA-256 of each: the tokens themselves are not kept.
-    listed: Vec<([u8; 32], Bearer)>,
+    listed: Vec<([u8; 32], Holder)>,
     signed: Option<Signed>,
     clock: Arc<dyn Clock>,
 }
@@ -52,13 +52,13 @@ impl Tokens {
     /// Authenticates an `authorization` header.
     ///
     /// # Errors
-    /// The reason for the refusal.
+    /// The reason for the refusal. A token with the role `push` is [`Denied::Roleless`].
     pub fn bearer(&self, authorization: Option<&[u8]>) -> Result<Bearer, Denied> {
-        self.identify(authorization).map(|(bearer, _)| bearer)
+        self.identify(authorization)?.0.into_bearer()
     }
 
     /// As [`Tokens::bearer`], with the caller's identity.
-    pub(crate) fn identify(&self, authorization: Option<&[u8]>) -> Result<(Bearer, Principal), Denied> {
+    pub(crate) fn identify(&self, authorization: Option<&[u8]>) -> Result<(Holder, Principal), Denied> {
         let token = authorization.ok_or(Denied::Missing)?;
         let (scheme, token) = token.split_at_checked(BEARER.len()).ok_or(Denied::Missing)?;
         if !scheme.eq_ignore_ascii_case(BEARER) {
@@ -76,10 +76,10 @@ impl Tokens {
         match (found, &self.signed) {
             (Some(bearer), _) => Ok((bearer.clone(), principal(&bearer.name))),
             (None, Some(signed)) => {
-                let Bearer { role, name: whole } =
+                let Holder { grant, name: whole } =
                     signed.bearer(token, digest, self.clock.wall_ms() / 1_000)?;
                 let name = whole.chars().filter(|c| !c.is_control()).take(LONGEST_NAME).collect();
-                Ok((Bearer { role, name }, principal(&whole)))
+                Ok((Holder { grant, name }, principal(&whole)))
             }
             (None, None) => Err(Denied::Unknown),
         }
@@ -95,7 +95,7 @@ fn hash(token: &[u8]) -> [u8; 32] {
 }
 
 /// Parses one `ROLE TOKEN [NAME]` per line. Skips empty lines and those that begin with `#`.
-fn list(bytes: &[u8]) -> Result<Vec<([u8; 32], Bearer)>, String> {
+fn list(bytes: &[u8]) -> Result<Vec<([u8; 32], Holder)>, String> {
     let text = text::read(bytes).map_err(|e| e.to_string())?;
     let (mut all, mut lines) = (Vec::new(), HashMap::new());
     for (n, line) in text.lines().enumerate() {
@@ -112,8 +112,8 @@ fn list(bytes: &[u8]) -> Result<Vec<([u8; 32], Bearer)>, String> {
                 ));
             }
         };
-        let role = Role::parse(role).ok_or_else(|| {
-            format!("has no role in line {at}; it begins with call, view, operate or destroy")
+        let grant = Grant::parse(role).ok_or_else(|| {
+            format!("has no role in line {at}; it begins with call, push, view, operate or destroy")
         })?;
         if token.len() < SHORTEST {
             return Err(format!(
@@ -130,7 +130,7 @@ fn list(bytes: &[u8]) -> Result<Vec<([u8; 32], Bearer)>, String> {
         if let Some(first) = lines.insert(token, at) {
             return Err(format!("has one token in lines {first} and {at}; leave one of them out"));
         }
-        all.push((token, Bearer { role, name: name.to_owned() }));
+        all.push((token, Holder { grant, name: name.to_owned() }));
     }
     match all.len() {
         // An empty list is valid and admits no caller.
@@ -146,6 +146,7 @@ mod tests {
     use millet_world::OsClock;
 
     use super::*;
+    use crate::Role;
 
     fn tokens(text: &str) -> Result<Tokens, String> {
         let part = Part { key: "tokens_file", path: "tokens".into(), bytes: text.as_bytes().to_vec() };

@@ -30,7 +30,7 @@ impl Active {
     ///
     /// Cancel safety: it must run to its end, as a turn does.
     pub fn serve(self, lent: &mut dyn Lent) -> BoxFuture<'_, ()> {
-        let job = self.state().jobs.pop_front();
+        let job = self.state().next_job();
         match job {
             Some(job) => job(lent),
             None => Box::pin(std::future::ready(())),

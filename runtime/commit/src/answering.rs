@@ -17,6 +17,7 @@ impl Request {
                 active.decide(attempt, verdict);
                 Box::pin(async { Ok(Bytes::new()) })
             }
+            Kind::View(request) => active.answer_view(request),
             Kind::Wake => Box::pin(async { active.wake().await.map(|()| Bytes::new()) }),
             Kind::Order(order) => {
                 Box::pin(async move { active.carry_out(order).await.map(|count| encode(&count)) })

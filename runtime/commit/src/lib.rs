@@ -3,6 +3,7 @@
 //! and a grain that uses none of it pays nothing.
 //!
 //! - `transaction`, `inbox`, `once`: the three features. `answering` gives them the requests of other nodes.
+//! - `watch`: what the crate `millet-views` needs of an activation.
 //! - `loan`: the grain, which they borrow between two plain turns.
 //! - `pipeline`: an activation's commits, one after another, and the outputs that wait for them. `storing`: one commit.
 //! - `active`, `state`: one activation. `resident`: what the runtime implements. `node`: what activations share.
@@ -23,6 +24,7 @@ mod state;
 mod storing;
 pub mod transaction;
 mod upgrade;
+pub mod watch;
 pub mod wire;
 
 pub use active::Active;

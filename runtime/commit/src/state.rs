@@ -3,13 +3,13 @@
 use std::collections::VecDeque;
 
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, Outcome,
+    BootTime, BoxFuture, Envelope, ErrorKind, Outcome, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
 };
 use millet_table::PagedTable;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
     Cause, Lent,
@@ -39,6 +39,8 @@ pub(crate) struct State {
     pub(crate) inbox_version: Option<Version>,
     /// `None` until it is opened, and while a loan has it.
     pub(crate) requests: Option<Box<Requests>>,
+    /// Changes with each exclusive turn, while a view is watched.
+    pub(crate) turns: Option<watch::Sender<()>>,
     pub(crate) driver: Driver,
     pub(crate) pipeline: Pipeline,
     pub(crate) lock: Lock<Box<Joining>>,
@@ -51,6 +53,7 @@ impl Commits {
     pub fn close(&self, why: &ErrorKind) {
         let mut state = self.state();
         state.closed = Some(why.clone());
+        state.turns = None;
         let (jobs, joining) = (std::mem::take(&mut state.jobs), state.lock.close());
         drop(state);
         drop(jobs);
@@ -59,6 +62,19 @@ impl Commits {
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+}
+
+impl State {
+    /// Takes the oldest work that waits for the grain. A view's next read waits behind it.
+    pub(crate) fn next_job(&mut self) -> Option<Job> {
+        sabotage!(C7Lent, return self.jobs.pop_front());
+        self.note_turn();
+        self.jobs.pop_front()
+    }
+
+    pub(crate) fn note_turn(&mut self) {
+        self.turns.take_if(|turns| turns.send(()).is_err());
     }
 }
 

@@ -25,6 +25,7 @@ pub(crate) enum Kind {
     Decide(Attempt, Verdict),
     Wake,
     Order(Order),
+    View(Bytes),
 }
 
 /// A joined call on the wire. Its answer is `(Option<Returned>, Members)`.

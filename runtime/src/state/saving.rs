@@ -51,6 +51,11 @@ pub(crate) fn has_sent<G: Stateful>(act: &Activation<G>) -> bool {
     act.commits().is_some_and(|commits| commits.has_sent())
 }
 
+/// As [`has_sent`], and tells watched views that an exclusive turn ends (C7).
+pub(crate) fn note_turn<G: Stateful>(act: &Activation<G>) -> bool {
+    act.commits().is_some_and(|commits| commits.note_turn())
+}
+
 /// Waits for the commits of earlier turns.
 pub(crate) async fn staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
     match owner.staged_commits() {
@@ -84,7 +89,7 @@ pub(crate) async fn settle<G: Stateful>(
     if let Some(ms) = behind {
         act.arm_flush(Duration::from_millis(u64::from(ms)));
     }
-    if act.host.options.is_hot || has_sent(act) {
+    if note_turn(act) || act.host.options.is_hot {
         let active = act.active();
         active.stage_turn(&mut fields(g)).await?;
         arm_purge(act, g);

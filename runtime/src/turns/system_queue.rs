@@ -127,7 +127,7 @@ async fn background_turn<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
-    if !run_caught(act, "persist", || saving::is_dirty(g) || saving::has_sent(act))
+    if !run_caught(act, "persist", || saving::is_dirty(g) || saving::note_turn(act))
         .ok_or(EndReason::Panicked)?
     {
         return Ok(());

@@ -17,6 +17,12 @@ pub struct Typing {
     user: String,
 }
 
+#[derive(Serialize, Deserialize)]
+pub struct Summary {
+    messages: u64,
+    last: Option<Said>,
+}
+
 pub struct Door;
 
 impl Grain for Door {
@@ -66,6 +72,13 @@ impl Channel {
         self.history.push(said.clone());
         self.history.save(ctx).await.map_err(|e| e.to_string())?; // Before anybody sees it.
         ctx.room(ctx.key()).publish(&said).await.map_err(|e| e.to_string())
+    }
+
+    /// Members can watch this, and see each change.
+    #[view(room = "{key}")]
+    async fn summary(&self, _: &Ctx<Self>) -> Summary {
+        let last = self.history.last().cloned();
+        Summary { messages: last.as_ref().map_or(0, |said| said.number), last }
     }
 
     #[client(any)]

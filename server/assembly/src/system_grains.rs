@@ -20,6 +20,28 @@ impl NodeBuilder {
         self.resource(millet_counters::Blocks::default()).install("counters", millet_counters::install)
     }
 
+    /// Hosts the outboxes of confirmed pushes, and lets this node's grains and clients use them.
+    #[must_use]
+    #[inline] // As `millet_outbox::install`.
+    pub fn confirmed_pushes(self) -> Self {
+        self.resource(millet_outbox::Installed)
+            .install("outbox", millet_outbox::install)
+            .offer::<confirmed::OutboxService>()
+    }
+
+    /// Offers `millet.Push` on the port `api`, by which a back office pushes to users and rooms, and hosts its jobs.
+    #[must_use]
+    #[inline] // As `millet_push::install`.
+    pub fn push_api(self) -> Self {
+        self.clients()
+            .install("push", millet_push::install)
+            .route::<push::Send>()
+            .route::<push::Status>()
+            .route::<push::Pause>()
+            .route::<push::Resume>()
+            .route::<push::Cancel>()
+    }
+
     /// Hosts these topics, and lets this node use them. A further call replaces the list.
     ///
     /// # Panics
@@ -77,6 +99,21 @@ pub mod clients {
     pub use millet_edge::{login::Presence, protocol::EVERYBODY};
     pub use millet_edge_grains::{
         Client, ClientCtx, RoomHandle, RoomOptions, RoomStatus, UserHandle, UserStatus,
+    };
+}
+
+/// Events that are stored until a client of their user has handled them.
+pub mod confirmed {
+    pub use millet_outbox::{
+        Confirmed, ConfirmedPush, DEFAULT_EXPIRY, IntoConfirmed, OutboxService, OutboxStatus, is_full,
+    };
+}
+
+/// The interface `millet.Push`, for a back office in Rust.
+pub mod push {
+    pub use millet_push::{
+        Audience, Cancel, CancelArgs, Pause, PauseArgs, Problem, Progress, PushRef, PushService, Resume,
+        ResumeArgs, Send, SendArgs, State, Status, StatusArgs,
     };
 }
 

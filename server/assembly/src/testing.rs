@@ -22,7 +22,7 @@ use millet_core::{Key, store::StateStore};
 pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
-pub use player::Player;
+pub use player::{Player, WatchedView};
 pub use serde_json::json;
 use store::{Faults, NodeStore};
 pub use trap::{Trap, TrappedWrite};

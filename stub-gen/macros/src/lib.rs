@@ -50,6 +50,9 @@ use proc_macro::TokenStream;
 /// - `#[client(any)]`: a logged-in user may call it with any key;
 /// - `#[client(open)]`: anybody may call it, also before a login.
 ///
+/// `#[view]` lets the user whose id is the key watch the result of a `&self` method without arguments.
+/// `#[view(room = "name:{key}")]` lets the members of that room watch it.
+///
 /// Millet calls `#[client(joined)]` and `#[client(left)]` methods, which have no arguments, on the user's own grain
 /// when a session begins and ends. Both calls may be repeated.
 #[proc_macro_attribute]

@@ -7,6 +7,7 @@ use syn::spanned::Spanned;
 use super::{Whole, allow, deprecated, docs, method_type};
 use crate::ir::{Args, ClientMark, Encoding, KeyKind, Method, method_id};
 use crate::marks::{Once, Transaction};
+use crate::view::Audience;
 
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let (allow, service, module) = (allow(), service(i), module(i));
@@ -32,7 +33,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
     let lines =
         if i.docs.is_empty() { vec![format!("The grain interface `{name}`.")] } else { i.docs.clone() };
     let (docs, arguments, outside, deprecated) = (docs(&lines), arguments(i), outside(i), deprecated(i));
-    let (client, marks, streams) = (client(i), marks(i), streams(i));
+    let (client, marks, streams, views) = (client(i), marks(i), streams(i), views(i));
     quote! {
         #docs
         #allow
@@ -50,6 +51,7 @@ fn service(i: &Whole<'_>) -> TokenStream {
             #client
             #marks
             #streams
+            #views
         }
     }
 }
@@ -64,6 +66,18 @@ fn outside(i: &Whole<'_>) -> Option<TokenStream> {
 fn streams(i: &Whole<'_>) -> Option<TokenStream> {
     let names = &i.details.streams;
     (!names.is_empty()).then(|| quote!(const STREAMS: &'static [&'static str] = &[#(#names),*];))
+}
+
+/// The methods whose results clients can watch, with their audiences.
+fn views(i: &Whole<'_>) -> Option<TokenStream> {
+    let root = &i.root;
+    let ty = quote!(#root::rt::marks::Audience);
+    let views = i.details.views.iter().map(|(name, audience)| match audience {
+        Audience::Owner => quote!((#name, #ty::Owner)),
+        Audience::Room(room) => quote!((#name, #ty::Room(#room))),
+    });
+    (!i.details.views.is_empty())
+        .then(|| quote!(const VIEWS: &'static [(&'static str, #ty)] = &[#(#views),*];))
 }
 
 /// The methods that concern the clients of a gateway, with their marks.

@@ -138,6 +138,7 @@ impl Generator {
         let details = Details {
             marks: marked.map(|m| (m.name.clone(), m.marks.clone())).collect(),
             streams: service.methods.iter().filter(|m| m.streams).map(|m| m.name.clone()).collect(),
+            views: service.methods.iter().filter_map(|m| Some((m.name.clone(), m.view.clone()?))).collect(),
             message: called.message,
             reference: called.reference,
             deprecated: service.deprecated,

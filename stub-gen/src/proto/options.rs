@@ -1,8 +1,11 @@
-//! Reads a method's options `millet.transaction`, `millet.once` and `millet.once_by`.
+//! Reads a method's options `millet.transaction`, `millet.once`, `millet.once_by`, and those of views.
 
 use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor, Value};
 
-use crate::marks::{Marks, Nested, Once, Transaction};
+use crate::{
+    marks::{Marks, Nested, Once, Transaction},
+    view::Audience,
+};
 
 /// The marks of a method, or what is wrong with them. The numbers are those of `millet/options.proto`.
 pub(super) fn marks(m: &MethodDescriptor) -> Result<Marks, String> {
@@ -20,6 +23,16 @@ pub(super) fn marks(m: &MethodDescriptor) -> Result<Marks, String> {
     };
     let nested = if once.is_some() { nested(m.input()) } else { Vec::new() };
     Ok(Marks { transaction, once, nested })
+}
+
+/// Who may watch the method's result, if it is a view.
+pub(super) fn view(m: &MethodDescriptor) -> Result<Option<Audience>, String> {
+    match (option(m, "millet.view"), option(m, "millet.room_view")) {
+        (Some(_), Some(_)) => Err("a view has one audience; remove `view` or `room_view`".into()),
+        (_, Some(Value::String(room))) => Ok(Some(Audience::Room(room))),
+        (Some(Value::Bool(true)), _) => Ok(Some(Audience::Owner)),
+        _ => Ok(None),
+    }
 }
 
 fn option(m: &MethodDescriptor, name: &str) -> Option<Value> {

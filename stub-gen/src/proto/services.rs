@@ -12,6 +12,7 @@ use super::{Error, options, sources::Contract};
 use crate::{
     ir::{self, ClientMark, KeyKind},
     marks::{Marks, Others},
+    view::Audience,
 };
 
 /// What the builder was told.
@@ -48,6 +49,7 @@ pub(crate) struct Method {
     pub(crate) marks: Marks,
     /// Whether it answers with a stream.
     pub(crate) streams: bool,
+    pub(crate) view: Option<Audience>,
     pub(crate) docs: Vec<String>,
 }
 
@@ -127,6 +129,7 @@ impl Service {
             client: client_mark(&m),
             // `Refused::check` reports the error.
             marks: marks(&m).unwrap_or_default(),
+            view: options::view(&m).unwrap_or_default(),
             streams: m.is_server_streaming(),
             docs: comment(&file, m.path()),
         };
@@ -152,6 +155,13 @@ fn marks(m: &MethodDescriptor) -> Result<Marks, String> {
         client: client_mark(m).is_some(),
         streams: m.is_server_streaming(),
     };
+    if let Some(audience) = options::view(m)? {
+        audience.check(
+            others.only_reads,
+            m.input().fields().len() > 0,
+            marks.is_plain() && !others.streams,
+        )?;
+    }
     marks.conflict(others).map_or(Ok(marks), |why| Err(why.into()))
 }
 

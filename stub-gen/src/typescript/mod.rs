@@ -29,6 +29,8 @@ pub struct Module {
     pub routes: usize,
     /// How many events they can listen for.
     pub events: usize,
+    /// How many views they can watch.
+    pub views: usize,
     /// What could not be seen in the sources, a line each.
     pub warnings: Vec<String>,
 }
@@ -60,6 +62,7 @@ pub fn generate(paths: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Re
     Ok(Module {
         code: print::module(&api),
         routes: api.services.values().map(|service| service.routes.len()).sum(),
+        views: api.services.values().map(|service| service.views.len()).sum(),
         events: api.events.len(),
         warnings: api.warnings.into_iter().collect(),
     })
@@ -100,6 +103,22 @@ fn at(path: &Path, why: impl fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_view_is_typed_and_is_no_route() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let rust = r#"#[millet::grain(name = "Hero", key = text)]
+            impl Hero { #[view] async fn gold(&self, _: &Ctx<Self>) -> Result<u32, String> {} }"#;
+        let proto = r#"syntax = "proto3"; import "millet/options.proto"; message Map {}
+            service Arena { rpc Field(Map) returns (Map) {
+                option idempotency_level = NO_SIDE_EFFECTS; option (millet.room_view) = "{key}"; } }"#;
+        for (file, text, view) in [("a.rs", rust, "gold: number"), ("a.proto", proto, "Field: Map")] {
+            std::fs::write(dir.path().join(file), text).expect("written");
+            let module = super::generate(&[dir.path().join(file)], &[""; 0]).expect("generated");
+            assert_eq!((module.routes, module.views), (0, 1));
+            assert!(module.code.contains(&format!("Service<{{\n}}, {{\n  {view};\n}}>")), "{}", module.code);
+        }
+    }
+
     #[test]
     fn a_folder_without_a_crates_root_is_taken_for_one() {
         let dir = tempfile::tempdir().expect("a folder");

@@ -18,25 +18,28 @@ pub(super) struct Api {
 }
 
 impl Api {
-    /// Adds an interface, if it has routes.
+    /// Adds an interface, if it has routes or views.
     pub(super) fn service(
         &mut self,
         file: &Path,
         name: &str,
         docs: Vec<String>,
         routes: Vec<Route>,
+        views: Vec<Route>,
     ) -> Result<(), Error> {
-        if routes.is_empty() {
+        if routes.is_empty() && views.is_empty() {
             return Ok(());
         }
-        if let Some(other) = self.services.get(name).filter(|other| other.routes != routes) {
+        if let Some(other) =
+            self.services.get(name).filter(|other| other.routes != routes || other.views != views)
+        {
             let other = other.file.display();
             return Err(super::at(
                 file,
                 format_args!("{name} is also declared in {other}; leave one of them out"),
             ));
         }
-        self.services.insert(name.to_owned(), Service { file: file.to_owned(), docs, routes });
+        self.services.insert(name.to_owned(), Service { file: file.to_owned(), docs, routes, views });
         Ok(())
     }
 
@@ -58,9 +61,11 @@ pub(super) struct Service {
     file: PathBuf,
     pub(super) docs: Vec<String>,
     pub(super) routes: Vec<Route>,
+    /// The methods whose results clients can watch.
+    pub(super) views: Vec<Route>,
 }
 
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) struct Route {
     pub(super) name: String,
     pub(super) docs: Vec<String>,

@@ -30,8 +30,14 @@ pub(super) fn module(api: &Api) -> String {
         let constant =
             identifier(&if is_shared { name.clone() } else { last(name) }, |n| taken.insert(n.to_owned()));
         let routes: String = service.routes.iter().map(|route| names.route(route)).collect();
+        let mut views: String = service.views.iter().map(|view| names.view(view)).collect();
+        if !views.is_empty() {
+            views = format!(", {{\n{views}}}");
+        }
         let (docs, name) = (comment(&service.docs, ""), quoted(name));
-        code += &format!("\n{docs}export const {constant}: Service<{{\n{routes}}}> = {{ name: {name} }};\n");
+        code += &format!(
+            "\n{docs}export const {constant}: Service<{{\n{routes}}}{views}> = {{ name: {name} }};\n"
+        );
     }
     code += "\nexport interface Events {\n";
     for (name, shape) in &api.events {
@@ -79,6 +85,11 @@ impl Names {
         let args = route.args.as_ref().map(|args| format!("args: {}", self.shape(args, Direction::Input)));
         let (docs, result) = (comment(&route.docs, "  "), self.shape(&route.result, Direction::Output));
         format!("{docs}  {}({}): Promise<{result}>;\n", property(&route.name), args.unwrap_or_default())
+    }
+
+    fn view(&self, view: &Route) -> String {
+        let (docs, value) = (comment(&view.docs, "  "), self.shape(&view.result, Direction::Output));
+        format!("{docs}  {}: {value};\n", property(&view.name))
     }
 
     fn member(&self, member: &Member, direction: Direction) -> String {

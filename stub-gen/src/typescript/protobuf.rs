@@ -21,15 +21,22 @@ pub(super) fn describe(file: &Path, includes: &[&Path], api: &mut Api) -> Result
     let wishes = Wishes { skip_streaming: true, imported: Some(false) };
     for service in services::choose(&contract, wishes, &BTreeSet::new())? {
         let declared = contract.pool.get_service_by_name(&service.name).expect("chosen from this pool");
-        let mut routes = Vec::new();
-        for method in service.methods.into_iter().filter(|m| m.client.is_some_and(ClientMark::is_route)) {
+        let (mut routes, mut views) = (Vec::new(), Vec::new());
+        for method in service.methods {
+            let (is_route, is_view) =
+                (method.client.is_some_and(ClientMark::is_route), method.view.is_some());
+            if !is_route && !is_view {
+                continue;
+            }
             let rpc = declared.methods().find(|m| m.name() == method.name).expect("chosen from this service");
             let has_args = rpc.input().fields().len() > 0;
             let args = has_args.then(|| shapes.kind(&Kind::Message(rpc.input()), Direction::Input));
             let result = shapes.kind(&Kind::Message(rpc.output()), Direction::Output);
-            routes.push(Route { name: method.name, docs: method.docs, args, result });
+            let route = Route { name: method.name, docs: method.docs, args, result };
+            views.extend(is_view.then(|| route.clone()));
+            routes.extend(is_route.then_some(route));
         }
-        shapes.api.service(file, &service.name, service.docs, routes)?;
+        shapes.api.service(file, &service.name, service.docs, routes, views)?;
     }
     for event in services::events(&contract)? {
         let shape = shapes.kind(&Kind::Message(event.clone()), Direction::Output);

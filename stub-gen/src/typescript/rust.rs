@@ -26,11 +26,18 @@ pub(super) fn describe(items: &Items, api: &mut Api) -> Result<(), Error> {
             let interface = options(&attribute).and_then(|options| grain::read(options, block));
             let (interface, details) =
                 interface.map_err(|e| at(file, format_args!("impl {}: {e}", text(&block.self_ty))))?;
-            let methods = interface.methods.into_iter().filter(|m| details.is_route(m));
-            let routes = methods
-                .map(|m| Shapes::new(items, api, module, format!("{}.{}", interface.name, m.name)).route(m));
-            let routes = routes.collect();
-            api.service(file, &interface.name, interface.docs, routes)?;
+            let (mut routes, mut views) = (Vec::new(), Vec::new());
+            for method in interface.methods {
+                let is_route = details.is_route(&method);
+                let is_view = details.views.iter().any(|(name, _)| *name == method.name);
+                if is_route || is_view {
+                    let place = format!("{}.{}", interface.name, method.name);
+                    let route = Shapes::new(items, api, module, place).route(method);
+                    views.extend(is_view.then(|| route.clone()));
+                    routes.extend(is_route.then_some(route));
+                }
+            }
+            api.service(file, &interface.name, interface.docs, routes, views)?;
         }
     }
     for (path, declared) in &items.types {

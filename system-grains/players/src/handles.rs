@@ -8,7 +8,7 @@ use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 use futures::future::{join_all, try_join_all};
 use millet_client::codec::event_from_json;
 use millet_core::{
-    BootTime, CallError, ErrorKind, Event, Method, PlatformError, envelope::no_context,
+    BootTime, CallError, ErrorKind, Event, Key, Method, PlatformError, envelope::no_context,
     limits::DEFAULT_DEADLINE,
 };
 use millet_edge::{
@@ -169,6 +169,18 @@ impl UserHandle {
     /// `BadKey` for an id that no user can have.
     pub async fn status(&self) -> Result<UserStatus, PlatformError> {
         self.calls.call::<user::Status>(&self.name, user::StatusArgs {}).await
+    }
+
+    /// The key of the user's system grains.
+    #[doc(hidden)]
+    pub fn user_key(&self) -> Result<Key, ErrorKind> {
+        self.name.key()
+    }
+
+    /// What makes this handle's calls, and how long one may take.
+    #[doc(hidden)]
+    pub fn caller_and_time(&self) -> (&Detached, Duration) {
+        (&self.calls.out, self.calls.left())
     }
 
     /// How far the rooms of a connected user are. Those that do not answer in time are left out.

@@ -8,6 +8,7 @@ use std::{
 
 use futures::{FutureExt as _, future::OptionFuture};
 use millet_core::{BoxFuture, Ran, wait::Backoff};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -16,7 +17,9 @@ use tokio::{
 
 use super::{
     Failure, Heard, IN_FLIGHT, Options,
+    confirmed::Confirmed,
     line::{Line, Said},
+    views::Views,
 };
 use crate::{
     Reason, limits,
@@ -63,6 +66,8 @@ pub(super) struct Driver {
     rooms_version: Value,
     /// The stream that pushes belong to.
     stream: String,
+    confirmed: Confirmed,
+    pub(super) views: Arc<Mutex<Views>>,
     is_online: bool,
     tries: u32,
     dice: u64,
@@ -88,6 +93,8 @@ impl Driver {
             positions: BTreeMap::new(),
             rooms_version: Value::Null,
             stream: String::new(),
+            confirmed: Confirmed::default(),
+            views: Arc::default(),
             is_online: false,
             tries: 0,
         }
@@ -146,12 +153,17 @@ impl Driver {
     }
 
     async fn serve(&mut self, line: &mut Line) -> End {
+        self.confirmed.reset();
         self.log_in(line);
         let mut moving: Option<BoxFuture<'static, Option<Line>>> = None;
         loop {
             let may_send = self.login.is_none() && self.old.is_none();
             while let Some(call) = self.again.pop_front_if(|_| may_send) {
                 self.send(line, call);
+            }
+            self.confirmed.fetch_if_due(line);
+            if self.login.is_none() {
+                self.views.lock().watch_if_due(line);
             }
             tokio::select! {
                 biased;
@@ -163,6 +175,7 @@ impl Driver {
                     Some(new) => return self.settle(line).await.unwrap_or(End::Move(Box::new(new))),
                     None => moving = Some(self.dial()),
                 },
+                Some(()) = OptionFuture::from(self.confirmed.pause.as_mut()) => self.confirmed.pause = None,
                 call = self.calls.recv(), if may_send && self.sent.len() < IN_FLIGHT => match call {
                     Some(call) => self.send(line, call),
                     None => return End::Dropped,
@@ -214,9 +227,17 @@ impl Driver {
     fn take(&mut self, said: Said, line: &Line) -> Option<End> {
         match said {
             Said::Answer(id, Ok(session)) if Some(id) == self.login => self.logged_in(&session, line),
-            Said::Answer(id, result) => answer(&mut self.sent, id, result),
+            Said::Answer(id, result) if Some(id) == self.confirmed.asked => {
+                self.confirmed.answered(result, &mut self.heard)
+            }
+            Said::Answer(id, result) => {
+                self.views.lock().answered(id, &result);
+                answer(&mut self.sent, id, result);
+            }
+            Said::View(body) => self.views.lock().take(&body),
             Said::Push(name, session) if name == "millet.session" => self.logged_in(&session, line),
             Said::Push(name, body) if name == "millet.rooms" => self.keep_rooms(&body),
+            Said::Push(name, _) if name == "millet.outbox" => self.confirmed.is_due = true,
             Said::Push(name, _) if name.starts_with(wire::OWN_ROUTES) => {}
             Said::Push(name, body) => {
                 self.positions.get_mut(&self.stream).into_iter().for_each(|(_, offset)| *offset += 1);
@@ -240,6 +261,8 @@ impl Driver {
         (self.login, self.secrets, self.is_online, self.tries) = (None, vec![line.secret.clone()], true, 0);
         self.positions = serde_json::from_value(session["positions"].clone()).unwrap_or_default();
         self.rooms_version = session["rooms_version"].clone();
+        self.confirmed.is_due = session["confirmed"] == true;
+        self.views.lock().are_due = resumed;
         (self.heard)(Heard::Online { session: session["session"].as_u64().unwrap_or_default(), resumed });
     }
 
@@ -258,7 +281,7 @@ async fn last_answers(mut line: Line, mut sent: Vec<(Id, Call)>) -> Vec<Call> {
                 Said::Answer(id, result) => answer(&mut sent, id, result),
                 Said::Farewell(_) => break,
                 Said::Broken => sent.clear(),
-                Said::Handshake(_) | Said::Push(..) | Said::Position(_) => {}
+                Said::Handshake(_) | Said::Push(..) | Said::Position(_) | Said::View(_) => {}
             }
         }
         sent.into_iter().map(|(_, call)| call).collect()

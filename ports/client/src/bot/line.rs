@@ -14,6 +14,7 @@ use tokio_tungstenite::{
 use super::Options;
 use crate::{
     Socket,
+    view::packet,
     wire::{self, Data, Id, Kind},
 };
 
@@ -26,6 +27,7 @@ pub(super) enum Said {
     Answer(Id, Result<Value, Value>),
     Push(String, Value),
     Position(Value),
+    View(BytesMut),
     Farewell(Value),
     /// The connection has ended without a farewell, or says what no gateway says.
     Broken,
@@ -63,7 +65,8 @@ impl Line {
                 silences: 0,
                 patience,
             };
-            wire::put_packet(&mut line.output, Kind::Handshake, &[br#"{"sys":{"millet":{"version":1}}}"#]);
+            let hello = br#"{"sys":{"millet":{"version":1,"confirmed":true}}}"#;
+            wire::put_packet(&mut line.output, Kind::Handshake, &[hello]);
             let Said::Handshake(answer) = line.next().await else { return None };
             line.secret = answer.pointer("/sys/millet/secret")?.clone();
             wire::put_packet(&mut line.output, Kind::Ack, &[]);
@@ -86,6 +89,13 @@ impl Line {
     /// Cancel safety: nothing is lost.
     pub(super) async fn next(&mut self) -> Said {
         loop {
+            if self.input.first() == Some(&packet::TYPE) {
+                match packet::take(&mut self.input) {
+                    Some(body) => return Said::View(body),
+                    None if self.exchange().await => continue,
+                    None => return Said::Broken,
+                }
+            }
             match wire::take_packet(&mut self.input, usize::MAX) {
                 Ok(Some((Kind::Heartbeat, body))) if body == wire::PING => {
                     wire::put_packet(&mut self.output, Kind::Heartbeat, &[])

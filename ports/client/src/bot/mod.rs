@@ -3,12 +3,15 @@
 //! It drops no duplicates and repeats no call that may have run, so a test sees what the gateway has sent.
 //! `line` is one connection, `driver` the session.
 
+mod confirmed;
 mod driver;
 mod line;
+mod views;
 
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use millet_core::{BoxFuture, Ran};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
@@ -47,7 +50,7 @@ pub enum Heard {
     },
     /// The session's connection has broken; the bot resumes.
     Lost,
-    /// A message of a stream.
+    /// A message of a stream, or a confirmed push.
     Event {
         /// The room's name; empty for the user's own stream.
         stream: String,
@@ -91,7 +94,7 @@ impl Failure {
 
 /// One client. Dropping the last clone closes its connection without a logout.
 #[derive(Clone)]
-pub struct Bot(mpsc::Sender<Call>);
+pub struct Bot(mpsc::Sender<Call>, Arc<Mutex<views::Views>>);
 
 impl Bot {
     /// A bot, and the future that the caller spawns for it.
@@ -100,7 +103,8 @@ impl Bot {
         heard: impl FnMut(Heard) + Send + 'static,
     ) -> (Self, BoxFuture<'static, ()>) {
         let (bot, calls) = mpsc::channel(IN_FLIGHT);
-        (Self(bot), Box::pin(Driver::new(options, calls, Box::new(heard)).run()))
+        let driver = Driver::new(options, calls, Box::new(heard));
+        (Self(bot, driver.views.clone()), Box::pin(driver.run()))
     }
 
     /// Calls a route. The call waits while the bot reconnects, and ends within 30 s.

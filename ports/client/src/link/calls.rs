@@ -13,7 +13,7 @@ use super::{Link, Now};
 use crate::{
     Reason, limits,
     protocol::context,
-    routes::{OPEN_KEY, Route},
+    routes::{OPEN_KEY, OUTBOX, Route},
     wire::Id,
 };
 
@@ -144,6 +144,10 @@ impl Link {
         if has_strange_key && (named.is_none() || outcome.is_err()) {
             self.policy.chose_key(self.address, now.boot);
         }
+        if target.ty.as_str() == OUTBOX {
+            // A small fetch can draw the same pushes again and again (E32).
+            self.charge(outcome.as_ref().map_or(0, Bytes::len), now);
+        }
         match outcome.map(|result| route.codec.result(&result)) {
             Ok(Ok(json)) if self.readable(&json).len() > limits::ANSWER_BYTES => self.too_large(id),
             Ok(Ok(json)) => match named {
@@ -268,7 +272,7 @@ impl Link {
     }
 
     /// The texts of most errors name other grains, methods and nodes. Clients do not see those (E28).
-    fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
+    pub(super) fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
         let (ran, message) = match kind.ran() {
             Ran::No if kind.is_retryable() => ("no", "the call has not run; try again"),
             Ran::No if matches!(kind, ErrorKind::Aborted { .. }) => {

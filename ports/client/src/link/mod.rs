@@ -4,6 +4,7 @@
 //! - `session`: handshake, login, tokens, and the orders of the user's grain.
 //! - `calls`: the client's calls, in order for each grain.
 //! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
+//! - `watches`: the views that it watches.
 //! - `policy`: what all connections of a gateway share.
 
 mod admission;
@@ -12,6 +13,7 @@ mod places;
 mod policy;
 mod session;
 mod streams;
+mod watches;
 
 use std::{borrow::Cow, net::IpAddr, sync::Arc, time::Duration};
 
@@ -79,6 +81,8 @@ pub(crate) struct Link {
     pub(crate) takes_pieces: bool,
     /// It has asked which routes it may repeat.
     repeats: bool,
+    /// It fetches confirmed pushes, and this gateway offers them.
+    confirms: bool,
     admission: Admission,
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
@@ -89,6 +93,7 @@ pub(crate) struct Link {
     renewal: Option<Box<Renewal>>,
     calls: Calls,
     streams: Streams,
+    watches: Option<Box<watches::Watches>>,
     /// Then it ends, for this reason.
     deadline: (BootTime, Reason),
     /// The handshake will be refused.
@@ -136,6 +141,7 @@ impl Link {
             is_ours: false,
             takes_pieces: false,
             repeats: false,
+            confirms: false,
             admission: Admission::default(),
             user: None,
             session: None,
@@ -144,6 +150,7 @@ impl Link {
             renewal: None,
             calls: Calls::default(),
             streams: Streams::default(),
+            watches: None,
             deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
             unwelcome,
             is_input_over: false,
@@ -389,6 +396,8 @@ impl Link {
             (_, None) => self.refuse(id, Reason::BadPacket),
             ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
             ("millet.renew", Some(body)) => self.renew(id, &body, now),
+            ("millet.watch", Some(body)) if self.is_ours => self.watch(id, &body, true),
+            ("millet.unwatch", Some(body)) if self.is_ours => self.watch(id, &body, false),
             ("millet.logout", Some(_)) => {
                 self.logout = Some(Logout(id));
                 // The calls before it are still made.

@@ -127,7 +127,7 @@ pub(crate) struct Policy {
     pub(super) proxies: Proxies,
     /// The node is about to leave: load balancers are to send nobody here any more.
     pub(crate) is_leaving: AtomicBool,
-    pub(super) routes: Routes,
+    pub(crate) routes: Routes,
     tokens: Option<Arc<dyn Tokens>>,
     hasher: Seeded,
     addresses: Vec<Mutex<Strangers>>,

@@ -130,6 +130,9 @@ impl Link {
             // Only after a login: a stranger gets no list of names (E28), and no large answer (E32).
             session["repeatable"] = json!(self.policy.routes.repeatable);
         }
+        if self.confirms {
+            session["confirmed"] = true.into();
+        }
         match pending.asked {
             Asked::Handshake => self.answer_handshake(&user, now),
             Asked::Request(id) => self.answer(id, &session.to_string()),
@@ -139,6 +142,14 @@ impl Link {
                 }
                 self.answer(id, &result);
             }
+        }
+    }
+
+    /// Tells the client that confirmed pushes wait. One whose login is not answered yet fetches after the answer.
+    pub(crate) fn hint(&mut self) {
+        let is_ready = self.handshake == Handshake::Done && self.pending.is_none();
+        if self.confirms && is_ready && !self.admission.is_closing() {
+            self.push("millet.outbox", &json!({}));
         }
     }
 
@@ -153,6 +164,7 @@ impl Link {
         self.is_ours = hello["sys"]["millet"].is_object();
         self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
         self.repeats = hello["sys"]["millet"]["repeats"] == true;
+        self.confirms = hello["sys"]["millet"]["confirmed"] == true && self.policy.routes.has_outbox();
         match hello["user"]["token"].as_str() {
             Some(token) => {
                 let shown = Credentials { token: Some(token.into()), resume: None, user: None };

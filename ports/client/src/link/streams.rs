@@ -22,7 +22,10 @@ impl Link {
         if self.has_finished_rooms() {
             self.streams.retire();
         }
-        std::mem::take(&mut self.streams.is_new_to_driver).then(|| self.streams.names())
+        std::mem::take(&mut self.streams.is_new_to_driver).then(|| {
+            self.watches.iter_mut().for_each(|watches| watches.are_new_to_driver = true);
+            self.streams.names()
+        })
     }
 
     /// Whether [`Link::changed_streams`] will drop a room that was left.
@@ -124,7 +127,7 @@ impl Link {
         None
     }
 
-    fn hears(&self, now: Now) -> bool {
+    pub(super) fn hears(&self, now: Now) -> bool {
         let is_ready = self.handshake == Handshake::Done && self.pending.is_none();
         let may_pass = self.admission.may_pass(now.is_valid) || self.has_last_messages() && now.is_valid;
         is_ready && may_pass && self.out.len() < limits::WRITE_BYTES

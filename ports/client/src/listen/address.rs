@@ -15,8 +15,9 @@ use super::{Gateway, hub::Hub, inbox::Input};
 use crate::{
     connection_id::Stage,
     protocol::{
-        ClientRow, Count, ListClients, ListRooms, Ordered, Page, Request, StreamName, ToStream, encode,
+        ClientRow, Count, Hint, ListClients, ListRooms, Ordered, Page, Request, StreamName, ToStream, encode,
     },
+    view::Changed,
 };
 
 /// A node's grains, and its gateway beside them.
@@ -47,7 +48,15 @@ async fn answer(hub: &Hub, Envelope { method, args, deadline, .. }: &Envelope) -
     Ok(match *method {
         ToStream::METHOD => encode(&hub.feeds.append(ToStream::decode(args)?, now)),
         Ordered::METHOD => encode(&order(hub, Ordered::decode(args)?, deadline.since(now)).await?),
+        Changed::METHOD => {
+            hub.views.changed(&Changed::decode(args)?.0);
+            encode(&())
+        }
         Count::METHOD => encode(&hub.feeds.members(&StreamName::Room(Count::decode(args)?.room))),
+        Hint::METHOD => {
+            hub.feeds.hint(&StreamName::User(Hint::decode(args)?.user));
+            encode(&hub.policy.routes.has_outbox())
+        }
         ListClients::METHOD => encode(&clients(hub, &ListClients::decode(args)?.0, now)),
         ListRooms::METHOD => encode(&rooms(hub, &ListRooms::decode(args)?.0)),
         other => return Err(ErrorKind::NoSuchMethod { method: format!("millet.Gateway.#{:08x}", other.0) }),

@@ -22,6 +22,7 @@ use super::{
     hub::Hub,
     inbox::{Inbox, Input},
     port::Port,
+    watching::Watching,
 };
 use crate::{
     Farewell, Reason, Socket,
@@ -50,6 +51,7 @@ pub(super) struct Connection {
     /// Those that wait for the connection's end.
     enders: Vec<oneshot::Sender<Stage>>,
     subscriptions: Vec<Subscription>,
+    watching: Option<Box<Watching>>,
     /// The stream that is read first changes, so a busy one does not starve the others.
     first: usize,
     /// What the timer is set for.
@@ -91,6 +93,7 @@ impl Connection {
             report: Report::Unneeded,
             enders: Vec::new(),
             subscriptions: Vec::new(),
+            watching: None,
             first: 0,
             armed: BootTime::NEVER,
             holds_since: None,
@@ -118,7 +121,7 @@ impl Connection {
             self.renew(cx);
             self.pull(now);
             is_busy |= self.link.has_finished_rooms();
-            let due = self.link.tick(now);
+            let due = self.link.tick(now).min(self.link.snapshots_due(now));
             is_busy |= self.port.write(cx, &mut self.link, &self.hub, now);
             self.count_memory(now);
             if self.link.stage() == Stage::Ended {
@@ -230,13 +233,21 @@ impl Connection {
     /// Takes messages only when the socket has taken the last ones: they wait in the copies (E16).
     fn pull(&mut self, now: Now) {
         self.subscribe();
+        Watching::update(&mut self.watching, &mut self.link, &self.hub, &self.inbox);
         if self.port.is_writing() || self.port.is_closed() {
             return;
         }
         self.link.tell_rooms(now);
+        if self.inbox.take_hint() {
+            self.link.hint();
+        }
         let count = self.subscriptions.len();
         self.first = (self.first + 1) % count.max(1);
         for index in (self.first..count).chain(0..self.first) {
+            // Views take turns with the streams at being first.
+            if let (0, Some(watching)) = (index, &mut self.watching) {
+                watching.pull(&mut self.link, now);
+            }
             self.subscriptions[index].read(|copy| self.link.pull(index, copy, now));
         }
         self.link.welcome(now);

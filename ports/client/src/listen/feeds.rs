@@ -110,6 +110,12 @@ impl Feeds {
         })
     }
 
+    pub(super) fn hint(&self, name: &StreamName) {
+        let Some(feed) = self.all.read().get(name).cloned() else { return };
+        let members: Vec<_> = feed.state.lock().members.values().cloned().collect();
+        members.iter().for_each(|inbox| inbox.hint());
+    }
+
     pub(super) fn rooms(&self) -> Vec<Arc<str>> {
         let room =
             |name: &StreamName| if let StreamName::Room(room) = name { Some(room.clone()) } else { None };

@@ -25,6 +25,7 @@ use super::{
     feeds::Feeds,
     holders::Holders,
     inbox::{Inbox, Input},
+    views::Views,
 };
 use crate::{
     Farewell,
@@ -53,6 +54,7 @@ pub(super) struct Hub {
     pub(super) deps: Deps,
     pub(super) policy: Arc<Policy>,
     pub(super) feeds: Feeds,
+    pub(super) views: Views,
     pub(super) holders: Holders<Arc<Inbox>>,
     lease: Arc<SessionLease>,
     is_stopped: AtomicBool,
@@ -66,6 +68,7 @@ pub(super) struct Hub {
 impl Hub {
     pub(super) fn start(deps: Deps, policy: Arc<Policy>, lease: Arc<SessionLease>) -> Arc<Self> {
         let hub = Arc::new(Self {
+            views: Views::new(deps.streams.limit()),
             holders: Holders::new(deps.buffers.limit()),
             deps,
             policy,

@@ -30,6 +30,8 @@ pub(super) struct Inbox {
     inputs: Mutex<Option<Vec<Input>>>,
     /// Its bytes are needed. This is no input: a connection that has ended may still hold what its client does not read.
     is_shed: AtomicBool,
+    /// Confirmed pushes wait. This is no input either, since those can be dropped.
+    is_hinted: AtomicBool,
     /// For operators: who is logged in, from where, since when.
     pub(super) user: OnceLock<Arc<str>>,
     pub(super) from: SocketAddr,
@@ -44,6 +46,7 @@ impl Inbox {
             waker: AtomicWaker::new(),
             inputs: Mutex::new(Some(Vec::new())),
             is_shed: AtomicBool::new(false),
+            is_hinted: AtomicBool::new(false),
             user: OnceLock::new(),
             from,
             forwarded_for: OnceLock::new(),
@@ -67,6 +70,15 @@ impl Inbox {
 
     pub(super) fn is_shed(&self) -> bool {
         self.is_shed.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn hint(&self) {
+        self.is_hinted.store(true, Ordering::SeqCst);
+        self.waker.wake();
+    }
+
+    pub(super) fn take_hint(&self) -> bool {
+        self.is_hinted.load(Ordering::SeqCst) && self.is_hinted.swap(false, Ordering::SeqCst)
     }
 
     pub(super) fn take(&self) -> Vec<Input> {

@@ -3,6 +3,7 @@
 //! - `hub`: everything that lives under one node session (E6).
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
 //! - `feeds`: the copies of streams. `holders`: who gives way when the buffers are full.
+//! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
 //! - `address`: the calls that grains and operators make to a gateway (E26).
 
 mod address;
@@ -12,6 +13,8 @@ mod holders;
 mod hub;
 mod inbox;
 mod port;
+mod views;
+mod watching;
 
 use std::{
     net::SocketAddr,

@@ -5,9 +5,10 @@ mod full;
 pub(crate) mod waking;
 
 use std::{
+    any::Any,
     collections::{BTreeMap, BTreeSet},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -32,6 +33,8 @@ pub struct Node {
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
     /// The store is known to take commits.
     pub(crate) is_upgraded: AtomicBool,
+    /// The [`Viewer`](crate::watch::Viewer), if the program has views.
+    pub(crate) viewer: OnceLock<Box<dyn Any + Send + Sync>>,
     numbers: AtomicU64,
     counts: [AtomicU64; Counter::COUNT],
 }
@@ -44,8 +47,20 @@ impl Node {
         owners: Arc<dyn Owners>,
         store: Option<Arc<dyn StateStore>>,
     ) -> Arc<Self> {
-        let (wakes, full, failures, is_upgraded, numbers, counts) = Default::default();
-        Arc::new(Self { clock, spawner, owners, store, wakes, full, failures, is_upgraded, numbers, counts })
+        let (wakes, full, failures, is_upgraded, viewer, numbers, counts) = Default::default();
+        Arc::new(Self {
+            clock,
+            spawner,
+            owners,
+            store,
+            wakes,
+            full,
+            failures,
+            is_upgraded,
+            viewer,
+            numbers,
+            counts,
+        })
     }
 
     /// The store that has the inboxes and takes the commits. The error says what the node lacks.

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, panic::AssertUnwindSafe, sync::Arc, time::Durat
 use bytes::Bytes;
 use millet_config::NodeSettings;
 use millet_core::{
-    AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits, marks::Marks,
+    AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits,
+    marks::{Audience, Marks},
     world::Threads,
 };
 use millet_directory::Known;
@@ -34,6 +35,8 @@ pub(super) struct Hosting {
     streams: BTreeMap<&'static str, &'static [&'static str]>,
     /// The `#[once]` and `#[transaction]` methods of each offered interface.
     marks: BTreeMap<&'static str, &'static [(MethodId, Marks)]>,
+    /// The views of all offered interfaces.
+    views: Vec<(ServiceInfo, (&'static str, Audience))>,
     pub(super) wants_clients: bool,
     /// The `install` of each crate of system grains that the program has asked for.
     pub(super) system_grains: BTreeMap<&'static str, fn(RuntimeBuilder) -> RuntimeBuilder>,
@@ -47,6 +50,7 @@ impl Hosting {
             self.offered.push((ServiceInfo::of::<S>(), S::CLIENT));
             self.marks.insert(S::NAME, S::MARKS);
             self.streams.insert(S::NAME, S::STREAMS);
+            self.views.extend(S::VIEWS.iter().map(|view| (ServiceInfo::of::<S>(), *view)));
         }
     }
 
@@ -69,7 +73,9 @@ impl Hosting {
 
     /// Whether the program has asked for clients, or has a method for them.
     pub(super) fn has_clients(&self) -> bool {
-        self.wants_clients || self.offered.iter().any(|(_, marks)| !marks.is_empty())
+        self.wants_clients
+            || !self.views.is_empty()
+            || self.offered.iter().any(|(_, marks)| !marks.is_empty())
     }
 
     /// The interfaces that the port `api` serves.
@@ -98,7 +104,24 @@ impl Hosting {
                     .map_err(|e| InterfaceError { name: service.name.into(), why: e.to_string() })?;
             }
         }
+        for (service, view) in &self.views {
+            let added = routes.add_view(service, *view, millet_views::call_of);
+            added.map_err(|e| InterfaceError { name: service.name.into(), why: e.to_string() })?;
+        }
         Ok(routes)
+    }
+
+    /// What clients may watch, for the nodes of its grains.
+    pub(super) fn views(
+        &self,
+        interfaces: &Interfaces,
+    ) -> Result<Vec<millet_views::Declared>, InterfaceError> {
+        let declared = self.views.iter().map(|&(ServiceInfo { name, .. }, (method, audience))| {
+            let form = JsonMethod::new(interfaces, name, method)
+                .map_err(|e| InterfaceError { name: name.into(), why: e.to_string() })?;
+            Ok(millet_views::Declared { service: name, method, audience, codec: Box::new(Json(form)) })
+        });
+        declared.collect()
     }
 
     /// Registers all that a node with these settings hosts.

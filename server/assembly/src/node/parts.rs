@@ -87,7 +87,7 @@ impl Parts {
         let builder = RuntimeBuilder::new(deps).store(DEFAULT, stores.store.clone());
         let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
         let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
-        let called = hosting.known();
+        let (called, views) = (hosting.known(), hosting.views(&interfaces)?);
         let builder = hosting.install(builder, &config.node, &world.threads, &streams);
         let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
@@ -119,6 +119,13 @@ impl Parts {
         let json =
             JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
         let runtime = builder.resource(json.clone()).resource(Report::default()).build(owners)?;
+        if !views.is_empty() {
+            let (clock, entropy, spawner) =
+                (world.clock.clone(), world.entropy.clone(), world.spawner.clone());
+            let budget = clients::budget(&config.node);
+            let deps = millet_views::Deps { owners: directory.clone(), clock, entropy, spawner, budget };
+            runtime.commits().set_viewer(millet_views::viewer(deps, views));
+        }
         let clients =
             routes.map(|routes| Clients::new(world, &config.node, security, &directory, &streams, routes));
         let residents: Arc<dyn Residents> = match &clients {

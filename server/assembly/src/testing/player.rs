@@ -64,6 +64,27 @@ impl Player {
         self.bot.call_as(request, route, args).await
     }
 
+    /// Watches a view, such as `chat.Channel/lobby.summary`, also on later connections.
+    ///
+    /// # Errors
+    /// What a client would be told.
+    pub async fn watch(&self, view: &str) -> Result<WatchedView, Failure> {
+        let (show, values) = mpsc::channel(UNREAD);
+        let id = self.bot.watch(view, move |value| {
+            let is_full = matches!(show.try_send(value), Err(mpsc::error::TrySendError::Full(_)));
+            assert!(!is_full, "a view has {UNREAD} values that the test has not read");
+        });
+        Ok(WatchedView { id: id.await?, values })
+    }
+
+    /// Ends a watch.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn unwatch(&self, view: WatchedView) -> Result<(), Failure> {
+        self.bot.unwatch(view.id).await
+    }
+
     /// The next thing that happens to the player: an event, a gap, a login, a loss.
     ///
     /// # Panics
@@ -88,5 +109,43 @@ impl Player {
         };
         let found = tokio::time::timeout(PATIENCE, search).await;
         found.unwrap_or_else(|_| panic!("no event {name:?} came within {PATIENCE:?}"))
+    }
+}
+
+/// Every value of a view that a [`Player`] is shown.
+pub struct WatchedView {
+    id: u16,
+    values: mpsc::Receiver<Result<Value, Failure>>,
+}
+
+impl WatchedView {
+    /// The next value.
+    ///
+    /// # Errors
+    /// Why the view has none now. The watch goes on.
+    ///
+    /// # Panics
+    /// If nothing comes for a minute, or the player was dropped.
+    pub async fn next(&mut self) -> Result<Value, Failure> {
+        let next = tokio::time::timeout(PATIENCE, self.values.recv()).await;
+        next.expect("the view changes within a minute").expect("the player is not dropped")
+    }
+
+    /// The next value that `fits`. Whatever comes before it is dropped.
+    ///
+    /// # Panics
+    /// If it does not come within a minute.
+    pub async fn until(&mut self, fits: impl Fn(&Value) -> bool) -> Value {
+        let mut last = None;
+        let search = async {
+            loop {
+                match self.values.recv().await.expect("the player is not dropped") {
+                    Ok(value) if fits(&value) => return value,
+                    other => last = Some(other),
+                }
+            }
+        };
+        let found = tokio::time::timeout(PATIENCE, search).await;
+        found.unwrap_or_else(|_| panic!("no value has fitted within {PATIENCE:?}; the last was {last:?}"))
     }
 }

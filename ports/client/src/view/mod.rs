@@ -1,0 +1,97 @@
+//! Views on their way from a grain's node to clients (C7). Pure. A gateway passes snapshots and patches on unread.
+//!
+//! A gateway asks with a [`Read`], one at a time for each view. The grain's node answers at once, and sends one
+//! [`Changed`] when there is more. Only answers carry values, and each passes the exit check. So a value of an older
+//! activation never follows one of a newer.
+//!
+//! - `history`: the newest patches, at both ends. `replica`: a gateway's copy. `packet`: what a client gets.
+
+mod history;
+pub(crate) mod packet;
+pub(crate) mod replica;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use millet_core::{GrainId, MethodId, SessionId};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+pub use self::history::{History, Version};
+use crate::protocol::{Request, encode};
+
+/// A view as JSON: `view_too_large`.
+pub const VIEW_BYTES: usize = 1024 * 1024;
+/// A gateway reads a view at least this often, in case a [`Changed`] was lost.
+pub const REFRESH: Duration = Duration::from_secs(30);
+
+/// Makes method and arguments of the call that brings an encoded [`Read`] to a grain's node.
+pub type Carrier = fn(Bytes) -> (MethodId, Bytes);
+
+/// One view of one grain.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct ViewName {
+    /// The grain.
+    pub grain: GrainId,
+    /// The id of the method that computes it.
+    pub method: u32,
+}
+
+/// A gateway asks for a view, and for one [`Changed`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Read {
+    /// The id of the method that computes it.
+    pub method: u32,
+    /// The node session of the gateway.
+    pub gateway: SessionId,
+    /// Where its copy ends.
+    pub has: Option<Version>,
+    /// A client waits for the whole value.
+    pub wants_snapshot: bool,
+}
+
+impl Request for Read {
+    const METHOD: MethodId = MethodId::of("read view");
+    type Reply = Answer;
+}
+
+/// The answer to a [`Read`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Answer {
+    /// The node session of the grain. When it ends, no [`Changed`] comes.
+    pub host: SessionId,
+    /// The error is a [`failure`].
+    pub update: Result<Update, Bytes>,
+}
+
+impl Answer {
+    /// As it travels.
+    pub fn encode(&self) -> Bytes {
+        encode(self)
+    }
+}
+
+/// Brings a gateway's copy to a version.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Update {
+    /// The newest version.
+    pub head: Version,
+    /// From [`Read::has`] to `head`, if they are kept.
+    pub patches: Option<Vec<Bytes>>,
+    /// The value at `head`, if it was wanted or there are no `patches`.
+    pub snapshot: Option<Bytes>,
+}
+
+/// Tells a gateway to read a view again. It may come late or twice.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Changed(pub ViewName);
+
+impl Request for Changed {
+    const METHOD: MethodId = MethodId::of("view changed");
+    type Reply = ();
+}
+
+/// Why a view has no value, as clients are told.
+pub fn failure(error: &str, message: &str) -> Bytes {
+    json!({ "code": 500, "error": error, "message": message }).to_string().into()
+}

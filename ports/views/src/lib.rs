@@ -1,0 +1,107 @@
+//! Views on their grains' nodes (C7). `millet_edge::view` has the protocol, and the gateway's side.
+//!
+//! A view that is watched has a `source`: a task that hears of its activation's exclusive turns, calls the view's
+//! method, and answers gateways. `shown` is its value with the newest patches; pure. Other views have nothing.
+
+mod shown;
+mod source;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+pub use millet_commit::watch::call_of;
+use millet_commit::watch::{Viewer, Watched};
+use millet_core::{
+    Clock, ErrorKind, MethodId,
+    marks::Audience,
+    world::{Entropy, Spawner},
+};
+use millet_directory::Owners;
+use millet_edge::{budget::Budget, protocol::Request as _, routes::Codec, view::Read};
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+use self::source::{Job, Source};
+
+/// Reads that wait for one view. A gateway has one at a time. More are `Overloaded`.
+const READS: usize = 1024;
+
+/// A view that the program has declared.
+pub struct Declared {
+    /// The name of its grain type.
+    pub service: &'static str,
+    /// The method that computes it.
+    pub method: &'static str,
+    /// Who may watch it.
+    pub audience: Audience,
+    /// Gives the method's result as JSON.
+    pub codec: Box<dyn Codec>,
+}
+
+/// What views need of their node.
+pub struct Deps {
+    /// Carries calls.
+    pub owners: Arc<dyn Owners>,
+    /// The node's clocks.
+    pub clock: Arc<dyn Clock>,
+    /// Names requests and series of patches.
+    pub entropy: Arc<dyn Entropy>,
+    /// The grains' threads.
+    pub spawner: Arc<dyn Spawner>,
+    /// For the values and patches of all watched views.
+    pub budget: Arc<Budget>,
+}
+
+/// What answers gateways on a node with these views.
+pub fn viewer(deps: Deps, declared: Vec<Declared>) -> Viewer {
+    let declared = declared.into_iter().map(|view| (MethodId::of(view.method).0, Arc::new(view))).collect();
+    let views = Arc::new(Views { deps: Arc::new(deps), declared, sources: Mutex::default() });
+    Box::new(move |watched, request| Box::pin(views.clone().answer(watched, request)))
+}
+
+/// Boxed, because a channel allocates room for 32 at a time.
+type Jobs = mpsc::Sender<Box<Job>>;
+
+struct Views {
+    deps: Arc<Deps>,
+    declared: Vec<(u32, Arc<Declared>)>,
+    /// By activation and method.
+    sources: Mutex<BTreeMap<(usize, u32), Jobs>>,
+}
+
+impl Views {
+    async fn answer(self: Arc<Self>, watched: Watched, request: Bytes) -> Result<Bytes, ErrorKind> {
+        let (read, (reply, answer)) = (Read::decode(&request)?, oneshot::channel());
+        self.enqueue(watched, Job { read, reply })?;
+        answer.await.unwrap_or(Err(ErrorKind::Fenced))
+    }
+
+    fn enqueue(self: &Arc<Self>, watched: Watched, job: Job) -> Result<(), ErrorKind> {
+        let (key, mut sources) = ((watched.number(), job.read.method), self.sources.lock());
+        let send = |source: &Jobs| {
+            source.try_send(Box::new(job)).map_err(|_| ErrorKind::Overloaded {
+                retry_after: Duration::from_millis(100),
+                what: format!("{READS} reads wait for a view"),
+            })
+        };
+        if let Some(source) = sources.get(&key).filter(|source| !source.is_closed()) {
+            return send(source);
+        }
+        let ty = watched.grain().ty;
+        let found = self.declared.iter().find(|(id, view)| *id == key.1 && view.service == ty.as_str());
+        let (_, view) =
+            found.ok_or_else(|| ErrorKind::NoSuchMethod { method: format!("{ty}.#{:08x}", key.1) })?;
+        let (sender, jobs) = mpsc::channel(READS);
+        send(&sender)?;
+        sources.insert(key, sender);
+        drop(sources);
+        let (mut source, views) = (Source::new(self.deps.clone(), view.clone(), watched, jobs), self.clone());
+        let task = async move {
+            let Err(why) = source.serve().await;
+            views.sources.lock().remove(&key);
+            source.end(&why);
+        };
+        self.deps.spawner.spawn("view", Box::pin(task));
+        Ok(())
+    }
+}

@@ -1,0 +1,6 @@
+//! Views, as a program declares them and as its players see them.
+
+mod controls;
+mod faults;
+mod hero;
+mod watching;
