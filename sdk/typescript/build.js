@@ -2,26 +2,30 @@
 
 import { execFileSync } from "node:child_process";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
-import { build, transform } from "esbuild";
+import { build } from "esbuild";
 
 rmSync("dist", { recursive: true, force: true });
 execFileSync(process.execPath, ["node_modules/typescript/bin/tsc"], { stdio: "inherit" });
 cpSync("dist/esm", "dist/cjs", { recursive: true });
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
-writeFileSync("dist/millet.d.ts", 'export {};\ndeclare global { var Millet: typeof import("./esm/index.js"); }\n');
+const globals = 'var Millet: typeof import("./esm/index.js"), MilletViews: typeof import("./esm/views.js");';
+writeFileSync("dist/millet.d.ts", `export {};\ndeclare global { ${globals} }\n`);
 
-const all = { entryPoints: ["src/index.ts"], bundle: true, target: "es2018" };
+const all = { bundle: true, minify: true, target: "es2018" };
 for (const format of ["esm", "cjs"]) {
-  // The first pass drops the comments, and the second makes the code readable again.
-  const { outputFiles } = await build({ ...all, format, minifyWhitespace: true, write: false });
-  writeFileSync(`dist/${format}/index.js`, (await transform(outputFiles[0].text)).code);
+  const entryPoints = ["src/index.ts", "src/views.ts", "src/react.ts"];
+  // Stack traces keep their names, and debuggers show the sources.
+  const readable = { keepNames: true, sourcemap: true, lineLimit: 200 };
+  await build({ ...all, ...readable, format, entryPoints, external: ["react"], outdir: `dist/${format}` });
 }
-await build({
-  ...all,
-  globalName: "Millet",
-  // For loaders that give each script a scope of its own.
-  footer: { js: 'if(typeof globalThis=="object")globalThis.Millet=Millet;' },
-  minify: true,
-  banner: { js: "// @millet/client, Apache-2.0. Generated from sdk/typescript." },
-  outfile: "dist/millet.js",
-});
+for (const [entry, globalName, file] of [["index", "Millet", "millet"], ["views", "MilletViews", "millet-views"]]) {
+  await build({
+    ...all,
+    entryPoints: [`src/${entry}.ts`],
+    globalName,
+    // For loaders that give each script a scope of its own.
+    footer: { js: `if(typeof globalThis=="object")globalThis.${globalName}=${globalName};` },
+    banner: { js: "// @millet/client, Apache-2.0. Generated from sdk/typescript." },
+    outfile: `dist/${file}.js`,
+  });
+}

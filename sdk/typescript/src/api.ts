@@ -46,10 +46,35 @@ export interface CallOptions {
   id?: string;
 }
 
-/** A grain's interface, as `milletctl sdk typescript` writes it. `methods` is a type only. */
-export interface Service<Methods> {
+/** A grain's interface, as `milletctl sdk typescript` writes it. `methods` and `views` are types only. */
+export interface Service<Methods, Views = unknown> {
   readonly name: string;
   readonly methods?: Methods;
+  readonly views?: Views;
+}
+
+/** A value in which nothing can be changed. */
+export type Immutable<T> = T extends object ? { readonly [Key in keyof T]: Immutable<T[Key]> } : T;
+
+/** What is known of a view. Each change makes a new object. */
+export interface ViewState<Value> {
+  /** Frozen. Parts that have not changed are the same objects as before. */
+  readonly value?: Immutable<Value>;
+  /** False until the first value comes, and from the end of a connection until the next one brings the value. */
+  readonly isCurrent: boolean;
+  /** Why no value comes, such as `not_in_room`. */
+  readonly error?: MilletError;
+}
+
+/** A value that a grain shows. It is watched while it has subscribers. */
+export interface View<Value> {
+  readonly client: Client<unknown>;
+  /** `Interface.method` or `Interface/key.method`. */
+  readonly name: string;
+  /** The present state. Without a subscriber it has no value. */
+  read(): ViewState<Value>;
+  /** Calls the handler at once, and after each change. Returns a function that removes it. */
+  subscribe(handler: (state: ViewState<Value>) => unknown): () => void;
 }
 
 /** `offline` is final. */
@@ -89,10 +114,15 @@ export interface Client<Events = Record<string, any>> {
   on(event: "state", handler: (state: State, why?: MilletError) => unknown): () => void;
   /** Hears of missing events, before the events that follow them. */
   on(event: "gap", handler: (gap: Gap) => unknown): () => void;
-  /** Hears an event from any room, or from the user's own stream `""`. */
+  /** Hears how many confirmed pushes have expired, or have found the user's outbox full. */
+  on(event: "millet.missed", handler: (missed: { expired: number; dropped: number }) => unknown): () => void;
+  /**
+   * Hears an event from any room, or from the user's own stream `""`. A confirmed push has an `id`, and is acknowledged
+   * when its handlers and their promises have ended.
+   */
   on<Name extends keyof Events & string>(
     event: Name,
-    handler: (event: Events[Name], stream: string) => unknown,
+    handler: (event: Events[Name], stream: string, id?: string) => unknown,
   ): () => void;
   /** Hears each change of `rooms`. A room that was left goes after its last event. */
   onRooms(handler: (rooms: readonly string[]) => unknown): () => void;

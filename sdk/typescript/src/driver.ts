@@ -3,12 +3,14 @@
 import type { CallOptions, Client, Options, Room, Service, State, Storage } from "./api.js";
 import { backoff } from "./backoff.js";
 import { Calls } from "./calls.js";
+import { Confirmed } from "./confirmed.js";
 import { type Failure, MilletError } from "./error.js";
 import { type Handler, Handlers } from "./handlers.js";
 import { Link } from "./link.js";
 import { after, tabStorage, watchPage } from "./host.js";
 import { Session, type Welcome } from "./session.js";
 import { Tokens } from "./tokens.js";
+import type { Watches } from "./watches.js";
 
 /** How long a move waits for open answers. Later ones still come on the old link. */
 const MOVE_WAIT_MS = 50;
@@ -27,7 +29,9 @@ export class Driver implements Client<any> {
   private readonly report: (error: unknown) => void;
   private readonly calls = new Calls();
   private readonly handlers: Handlers;
+  private views?: Watches;
   private readonly kept: Session;
+  private readonly confirmed: Confirmed;
   private readonly tokens?: Tokens;
   private readonly unwatch: () => void;
   private readonly connectTimer: ReturnType<typeof setTimeout>;
@@ -38,6 +42,8 @@ export class Driver implements Client<any> {
   private lastFailure?: Failure;
   /** A session that has ended, until the next login tells the gaps of its streams. */
   private former?: { user: string; streams: string[] };
+  /** Why it is offline. */
+  private end?: Failure;
   private closing?: Promise<void>;
   /** The next client of the same stored session, and what lets it begin. */
   private heir?: { client: Driver; begin?: () => void };
@@ -57,11 +63,13 @@ export class Driver implements Client<any> {
     const key = `millet ${[...urls].sort()}`;
     this.timeout = timeout;
     this.report = (error) => void Promise.resolve(error).then(onError).catch(console.error);
-    this.handlers = new Handlers(this.report);
+    this.handlers = new Handlers(this.report, (event) => this.confirmed.listen(event));
     this.kept = new Session(storage, key, this.report);
+    const reader = () => (this.isReplaced ? undefined : this.active);
+    this.confirmed = new Confirmed(reader, this.kept, this.handlers, this.report);
     if (token != null) this.tokens = new Tokens(token, timeout);
     // Vue's `ref` calls methods on a proxy, through which the socket would not work.
-    for (const name of ["request", "grain", "on", "onRooms", "room", "close"] as const) {
+    for (const name of ["request", "grain", "watches", "on", "onRooms", "room", "close"] as const) {
       Object.assign(this, { [name]: this[name].bind(this) });
     }
     const unwatchPage = watchPage((event) => {
@@ -121,6 +129,11 @@ export class Driver implements Client<any> {
     return new Proxy({}, { get });
   }
 
+  /** For `@millet/client/views`, which brings the class: a page without views does not load it. */
+  watches(type: typeof Watches): Watches {
+    return (this.views ||= new type(this.report, MilletError, this.user ? this.active : undefined, this.end));
+  }
+
   on(event: string, handler: Handler): () => void {
     return this.handlers.on(event === "state" || event === "gap" ? `millet.${event}` : event, handler);
   }
@@ -141,6 +154,7 @@ export class Driver implements Client<any> {
     if (link && this.user) {
       // `stop` leaves it open, for the last answers and the farewell.
       this.links.delete(link);
+      this.confirmed.flush(link);
       this.closing = link.logOut(this.timeout);
     }
     this.stop({ error: "logged_out", message: "the client has ended the session" });
@@ -222,6 +236,7 @@ export class Driver implements Client<any> {
         if (gap) this.tellGap(stream);
       },
       push: (route, body, stream) => this.push(link, route, body, stream),
+      view: (bytes) => this.views?.take(link, bytes),
       tick: () => {
         if (link === this.active) this.tokens?.renewIfDue(link).catch((why) => this.report(new MilletError(why)));
       },
@@ -243,6 +258,7 @@ export class Driver implements Client<any> {
       throw link.end;
     }
     this.active = undefined;
+    this.views?.use();
     if (!this.user && !this.tokens) {
       old?.close();
       return this.activate(link);
@@ -269,12 +285,14 @@ export class Driver implements Client<any> {
     this.active = link;
     this.url = link.url;
     this.calls.use(link);
+    this.confirmed.restart();
     this.setState("online");
     this.tellRooms();
     for (const stream of this.former?.streams ?? []) this.tellGap(stream);
     this.former = undefined;
     if (this.connected) this.handlers.start();
     this.settleConnect();
+    if (this.user) this.views?.use(this.active);
   }
 
   /** Removes the cause of a refused login, if that can be done here. */
@@ -316,6 +334,8 @@ export class Driver implements Client<any> {
     else if (route === "millet.rooms") this.kept.setRooms(body);
     else if (!route.startsWith("millet.")) this.kept.advance(stream);
     if (route === "millet.session" || route === "millet.rooms") this.tellRooms();
+    if (route === "millet.session") this.views?.use(this.active);
+    if (route === "millet.session" || route === "millet.outbox") void this.confirmed.fetch();
     if (route === "millet.limit" || !route.startsWith("millet.")) this.handlers.emit(route, [body, stream], stream);
   }
 
@@ -326,6 +346,7 @@ export class Driver implements Client<any> {
     this.active = undefined;
     if (this.isReplaced) return this.stop(REPLACED);
     if (!why.reconnect) return this.stop(why);
+    this.views?.use();
     // A gateway closes a connection without a login after a minute, which is no news for a login form.
     const isExpected = why.ran === "no" && (link.isLeaving || !this.user);
     if (!isExpected) this.setState("resuming", why);
@@ -355,10 +376,13 @@ export class Driver implements Client<any> {
     // A `connect` that has failed leaves the stored session to the next one.
     if (!this.connected) this.kept.forget();
     this.calls.close(why);
+    this.confirmed.interrupt();
     this.links.forEach((link) => link.close());
     this.tokens?.stop();
     this.unwatch();
+    this.end = why;
     this.setState("offline", why);
+    this.views?.close(why);
     this.settleConnect(new MilletError(why));
     this.wake();
   }

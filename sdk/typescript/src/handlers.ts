@@ -6,27 +6,39 @@ export class Handlers {
   private readonly all = new Map<string, Set<{ handler: Handler; stream?: string }>>();
   /** What came before the application could register a handler. */
   private held?: (() => void)[] = [];
+  private onStart!: () => void;
+  /** Resolves when the delivery begins. */
+  readonly started = new Promise<void>((resolve) => (this.onStart = resolve));
 
-  constructor(private readonly report: (error: unknown) => void) {}
+  constructor(
+    private readonly report: (error: unknown) => void,
+    private readonly added: (name: string) => void,
+  ) {}
 
   /** Without a stream, the handler hears all. */
   on(name: string, handler: Handler, stream?: string): () => void {
     const entry = { handler, stream };
     const entries = this.all.get(name) ?? new Set();
     this.all.set(name, entries.add(entry));
+    this.added(name);
     return () => void entries.delete(entry);
   }
 
   emit(name: string, args: unknown[], stream?: string): void {
-    const run = () =>
-      [...(this.all.get(name) ?? [])].forEach(async (entry) => {
-        try {
-          if ((entry.stream ?? stream) === stream) await entry.handler(...args);
-        } catch (error) {
-          this.report(error);
-        }
-      });
+    const run = () => this.run(name, args, stream);
     this.held ? this.held.push(run) : run();
+  }
+
+  /** Runs the handlers now. Returns a promise for the end of each, which never rejects. */
+  run(name: string, args: unknown[], stream?: string): Promise<void>[] {
+    const entries = [...(this.all.get(name) ?? [])].filter((entry) => (entry.stream ?? stream) === stream);
+    return entries.map(async (entry) => {
+      try {
+        await entry.handler(...args);
+      } catch (error) {
+        this.report(error);
+      }
+    });
   }
 
   /** Begins to deliver, after the code that follows `await connect()` has run. */
@@ -34,6 +46,7 @@ export class Handlers {
     setTimeout(() => {
       for (const run of this.held ?? []) run();
       this.held = undefined;
+      this.onStart();
     });
   }
 }

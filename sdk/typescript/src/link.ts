@@ -12,7 +12,7 @@ import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 const PING_TICKS = 4;
 /** A later try gets up to three times as many, for slow networks. */
 const HANDSHAKE_TICKS = 5;
-const HELLO = '{"sys":{"millet":{"version":1,"pieces":true,"repeats":true}}}';
+const HELLO = '{"sys":{"millet":{"version":1,"pieces":true,"repeats":true,"confirmed":true}}}';
 
 /** Called once: with the answer, or with the link's `end`. */
 export type Answer = (failure: Failure | undefined, result?: any) => void;
@@ -20,6 +20,7 @@ export type Answer = (failure: Failure | undefined, result?: any) => void;
 export interface Listener {
   position(stream: string, id: string, offset: number, gap?: "gap"): void;
   push(route: string, body: any, stream: string): void;
+  view(bytes: Uint8Array): void;
   /** Time has passed. Also called for heartbeats, since a hidden tab's timers hardly run. */
   tick(): void;
   ended(why: Failure): void;
@@ -149,6 +150,8 @@ export class Link {
         this.asked.delete(message.id);
         return asked?.answer(message.isError ? message.body : undefined, message.body);
       }
+      case Type.View:
+        return this.listener.view(bytes);
       case Type.Farewell:
         return this.finish({ ...json(bytes), ran: "no" });
       case Type.Position: {

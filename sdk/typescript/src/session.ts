@@ -22,6 +22,8 @@ export interface Welcome extends Rooms {
   positions: Record<string, Position>;
   /** Older gateways tell none, and take no request id. */
   repeatable?: Repeatable;
+  /** The gateway offers confirmed pushes. */
+  confirmed?: boolean;
   expires_in_ms?: number | null;
 }
 
@@ -31,6 +33,8 @@ export class Session {
   rooms: readonly string[] = [];
   /** How long the session outlives its connection; the cluster's default until a gateway tells. */
   graceMs = 30_000;
+  /** Confirmed pushes whose acknowledgement has no answer yet. They count for the user's next session too. */
+  handled: { user?: string; ids: string[] } = { ids: [] };
   private version?: number;
   private secrets: string[] = [];
   private positions = new Map<string, Position>();
@@ -66,6 +70,7 @@ export class Session {
 
   welcome(welcome: Welcome, secret: string): void {
     this.user = welcome.user;
+    if (this.handled.user !== this.user) this.handled = { user: this.user, ids: [] };
     this.number = welcome.session;
     this.secrets = [secret];
     this.positions = new Map([...Object.entries(welcome.positions), ...this.positions]);
@@ -83,6 +88,11 @@ export class Session {
 
   setPosition(stream: string, position: Position): void {
     this.positions.set(stream, position);
+    this.save();
+  }
+
+  setHandled(ids: string[]): void {
+    this.handled.ids = ids;
     this.save();
   }
 
@@ -112,8 +122,8 @@ export class Session {
     try {
       const text = this.storage?.getItem(this.key);
       if (!text) return;
-      const { user, number, version, secrets, positions } = JSON.parse(text);
-      return { user, number, version, secrets: [...secrets], positions: new Map(positions) };
+      const { user, number, version, secrets, positions, handled = { ids: [] } } = JSON.parse(text);
+      return { user, number, version, handled, secrets: [...secrets], positions: new Map(positions) };
     } catch (error) {
       this.report(error);
     }
@@ -129,8 +139,8 @@ export class Session {
 
   private store(): void {
     this.isUnsaved = false;
-    const { user, number, version, secrets } = this;
-    const text = () => JSON.stringify({ user, number, version, secrets, positions: [...this.positions] });
+    const { user, number, version, secrets, handled } = this;
+    const text = () => JSON.stringify({ user, number, version, secrets, handled, positions: [...this.positions] });
     if (user) this.write((to) => to.setItem(this.key, text()));
   }
 

@@ -7,6 +7,7 @@ export const enum Type {
   Data,
   Farewell,
   Position,
+  View,
 }
 
 /** A response has an id, a push a route. */
@@ -15,14 +16,14 @@ export type Data = { id: number; isError: boolean; body: any } | { route: string
 const PUSH = 0x06;
 const ERROR = 0x24;
 const REQUEST_ID = 0x40;
-const decoder = typeof TextDecoder === "function" ? new TextDecoder() : undefined;
+const decoder = typeof TextDecoder === "function" ? new TextDecoder("utf-8", { ignoreBOM: true }) : undefined;
 
 export function utf8(text: string): Uint8Array {
   if (typeof TextEncoder === "function") return new TextEncoder().encode(text);
   return Uint8Array.from(unescape(encodeURIComponent(text)), (c) => c.charCodeAt(0));
 }
 
-function text(bytes: Uint8Array): string {
+export function text(bytes: Uint8Array): string {
   if (decoder) return decoder.decode(bytes);
   return decodeURIComponent(escape(bytes.reduce((all, byte) => all + String.fromCharCode(byte), "")));
 }

@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, describe, test } from "node:test";
 import { connect } from "@millet/client";
+import { buildSync } from "esbuild";
 import WebSocket from "ws";
 import { Player, network, startChromium, startNode, token, until } from "./rig.js";
 
@@ -108,6 +109,40 @@ describe("in Chromium", { concurrency: 3 }, () => {
     await friend.grain(Player).kick({ user: "reloader", reason: "enough" });
     await hears("offline");
     equal(await page.evaluate("sessionStorage.length"), 0);
+  });
+
+  test("React draws a view, and again only the rows that have changed, also after a reconnect", async (t) => {
+    const net = await network(t, node);
+    const { page } = await tab(t, "react", net.url);
+    const complaints = [];
+    page.on("pageerror", (error) => complaints.push(error));
+    page.on("console", (line) => line.type() === "error" && !line.text().includes("WebSocket") && complaints.push(line.text()));
+    const { outputFiles } = buildSync({ entryPoints: ["test/shelf.js"], bundle: true, globalName: "shelf", write: false });
+    await page.addScriptTag({ content: outputFiles[0].text });
+    const till = friend.grain({ name: "test.Till" }, "react");
+    const show = (counts) => till.show({ json: JSON.stringify(Object.entries(counts).map(([id, count]) => ({ id, count }))) });
+    const draws = async (text, rows) => {
+      await until(async () => (await page.textContent("main")) === text);
+      deepEqual(await page.evaluate("[...shelf.drawn].filter((id) => shelf.drawn.delete(id))"), rows);
+    };
+
+    equal(await page.evaluate("shelf.render({})"), "waiting");
+    await show({ axe: 1, bow: 1 });
+    await page.evaluate("shelf.render({ me, name: 'test.Till.own' })");
+    await draws("current axe=1 bow=1", ["axe", "bow"]);
+    await show({ gem: 1, axe: 1, bow: 2 });
+    await draws("current gem=1 axe=1 bow=2", ["gem", "bow"]);
+    net.down();
+    await draws("waiting gem=1 axe=1 bow=2", []);
+    await show({ gem: 1, axe: 5, bow: 2 });
+    net.up();
+    await draws("current gem=1 axe=5 bow=2", ["axe"]);
+    equal(await page.evaluate("shelf.render({ me, name: 'test.Till.own', key: 'remounted' })"), "current gem=1 axe=5 bow=2");
+    equal(await page.evaluate("shelf.render({ me, name: 'test.Till/x.shared', key: 'remounted' })"), "waiting");
+    await draws("not_in_room", ["gem", "axe", "bow"]);
+    await page.evaluate("shelf.render(null)");
+    const left = await page.evaluate("['test.Till.own', 'test.Till/x.shared'].map((name) => shelf.view(me, name).read())");
+    deepEqual([left, complaints], [[{ isCurrent: false }, { isCurrent: false }], []]);
   });
 
   test("a page whose origin is not listed is not let in, and the error names the setting", async (t) => {

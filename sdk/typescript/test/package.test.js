@@ -3,8 +3,10 @@
 import { equal, ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
+import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
 import { program, scratch } from "./rig.js";
 
@@ -16,6 +18,13 @@ test("no build is over 10 KB gzipped, and there is no dependency", (t) => {
   }
   equal(JSON.parse(readFileSync("package.json")).dependencies, undefined);
   ok(!readFileSync("package-lock.json").includes('"resolved"'), "the lock file names a registry");
+});
+
+test("views add under 3 KB to a page, and every build has them", () => {
+  const script = readFileSync("dist/millet-views.js", "utf8");
+  ok(gzipSync(script).length < 3000);
+  const require = createRequire(import.meta.url);
+  ok(runInNewContext(script).view && require("@millet/client/views").view && require("@millet/client/react").useView);
 });
 
 test("samples/chat has the current build", () => {

@@ -2,6 +2,8 @@
 /// <reference types="@millet/client/global" />
 
 import { type Client, MilletError, connect } from "@millet/client";
+import { useView } from "@millet/client/react";
+import { view } from "@millet/client/views";
 import { Channel, Door, type Events, type Said } from "./chat.js";
 
 export async function usage(): Promise<Said[]> {
@@ -13,7 +15,14 @@ export async function usage(): Promise<Said[]> {
   me.on("state", (state, why) => state === "offline" && why?.reason);
   me.room("lobby").on("gap", (gap) => gap.stream);
   (await Millet.connect("wss://play.example")).on("untyped", (event) => event.anything);
+  const { value: summary } = useView(view(me, Channel, "summary", "lobby"));
+  summary?.last?.text.trim();
+  view<number[]>(me, "any.Grain.list").subscribe(({ value }) => value?.map(Math.abs));
 
+  // @ts-expect-error: a method, not a view
+  view(me, Channel, "say", "lobby");
+  // @ts-expect-error: a view's value is frozen
+  summary!.last!.text = "";
   // @ts-expect-error: a wrong argument
   lobby.say({ text: 7 });
   // @ts-expect-error: no such method
