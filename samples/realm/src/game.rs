@@ -7,7 +7,7 @@ use millet::prelude::*;
 
 use self::pb::{
     AvatarGrain, DoorGrain, EnterRequest, Found, Moved, Nothing, RollRequest, Rolled, RollsReply, Stamp,
-    StepRequest, TableGrain, Visit, VisitsReply,
+    StepRequest, TableGrain, Tally, Visit, VisitsReply,
 };
 
 /// What is generated from `proto/game.proto`.
@@ -21,6 +21,8 @@ const SHARDS: u32 = 32;
 const VISITS: usize = 16;
 /// Rolls that a table keeps until they are taken. The next one is refused.
 const ROLLS: usize = 16 * 1024;
+/// Columns of a table.
+const COLUMNS: usize = 16;
 /// How long the dice roll.
 const ROLL: Duration = Duration::from_millis(10);
 
@@ -88,6 +90,10 @@ impl AvatarGrain for Avatar {
         is_here.then_some(stamp).ok_or_else(no_session)
     }
 
+    async fn searches(&self, ctx: &Ctx<Self>, _: Nothing) -> Result<Tally, Refusal> {
+        Ok(Tally { stamp: Some(stamp(ctx, self.searches)), counts: vec![self.searches] })
+    }
+
     async fn visits(&self, _: &Ctx<Self>, _: Nothing) -> Result<VisitsReply, Refusal> {
         let visits = self.visits.iter().map(|&(session, left, boot_ns)| Visit { session, left, boot_ns });
         Ok(VisitsReply { visits: visits.collect() })
@@ -111,6 +117,7 @@ impl Avatar {
 /// One table. It stores nothing: each hero's next step says where the hero stands.
 pub struct Table {
     steps: u64,
+    columns: [u64; COLUMNS],
     rolls: Vec<Rolled>,
 }
 
@@ -122,7 +129,7 @@ impl Grain for Table {
     }
 
     fn create(_: &mut Create<'_, Self>) -> Self {
-        Self { steps: 0, rolls: Vec::new() }
+        Self { steps: 0, columns: [0; COLUMNS], rolls: Vec::new() }
     }
 }
 
@@ -134,10 +141,15 @@ impl TableGrain for Table {
 
     async fn step(&mut self, ctx: &Ctx<Self>, to: StepRequest) -> Result<Stamp, Refusal> {
         self.steps += 1;
+        self.columns[to.x as usize % COLUMNS] += 1;
         let stamp = stamp(ctx, self.steps);
         let moved = Moved { stamp: Some(stamp), hero: hero(ctx)?, x: to.x, y: to.y };
         ctx.room(room(ctx.key())).publish(&moved).await.map_err(unavailable)?;
         Ok(stamp)
+    }
+
+    async fn steps(&self, ctx: &Ctx<Self>, _: Nothing) -> Result<Tally, Refusal> {
+        Ok(Tally { stamp: Some(stamp(ctx, self.steps)), counts: self.columns.to_vec() })
     }
 
     async fn roll(&mut self, _: &Ctx<Self>, request: RollRequest) -> Result<Nothing, Refusal> {

@@ -10,6 +10,7 @@ mod org;
 mod pb;
 mod player;
 mod players;
+mod post;
 mod rank;
 
 use std::ffi::OsString;

@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use millet::{Directory, Node, Stats, config::Config, node::DatabaseFigures};
 use serde::{Deserialize, Serialize};
 
-use crate::{game, gm::GameMaster, noticed::Noticed, org::Guild, player::Hero, rank::Rank};
+use crate::{game, gm::GameMaster, noticed::Noticed, org::Guild, player::Hero, post::Post, rank::Rank};
 
 /// A node's settings: those of Millet, from a file and the environment as `millet run` reads them. With
 /// `--name`, as the demo starts nodes, from these flags alone.
@@ -156,6 +156,7 @@ pub(crate) async fn run(o: Options) -> Result<()> {
     let mut builder = Node::builder();
     if o.has_players(&config)? {
         builder = builder.grain::<game::Door>().grain::<game::Avatar>().grain::<game::Table>();
+        builder = builder.grain::<Post>().confirmed_pushes();
     }
     let node = builder
         .config(config)

@@ -42,6 +42,8 @@ pub struct Log {
     pub offline: Option<String>,
     pub pushes: usize,
     pub gaps: usize,
+    /// The numbers of the confirmed pushes that it was shown.
+    pub letters: Vec<u64>,
     /// The longest silence that has ended since the live line last took this.
     pub quiet_ns: u64,
     streams: BTreeMap<String, Vec<Item>>,
@@ -81,6 +83,9 @@ impl Log {
                 self.resumes_ns.extend(self.lost_ns.take().map(|lost| now - lost));
             }
             Heard::Lost => self.lost_ns = self.lost_ns.or(self.answered_ns.and(Some(now))),
+            Heard::Event { name, body, .. } if name == "letter" => {
+                self.letters.extend(body["number"].as_u64())
+            }
             Heard::Event { stream, body, .. } => {
                 // A message of the game whose stamp cannot be read counts as lost.
                 let Some(stamp) = stamp(&body["stamp"]) else { return };
@@ -103,7 +108,7 @@ pub struct Client {
     pub log: Arc<Mutex<Log>>,
     /// See [`Balancer::dial`].
     pub roams: Arc<AtomicBool>,
-    bot: Bot,
+    pub bot: Bot,
     task: AbortHandle,
 }
 

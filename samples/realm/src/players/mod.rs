@@ -4,10 +4,12 @@
 mod check;
 mod client;
 pub mod idle;
+mod letters;
 pub mod logins;
 mod network;
 pub mod play;
 mod tables;
+mod views;
 
 use std::time::{Duration, Instant};
 

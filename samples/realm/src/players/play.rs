@@ -16,9 +16,11 @@ use super::{
     check::{Streams, Visits, p99_ms},
     client::{Client, HUNG, visits},
     failures,
+    letters::{Delivery, Letters},
     network::{Balancer, Network},
     tables::Tables,
     until,
+    views::Views,
 };
 use crate::demo::cluster::Cluster;
 
@@ -32,6 +34,9 @@ pub struct Options {
     /// Connected players; up to 20 share a table.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(3..=20_000))]
     clients: u32,
+    /// Confirmed pushes that players send each other while the nodes are killed. Default: 6 for each player.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(..=10_000_000))]
+    confirmed: Option<u32>,
     /// Report silence and resume times, but do not fail for them: for busy machines and unoptimized builds.
     #[arg(long)]
     no_time_limits: bool,
@@ -46,6 +51,10 @@ struct Report {
     pushes: usize,
     #[serde(flatten)]
     streams: Streams,
+    #[serde(flatten)]
+    letters: Delivery,
+    views_checked: usize,
+    views_wrong: usize,
     offline_in_deploy: usize,
     silence_ms_p99: u64,
     resume_ms_p99: u64,
@@ -72,13 +81,18 @@ async fn play(o: &Options, network: Network, cluster: &mut Cluster) -> Result<Ou
     let balancer = Balancer::new(cluster.gateways(), network)?;
     let tables = Tables::seat(o.clients, &balancer).await?;
     let mut r = Report { clients: o.clients, network: network.name(), ..Report::default() };
+    let views = Views::watch(&tables).await?;
     let (load, line) = (tables.start(), tokio::spawn(live_line(tables.clone())));
+    let letters = Letters::new(o.confirmed.unwrap_or(6 * o.clients).into(), &tables.clients);
     r.recovered = tables.until_flowing().await
         && (!o.run.rough || roam(&tables).await)
-        && kill_each(cluster, &balancer, &tables).await?
-        && deploy(cluster, &balancer, &tables, &mut r).await?;
+        && kill_each(cluster, &balancer, &tables, &letters).await?;
+    let judge_letters = letters.finish().await;
+    r.recovered = r.recovered && deploy(cluster, &balancer, &tables, &mut r).await?;
     line.abort();
     r.streams = tables.finish(load).await;
+    (r.views_checked, r.views_wrong) = views.finish().await;
+    r.letters = judge_letters();
 
     let calls = tables.calls.lock().clone();
     (r.calls, r.failed_calls) = (calls.count, tables.failed());
@@ -108,8 +122,14 @@ async fn roam(tables: &Tables) -> bool {
     until(|| tables.sum(|log| log.resumes_ns.is_empty().into()) == 0).await && tables.until_flowing().await
 }
 
-async fn kill_each(cluster: &mut Cluster, balancer: &Balancer, tables: &Tables) -> Result<bool> {
+async fn kill_each(
+    cluster: &mut Cluster,
+    balancer: &Balancer,
+    tables: &Tables,
+    letters: &Letters,
+) -> Result<bool> {
     for node in 0..ROLES.len() {
+        letters.begin_part(node, ROLES.len()).await;
         println!("kill -9 of node {}", node + 1);
         // The balancer is not told: it finds the port closed.
         cluster.kill(node).await?;
@@ -199,6 +219,9 @@ impl Report {
     fn print(&self) {
         let Streams { lost, doubled, swapped, in_gaps, .. } = self.streams;
         println!("pushes: {}; {lost} silent losses, {doubled} doubles, {swapped} swaps", self.pushes);
+        let Delivery { confirmed, confirmed_lost, confirmed_twice, .. } = self.letters;
+        println!("confirmed pushes: {confirmed}; {confirmed_lost} lost, {confirmed_twice} shown twice");
+        println!("views: {} values checked, {} wrong or stale", self.views_checked, self.views_wrong);
         println!("gaps: {} told, with {in_gaps} messages missing in them", self.gaps);
         println!("resumes: {}, p99 {} ms (limit {RESUME_MS})", self.resumes, self.resume_ms_p99);
         println!(
@@ -216,6 +239,10 @@ impl Report {
             (self.streams.lost > 0, "messages were lost without a gap"),
             (self.streams.doubled > 0, "messages came twice"),
             (self.streams.swapped > 0, "messages came out of order"),
+            (self.letters.confirmed_lost > 0, "confirmed pushes were lost"),
+            (self.letters.confirmed_twice > 0, "confirmed pushes were shown twice"),
+            (self.letters.confirmed_unsent > 0, "confirmed pushes could not be sent"),
+            (self.views_wrong > 0, "views were wrong or stale"),
             (self.offline > 0, "clients went offline"),
             (self.gaps_in_deploy > 0, "the deploy made gaps"),
             (self.visits != Visits::default(), "JOINED or LEFT was wrong"),
@@ -250,6 +277,10 @@ mod tests {
             |r| r.streams.lost = 1,
             |r| r.streams.doubled = 1,
             |r| r.streams.swapped = 1,
+            |r| r.letters.confirmed_lost = 1,
+            |r| r.letters.confirmed_twice = 1,
+            |r| r.letters.confirmed_unsent = 1,
+            |r| r.views_wrong = 1,
             |r| r.offline = 1,
             |r| r.gaps_in_deploy = 1,
             |r| r.visits.left_missing = 1,

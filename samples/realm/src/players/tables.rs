@@ -35,14 +35,16 @@ const STEP: Duration = Duration::from_millis(50);
 const SEARCH: Duration = Duration::from_secs(2);
 
 /// The acknowledged messages of one stream, sorted.
-type Acknowledged = Arc<Mutex<Vec<Stamp>>>;
+pub type Acknowledged = Arc<Mutex<Vec<Stamp>>>;
 
 /// One client's part in one stream: it causes messages by calls, and must hear all that are acknowledged.
-struct Part {
-    client: Arc<Client>,
+pub struct Part {
+    pub client: Arc<Client>,
     stream: String,
-    acknowledged: Acknowledged,
+    pub acknowledged: Acknowledged,
     route: String,
+    /// The view that these calls change.
+    pub view: String,
     first: Duration,
     every: Duration,
 }
@@ -70,7 +72,7 @@ pub struct Calls {
 pub struct Tables {
     pub clients: Vec<Arc<Client>>,
     pub calls: Mutex<Calls>,
-    parts: Vec<Part>,
+    pub parts: Vec<Part>,
     is_over: AtomicBool,
 }
 
@@ -91,6 +93,7 @@ impl Tables {
                     stream: room(table),
                     acknowledged: steps.clone(),
                     route: format!("game.Table/{table}.Step"),
+                    view: format!("game.Table/{table}.Steps"),
                     first: STEP * (hero - from) + STEP * table / tables,
                     every: STEP * (to - from),
                 });
@@ -99,6 +102,7 @@ impl Tables {
                     stream: String::new(),
                     acknowledged: Acknowledged::default(),
                     route: "game.Avatar.Search".into(),
+                    view: "game.Avatar.Searches".into(),
                     first: SEARCH * hero / count,
                     every: SEARCH,
                 });
@@ -155,7 +159,7 @@ impl Tables {
     }
 
     async fn play(self: Arc<Self>, part: usize, start: Instant) {
-        let Part { client, stream, acknowledged, route, first, every } = &self.parts[part];
+        let Part { client, stream, acknowledged, route, first, every, .. } = &self.parts[part];
         let mut turns = interval_at(start + *first, *every);
         turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
         for turn in 0u32.. {
