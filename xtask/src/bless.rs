@@ -12,7 +12,8 @@ pub const USAGE: &str = "       cargo xtask bless [--data VERSION]
   --data  only adds data directories of today's formats to raft-meta/tests/golden-data; those that are there never change";
 
 /// The package, and a part of the name, of each test that writes golden files. Generators come before their users.
-const TESTS: [(&str, &str); 5] = [
+const TESTS: [(&str, &str); 6] = [
+    ("millet-patch", "golden"),
     ("millet-proto", "golden"),
     ("millet-macros", "every_wrong_definition"),
     ("millet-contracts", "golden"),

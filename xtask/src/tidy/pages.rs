@@ -18,6 +18,7 @@ const README_SOURCE: &str = "samples/hello/src/main.rs";
 const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
+    ("docs/clients/views.md", "ports/views/tests"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
     ("docs/testing.md", "samples/"),
