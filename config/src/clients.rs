@@ -1,6 +1,6 @@
 //! Validates the settings of the client port, singly and in combination.
 
-use millet_edge::proxy::Proxies;
+use millet_edge::{proxy::Proxies, rules::Rules};
 
 use super::{ConfigError, NodeSettings, SecuritySettings, parse::InvalidValue, refuse};
 
@@ -8,6 +8,14 @@ use super::{ConfigError, NodeSettings, SecuritySettings, parse::InvalidValue, re
 const LONGEST_MS: u64 = 600_000;
 /// Half of the buffers must hold the largest packet.
 const LEAST_BUFFER_BYTES: u64 = 2 * millet_edge::limits::PACKET_BYTES as u64;
+
+/// Parses the text of `node.client_rules_file`. The error names the line.
+pub fn client_rules(text: &str) -> Result<Rules, String> {
+    toml::from_str(text).map_err(|e| {
+        let before = text.bytes().take(e.span().map_or(0, |span| span.start));
+        format!("line {}: {}", 1 + before.filter(|byte| *byte == b'\n').count(), e.message())
+    })
+}
 
 pub(super) fn check_values(n: &NodeSettings) -> Result<(), InvalidValue> {
     for (key, value, least, most) in [
@@ -39,6 +47,14 @@ pub(super) fn check_values(n: &NodeSettings) -> Result<(), InvalidValue> {
     if n.client_proxy_protocol && n.client_proxies.is_empty() {
         let why = "is true, and node.client_proxies is empty; list the proxies that may name a client".into();
         return Err(InvalidValue { key: "node.client_proxy_protocol", why });
+    }
+    let url = &n.client_advertise;
+    if !url.is_empty()
+        && (url.len() > 255
+            || !url.parse::<http::Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("ws" | "wss"))))
+    {
+        let why = format!("is {url:?}; write a URL like \"wss://g1.game.example\", of 255 bytes at most");
+        return Err(InvalidValue { key: "node.client_advertise", why });
     }
     check_origins("node.client_origins", &n.client_origins)?;
     check_origins("node.api_origins", &n.api_origins)

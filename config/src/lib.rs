@@ -21,6 +21,8 @@ mod values;
 
 use std::{collections::BTreeSet, env, net::SocketAddr, path::Path, time::Duration};
 
+#[doc(hidden)]
+pub use clients::client_rules;
 pub use database_url::DatabaseUrl;
 use millet_core::limits;
 use millet_directory::SessionTiming;

@@ -269,6 +269,10 @@ settings! {
         admin_permission: String = "";
         /// The listen address for clients, over WebSocket or TCP. Bound only with the role `gateway`.
         client_listen: String = "127.0.0.1:7403";
+        /// The URL at which clients reach this very gateway, such as `wss://g1.game.example`, for `GET /gateways`.
+        client_advertise: String = "";
+        /// A TOML file with the oldest client version, rates by route and a ceiling for logins. Reloaded on change.
+        client_rules_file: String = "";
         /// The origins that may connect, such as `https://game.example`; `*`: all. Only browsers need an entry.
         client_origins: Vec<String> = [];
         /// Milliseconds between two heartbeats, in whole seconds. A client that is silent for two is disconnected.

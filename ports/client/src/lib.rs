@@ -12,6 +12,8 @@
 //! - [`view`]: values that clients watch, between a grain's node and a gateway's copy.
 //! - `connection_id`: a connection's id and stage, which [`protocol`] exports.
 //! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call. `repeats`: and repeat.
+//! - [`middleware`]: the application's code around calls. [`rules`]: settings that change while a gateway runs.
+//! - `later`: the messages of replies that come after their turn.
 //! - [`proxy`]: the address of a client behind a proxy.
 //!
 //! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
@@ -20,15 +22,18 @@ pub mod bot;
 pub mod budget;
 mod connection_id;
 pub mod hub;
+mod later;
 pub mod limits;
 pub mod link;
 pub mod listen;
 pub mod login;
+pub mod middleware;
 pub mod protocol;
 pub mod proxy;
 mod reason;
 mod repeats;
 pub mod routes;
+pub mod rules;
 pub mod stream;
 pub mod view;
 pub mod wire;

@@ -43,6 +43,10 @@ pub const CALLS: usize = 64;
 pub const CALL_BYTES: usize = 128 * 1024;
 /// Grains that one connection calls at the same time.
 pub const CALLS_AT_ONCE: usize = 8;
+/// Replies that one connection waits for after their turns: `Overloaded` for the grain. Half of the SDK's open calls.
+pub const LATER_REPLIES: usize = 16;
+/// The longest wait for such a reply: `BadArgument` for the grain.
+pub const LATER_WAIT: Duration = Duration::from_secs(5 * 60);
 /// What is gathered for one write. While more waits for the socket, nothing is read and no call starts.
 pub const WRITE_BYTES: usize = 32 * 1024;
 /// A client may use its rate this far ahead. Then reading stops: `flood`.

@@ -18,6 +18,7 @@ use crate::{
 };
 pub use crate::{
     connection_id::{ConnectionId, Stage},
+    later::{EncodedReply, Later, LaterStep, NotTaken},
     login::Admit,
 };
 
@@ -34,6 +35,8 @@ pub mod context {
     pub const CONNECTION: &str = "millet.connection";
     /// The call's number on its connection, for methods that may log a user in.
     pub const CALL: &str = "millet.call";
+    /// The call's number on its connection, for a reply that comes later.
+    pub const REPLY: &str = "millet.reply";
 }
 
 /// Names a stream: that of a user or that of a room.
@@ -147,6 +150,8 @@ requests! {
     ToStream: "append" -> Appended;
     Count: "count" -> u64;
     Hint: "hint" -> bool;
+    Later: "later" -> Result<(), NotTaken>;
+    Load: "load" -> Option<(usize, String)>;
     ListClients: "clients" -> Vec<ClientRow>;
     ListRooms: "rooms" -> Vec<(Arc<str>, u64)>;
 }
@@ -242,6 +247,10 @@ pub struct Hint {
     /// The user's id.
     pub user: Arc<str>,
 }
+
+/// Asks a gateway for its number of connections and its public address. It names none unless it wants more clients.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Load {}
 
 /// A part of a sorted list.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -68,6 +68,12 @@ reasons! {
     Full = "full", true, "the gateway has as many connections as it takes; try another";
     Busy = "busy", true, "the cluster cannot do this at the moment; try again";
     Leaving = "leaving", true, "this gateway is leaving; connect again";
+    OldClient = "old_client", false, "this client is too old; update it";
+    RateLimit = "rate_limit", true, "this route is called too often; try again later";
+    Rejected = "rejected", false, "the gateway's middleware has refused the call";
+    MiddlewareFailed = "middleware_failed", false, "the gateway's middleware has panicked; its log says why";
+    NoReply = "no_reply", true, "the call ran, but its later reply did not come in time, or the connection ends";
+    Crowded = "crowded", true, "too many clients log in at the moment; come back after retry_after_ms";
 }
 
 impl Reason {
@@ -102,6 +108,10 @@ impl Farewell {
             None => {}
         }
         body["reconnect"] = self.reason.invites_back().into();
+        if self.reason == Reason::OldClient {
+            // pomelo's clients know this code.
+            body["code"] = 501.into();
+        }
         // Issuers write whole seconds, so a token from the second of a kick counts as older.
         if matches!(self.reason, Reason::AddressLimit | Reason::Full | Reason::TokenRevoked) {
             body["retry_after_ms"] = 1000.into();

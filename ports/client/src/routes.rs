@@ -9,7 +9,14 @@ use millet_core::{
 };
 use serde_json::Value;
 
-use crate::{Reason, login::Hook, protocol::StreamName, repeats::Repeat, view::Carrier};
+use crate::{
+    Reason,
+    login::Hook,
+    middleware::{Chain, Middleware},
+    protocol::StreamName,
+    repeats::Repeat,
+    view::Carrier,
+};
 
 /// Converts between clients' JSON and what one method takes and gives.
 pub trait Codec: Send + Sync {
@@ -36,6 +43,8 @@ pub trait Codec: Send + Sync {
 
 /// One method that clients may call.
 pub(crate) struct Route {
+    /// `Interface.method`.
+    pub(crate) name: Arc<str>,
     ty: GrainType,
     keys: KeyKind,
     pub(crate) method: MethodId,
@@ -68,6 +77,7 @@ pub struct Routes {
     /// By interface, then by method.
     pub(crate) views: BTreeMap<&'static str, BTreeMap<&'static str, ViewRoute>>,
     pub(crate) hooks: Vec<Hook>,
+    pub(crate) middleware: Chain,
     /// A type whose key is the user's id has integer keys.
     has_numbered_users: bool,
 }
@@ -112,7 +122,8 @@ impl Routes {
                 if let Some(repeat) = repeat {
                     self.repeatable.entry(service.name).or_default().insert(name, repeat.name());
                 }
-                let route = Route { ty, keys, method, mark, repeat, codec };
+                let whole = format!("{}.{name}", service.name).into();
+                let route = Route { name: whole, ty, keys, method, mark, repeat, codec };
                 self.routes.entry(service.name).or_default().insert(name, Arc::new(route));
             }
             ClientMark::Joined | ClientMark::Left => {
@@ -136,6 +147,16 @@ impl Routes {
         let (ty, keys) = (GrainType::of_service(service.name)?, service.keys);
         self.views.entry(service.name).or_default().insert(name, ViewRoute { ty, keys, audience, carrier });
         Ok(())
+    }
+
+    /// Adds middleware, inside that which was added before.
+    pub fn add_middleware(&mut self, middleware: Arc<dyn Middleware>) {
+        self.middleware.0.push(middleware);
+    }
+
+    /// Whether `Interface.method` is a route.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.routes.values().flat_map(BTreeMap::values).any(|route| *route.name == *name)
     }
 
     /// The method and the key that `Interface.Method` or `Interface/key.Method` means for this user.

@@ -6,6 +6,10 @@ import type { MilletError } from "./error.js";
 export interface Options {
   /** The user's token. A function is asked again before the token expires. Without one, log in by an open method. */
   token?: string | (() => string | Promise<string>);
+  /** The application's version, such as `1.4.0`. A gateway that wants a later one ends the client with `old_client`. */
+  version?: string;
+  /** Asked before each dial, with the address whose turn it is; `@millet/client/locate` has one. */
+  locate?: (url: string) => Promise<string>;
   /** A class with the interface of browsers' WebSocket. Default: the global one. */
   WebSocket?: new (url: string) => unknown;
   /** Keeps the session over a reload. Default: a page's `sessionStorage`; `null`: nothing is kept. */

@@ -6,7 +6,7 @@ import { Calls } from "./calls.js";
 import { Confirmed } from "./confirmed.js";
 import { type Failure, MilletError } from "./error.js";
 import { type Handler, Handlers } from "./handlers.js";
-import { Link } from "./link.js";
+import { Link, type Listener } from "./link.js";
 import { after, tabStorage, watchPage } from "./host.js";
 import { Session, type Welcome } from "./session.js";
 import { Tokens } from "./tokens.js";
@@ -199,8 +199,11 @@ export class Driver implements Client<any> {
       const isTokenNew = !this.tokens || this.tokens.isStale;
       try {
         if (isTokenNew) await this.tokens?.fetch();
+        const known = this.urls[tries % this.urls.length];
+        // Every third try takes the known address: the client may be unable to reach the located ones.
+        const url = this.options.locate && failures % 3 < 2 ? await this.locate(known) : known;
         if (this.isOffline) return;
-        const link = this.dial(this.urls[tries % this.urls.length], failures);
+        const link = this.dial(url, failures);
         await this.enter(link);
         while (this.active === link && !link.isLeaving) await this.wait(Infinity);
         this.lastFailure = link.end;
@@ -209,6 +212,8 @@ export class Driver implements Client<any> {
       } catch (thrown) {
         if (this.isOffline) return;
         const why = (this.lastFailure = thrown as Failure);
+        // The stored session stays for the updated page.
+        if (why.error === "old_client") return this.stepAside(why);
         if (this.mend(why, isTokenNew)) continue;
         const isTheTokens = ["no_token", "token_expired", "token_revoked"].includes(why.error);
         const isFinal = isTheTokens ? !this.mayGetBetterToken(why) : !why.reconnect || why.error === "session_ended";
@@ -221,6 +226,15 @@ export class Driver implements Client<any> {
     }
   }
 
+  private async locate(known: string): Promise<string> {
+    try {
+      return await this.options.locate!(known);
+    } catch (error) {
+      this.report(error);
+      return known;
+    }
+  }
+
   private dial(url: string, failures: number): Link {
     let socket;
     try {
@@ -229,7 +243,7 @@ export class Driver implements Client<any> {
     } catch (error) {
       throw { error: "bad_options", message: `cannot dial ${url}; check it and the option WebSocket: ${error}` };
     }
-    const link: Link = new Link(url, socket, this.options.patience ?? 2000, failures, {
+    const listener: Listener = {
       position: (stream, id, offset, gap) => {
         if (link !== this.active) return;
         this.kept.setPosition(stream, [id, offset]);
@@ -241,7 +255,8 @@ export class Driver implements Client<any> {
         if (link === this.active) this.tokens?.renewIfDue(link).catch((why) => this.report(new MilletError(why)));
       },
       ended: (why) => this.ended(link, why),
-    });
+    };
+    const link: Link = new Link(url, socket, this.options.patience ?? 2000, failures, listener, this.options.version);
     this.links.add(link);
     return link;
   }

@@ -25,6 +25,8 @@ export class MilletError extends Error {
   readonly details?: unknown;
   /** The application's text for `kicked`. */
   readonly reason?: string;
+  /** For `rate_limit` and `crowded`: milliseconds after which another try may succeed. */
+  readonly retryAfter?: number;
 
   constructor(failure: Failure) {
     super(failure.message);
@@ -32,5 +34,6 @@ export class MilletError extends Error {
     this.ran = failure.ran ?? "no";
     this.details = failure.details;
     this.reason = failure.reason;
+    this.retryAfter = failure.retry_after_ms;
   }
 }

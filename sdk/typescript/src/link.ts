@@ -12,7 +12,7 @@ import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 const PING_TICKS = 4;
 /** A later try gets up to three times as many, for slow networks. */
 const HANDSHAKE_TICKS = 5;
-const HELLO = '{"sys":{"millet":{"version":1,"pieces":true,"repeats":true,"confirmed":true}}}';
+const SYS = { millet: { version: 1, pieces: true, repeats: true, confirmed: true } };
 
 /** Called once: with the answer, or with the link's `end`. */
 export type Answer = (failure: Failure | undefined, result?: any) => void;
@@ -56,12 +56,13 @@ export class Link {
     private readonly patience: number,
     failures: number,
     private readonly listener: Listener,
+    version?: string,
   ) {
     this.ready = new Promise((resolve, reject) => (this.handshake = (why) => (why ? reject(why) : resolve())));
     this.ticksLeft = HANDSHAKE_TICKS * Math.min(1 + failures, 3);
     this.timer = setInterval(() => this.tick(), patience / 2);
     socket.binaryType = "arraybuffer";
-    socket.onopen = () => this.send(packet(Type.Handshake, utf8(HELLO)));
+    socket.onopen = () => this.send(packet(Type.Handshake, utf8(JSON.stringify({ sys: SYS, user: { version } }))));
     socket.onmessage = (message) => this.read(message.data);
     socket.onclose = () => this.close();
     socket.onerror = (event) => {

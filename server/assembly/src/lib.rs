@@ -24,7 +24,7 @@ pub use millet_runtime::hooks;
 pub use millet_security as security;
 #[doc(inline)]
 pub use millet_world as world;
-pub use node::{Figures, Memory, Node, NodeBuilder, StartError, Stats};
+pub use node::{DataFile, Figures, Memory, Node, NodeBuilder, StartError, Stats};
 pub use system_grains::*;
 
 /// Where grains run, and calls to many of them.

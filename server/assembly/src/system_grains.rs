@@ -96,9 +96,13 @@ pub mod data {
 /// The users and rooms of the client edge, as grains and programs see them.
 pub mod clients {
     pub use millet_core::Event;
-    pub use millet_edge::{login::Presence, protocol::EVERYBODY};
+    pub use millet_edge::{
+        login::Presence,
+        middleware::{Body, ClientCall, Middleware},
+        protocol::EVERYBODY,
+    };
     pub use millet_edge_grains::{
-        Client, ClientCtx, RoomHandle, RoomOptions, RoomStatus, UserHandle, UserStatus,
+        Client, ClientCtx, LaterReply, RoomHandle, RoomOptions, RoomStatus, UserHandle, UserStatus,
     };
 }
 

@@ -67,7 +67,12 @@ async fn e28_e29_only_marked_routes_exist_and_only_the_gateway_writes_the_contex
     let context = raw.call("test.Player/b.o/b.context", json!({})).await["value"].take();
     assert_eq!(
         context,
-        json!([["millet.connection", context[0][1]], ["millet.user", "ada"], ["millet.session", "1"]])
+        json!([
+            ["millet.connection", context[0][1]],
+            ["millet.user", "ada"],
+            ["millet.session", "1"],
+            ["millet.reply", "3"]
+        ])
     );
 }
 

@@ -20,7 +20,9 @@ use millet_edge::{
 use millet_runtime::{Ctx, Detached, Grain};
 use serde::de::DeserializeOwned;
 
-use crate::{Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user};
+use crate::{
+    LaterReply, Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user,
+};
 
 /// A join waits this long for the user's gateway, so that a count right after it is right. The join holds either way.
 const JOIN_WAIT: Duration = Duration::from_secs(1);
@@ -104,6 +106,22 @@ impl<'a> Client<'a> {
             StreamName::User(user.as_str().into()).key()?;
             calls.order(connection, Order::Name { call, user }, DEFAULT_DEADLINE).await.map(drop)
         }
+    }
+
+    /// Keeps the client's call of the method `M` open after this turn, for `within` at most. If the method succeeds, its
+    /// result is dropped, and the client gets what [`LaterReply::send`] is given, or `no_reply`.
+    ///
+    /// # Errors
+    /// `PermissionDenied` unless a client has called `M`, and for a `once` method. `BadArgument` for over five minutes.
+    /// `Overloaded` if the connection waits for 16 replies.
+    pub fn reply_later<M: Method>(
+        &self,
+        within: Duration,
+    ) -> impl Future<Output = Result<LaterReply<M>, PlatformError>> + Send + use<M> {
+        let connection = self.entry(context::CONNECTION).and_then(ConnectionId::parse);
+        let call = connection.zip(self.entry(context::REPLY).and_then(|call| call.parse().ok()));
+        let calls = self.calls.clone();
+        async move { LaterReply::announce(&calls.out, call, within, calls.left()).await }
     }
 
     fn entry(&self, name: &str) -> Option<&'a str> {

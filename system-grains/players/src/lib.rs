@@ -4,11 +4,13 @@
 //! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
 //! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`, `ctx.everybody()`.
+//! - `later`: replies that come after their turn.
 //!
 //! The rules are in the pure parts of `millet-edge`.
 
 mod handles;
 mod hooks;
+mod later;
 mod orphans;
 mod outlet;
 mod room;
@@ -21,6 +23,7 @@ use millet_edge::{budget::Budget, protocol::Request};
 use millet_runtime::{Detached, RuntimeBuilder};
 
 pub use handles::{Client, ClientCtx, RoomHandle, UserHandle};
+pub use later::LaterReply;
 pub use outlet::Published;
 pub use room::{Room, RoomOptions, RoomStatus};
 pub use user::{User, UserStatus};

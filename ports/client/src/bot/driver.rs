@@ -127,6 +127,11 @@ impl Driver {
                     if farewell["reconnect"] != true || needs_help {
                         return self.end(error);
                     }
+                    if error == Reason::Crowded.name() {
+                        drop(line);
+                        sleep(Duration::from_millis(farewell["retry_after_ms"].as_u64().unwrap_or_default()))
+                            .await;
+                    }
                 }
             }
             if std::mem::take(&mut self.is_online) {

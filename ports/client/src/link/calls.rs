@@ -7,12 +7,11 @@ use std::{
 
 use bytes::Bytes;
 use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId, Outcome, Ran, RequestId};
-use serde_json::json;
 
 use super::{Link, Now};
 use crate::{
     Reason, limits,
-    protocol::context,
+    protocol::{EncodedReply, context},
     routes::{OPEN_KEY, OUTBOX, Route},
     wire::Id,
 };
@@ -29,27 +28,35 @@ pub(crate) struct Outgoing {
     pub(crate) context: Vec<(String, String)>,
 }
 
-struct Call {
+pub(super) struct Call {
     /// The client's id for it; a notify has none.
-    id: Option<Id>,
-    number: u64,
-    route: Arc<Route>,
-    target: GrainId,
-    args: Bytes,
+    pub(super) id: Option<Id>,
+    pub(super) number: u64,
+    pub(super) route: Arc<Route>,
+    pub(super) target: GrainId,
+    pub(super) args: Bytes,
     request: Option<RequestId>,
     /// For leaving while it waits, for its turn afterwards.
-    deadline: BootTime,
+    pub(super) deadline: BootTime,
     /// A client without a login has chosen its key (E32).
     has_strange_key: bool,
     /// The user whom its method has named.
-    named: Option<String>,
+    pub(super) named: Option<String>,
+    pub(super) deferred: Option<Box<Deferred>>,
+}
+
+/// A running call's method has said that it replies later.
+pub(super) struct Deferred {
+    pub(super) until: BootTime,
+    /// A reply that has overtaken the end of the turn.
+    pub(super) reply: Option<EncodedReply>,
 }
 
 #[derive(Default)]
 pub(super) struct Calls {
     count: u64,
     waiting: VecDeque<Call>,
-    running: Vec<Call>,
+    pub(super) running: Vec<Call>,
     /// Calls whose outcome is unknown may start a turn until this time.
     unknown: Vec<(GrainId, BootTime)>,
 }
@@ -68,7 +75,9 @@ impl Calls {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.waiting.iter().chain(&self.running).map(|call| call.args.len()).sum()
+        let early =
+            self.running.iter().filter_map(|call| Some(call.deferred.as_ref()?.reply.as_ref()?.bytes()));
+        self.waiting.iter().chain(&self.running).map(|call| call.args.len()).chain(early).sum()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -140,49 +149,22 @@ impl Link {
     /// A call has ended.
     pub(crate) fn answered(&mut self, number: u64, outcome: Outcome, now: Now) {
         let Some(at) = self.calls.running.iter().position(|call| call.number == number) else { return };
-        let Call { id, route, target, deadline, has_strange_key, named, .. } = self.calls.running.remove(at);
-        if has_strange_key && (named.is_none() || outcome.is_err()) {
+        let call = self.calls.running.remove(at);
+        if call.has_strange_key && (call.named.is_none() || call.deferred.is_some() || outcome.is_err()) {
             self.policy.chose_key(self.address, now.boot);
         }
-        if target.ty.as_str() == OUTBOX {
+        if call.target.ty.as_str() == OUTBOX {
             // A small fetch can draw the same pushes again and again (E32).
             self.charge(outcome.as_ref().map_or(0, Bytes::len), now);
         }
-        match outcome.map(|result| route.codec.result(&result)) {
-            Ok(Ok(json)) if self.readable(&json).len() > limits::ANSWER_BYTES => self.too_large(id),
-            Ok(Ok(json)) => match named {
-                Some(user) => self.login_by_method(id, user.into(), json, now),
-                None => self.answer(id, &json),
-            },
-            Ok(Err(kind)) => self.fail_with(id, &kind),
-            Err(CallError::App(error)) => {
-                let details = route.codec.error(&error);
-                let bytes = self.readable(&details.to_string()).len();
-                if bytes > limits::ANSWER_BYTES {
-                    return self.too_large(id);
-                }
-                // The message repeats the details, if there is room for both.
-                let message = details.as_str().or(details["message"].as_str());
-                let message =
-                    message.filter(|_| 2 * bytes <= limits::ANSWER_BYTES).unwrap_or("the grain has refused");
-                self.fail(
-                    id,
-                    json!({ "code": 500, "error": "refused", "message": message, "details": details }),
-                    "yes",
-                );
-            }
-            Err(CallError::Platform(error)) if route.codec.is_result_too_large(error.kind()) => {
-                self.too_large(id)
-            }
-            Err(CallError::Platform(error)) => {
-                if error.ran() == Ran::Unknown {
-                    let margin = limits::CALL_SETTLED - limits::CALL_DEADLINE;
-                    self.calls.unknown.push((target, deadline.after(margin)));
-                }
-                tracing::debug!(connection = %self.id, %error, "a client's call failed");
-                self.fail_with(id, error.kind());
-            }
+        if let Err(CallError::Platform(error)) = &outcome
+            && error.ran() == Ran::Unknown
+            && !call.route.codec.is_result_too_large(error.kind())
+        {
+            let margin = limits::CALL_SETTLED - limits::CALL_DEADLINE;
+            self.calls.unknown.push((call.target.clone(), call.deadline.after(margin)));
         }
+        self.conclude_or_park(call, outcome, now);
     }
 
     /// Takes a call. `chosen` is the request id that the client has given it.
@@ -204,6 +186,21 @@ impl Link {
             Ok(found) => found,
             Err(reason) => return self.refuse(id, reason),
         };
+        if self.user.is_none() && self.policy.storm.lock().is_crowded(now.boot) {
+            // It may be a login, which cannot be refused once it has run. Our clients send it again.
+            if !self.is_ours || id.is_none() {
+                self.fail(id, Reason::Crowded.json(), "no");
+            }
+            return self.close(Reason::Crowded.into());
+        }
+        let target = match route.grain(key) {
+            Ok(target) => target,
+            Err(kind) => return self.fail_with(id, &kind),
+        };
+        let body = &match self.screen(&route, &target, body, now) {
+            Ok(body) => body,
+            Err(error) => return self.fail(id, error, "no"),
+        };
         let request = match (chosen, &user, route.repeat) {
             (None, ..) => None,
             (Some(_), None, _) => return self.refuse(id, Reason::NotLoggedIn),
@@ -217,8 +214,8 @@ impl Link {
             }
         };
         let has_strange_key = user.is_none() && key != OPEN_KEY;
-        match route.grain(key).and_then(|target| Ok((target, route.codec.arguments(body)?))) {
-            Ok((target, args)) => {
+        match route.codec.arguments(body) {
+            Ok(args) => {
                 self.calls.count += 1;
                 let (number, deadline) = (self.calls.count, now.boot.after(limits::CALL_WAIT));
                 self.calls.waiting.push_back(Call {
@@ -231,6 +228,7 @@ impl Link {
                     deadline,
                     has_strange_key,
                     named: None,
+                    deferred: None,
                 });
             }
             Err(kind) => self.fail_with(id, &kind),
@@ -262,28 +260,8 @@ impl Link {
             (context::USER, session.map(|(user, _)| user.to_string())),
             (context::SESSION, session.map(|(_, number)| number.to_string())),
             (context::CALL, (call.route.mark == ClientMark::Open).then(|| call.number.to_string())),
+            (context::REPLY, Some(call.number.to_string())),
         ];
         entries.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
-    }
-
-    fn too_large(&mut self, id: Option<Id>) {
-        self.policy.count(Reason::AnswerTooLarge);
-        self.fail(id, Reason::AnswerTooLarge.json(), "yes");
-    }
-
-    /// The texts of most errors name other grains, methods and nodes. Clients do not see those (E28).
-    pub(super) fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
-        let (ran, message) = match kind.ran() {
-            Ran::No if kind.is_retryable() => ("no", "the call has not run; try again"),
-            Ran::No if matches!(kind, ErrorKind::Aborted { .. }) => {
-                ("no", "the transaction was taken back; nothing has changed")
-            }
-            Ran::No => ("no", "the call has not run"),
-            Ran::Yes => ("yes", "the call has failed while it ran"),
-            Ran::Unknown => ("unknown", "the call may have run; read back before repeating it"),
-        };
-        let is_the_clients = matches!(kind, ErrorKind::BadArgument { .. } | ErrorKind::BadKey { .. });
-        let message = if is_the_clients { kind.to_string() } else { message.to_owned() };
-        self.fail(id, json!({ "code": 500, "error": kind.name(), "message": message }), ran);
     }
 }

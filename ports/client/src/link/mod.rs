@@ -3,15 +3,20 @@
 //! - `admission`: its stage, which decides C1.
 //! - `session`: handshake, login, tokens, and the orders of the user's grain.
 //! - `calls`: the client's calls, in order for each grain.
+//! - `screen`: their rates and middleware. `answers`: what the client is told. `later`: replies after the turn.
 //! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
 //! - `watches`: the views that it watches.
-//! - `policy`: what all connections of a gateway share.
+//! - `policy`: what all connections of a gateway share. `storm`: how many may log in.
 
 mod admission;
+mod answers;
 mod calls;
+mod later;
 mod places;
 mod policy;
+mod screen;
 mod session;
+mod storm;
 mod streams;
 mod watches;
 
@@ -30,7 +35,11 @@ use self::{
     policy::Rate,
     session::{Pending, Renewal},
 };
-pub(crate) use self::{calls::Outgoing, policy::Policy};
+pub(crate) use self::{
+    calls::Outgoing,
+    policy::Policy,
+    storm::{LOGINS_AT_ONCE, Storm},
+};
 use crate::{
     Farewell, Reason,
     connection_id::{ConnectionId, Stage},
@@ -92,6 +101,8 @@ pub(crate) struct Link {
     pending: Option<Box<Pending>>,
     renewal: Option<Box<Renewal>>,
     calls: Calls,
+    parked: Option<Box<later::Parked>>,
+    route_rates: Option<Box<screen::RouteRates>>,
     streams: Streams,
     watches: Option<Box<watches::Watches>>,
     /// Then it ends, for this reason.
@@ -149,6 +160,8 @@ impl Link {
             pending: None,
             renewal: None,
             calls: Calls::default(),
+            parked: None,
+            route_rates: None,
             streams: Streams::default(),
             watches: None,
             deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
@@ -326,12 +339,12 @@ impl Link {
         } else if now.boot >= end {
             self.close(reason.into());
         }
-        let calls = self.calls.expire(now.boot);
+        let calls = self.calls.expire(now.boot).min(self.expire_parked(now));
         if let Some(late) = self.await_last_messages(now) {
             return calls.min(late);
         }
         if self.admission.is_closing() {
-            self.say_farewell();
+            self.say_farewell(now);
             return calls;
         }
         if now.boot >= self.next_beat {
@@ -408,14 +421,19 @@ impl Link {
         Ok(())
     }
 
-    fn say_farewell(&mut self) {
+    fn say_farewell(&mut self, now: Now) {
         let Some(farewell) = self.farewell.take_if(|_| self.calls.are_answered() && self.logout.is_none())
         else {
             return;
         };
         let kind = if self.handshake == Handshake::Unanswered { Kind::Handshake } else { Kind::Kick };
+        let mut body = farewell.json();
+        if farewell.reason == Reason::Crowded {
+            body["retry_after_ms"] =
+                serde_json::json!(self.policy.storm.lock().retry_after(now.boot).as_millis());
+        }
         let to = if self.out.is_empty() { &mut self.control } else { &mut self.out };
-        wire::put_packet(to, kind, &[wire::escape(&farewell.json().to_string()).as_bytes()]);
+        wire::put_packet(to, kind, &[wire::escape(&body.to_string()).as_bytes()]);
     }
 
     fn push(&mut self, route: &str, body: &Value) {

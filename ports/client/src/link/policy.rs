@@ -4,16 +4,22 @@ use std::{
     hash::BuildHasher as _,
     net::IpAddr,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use millet_core::{BootTime, map::Seeded};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use crate::{Reason, limits, proxy::Proxies, routes::Routes};
+use super::storm::Storm;
+use crate::{
+    Reason, limits,
+    proxy::Proxies,
+    routes::Routes,
+    rules::{RouteRate, Rules},
+};
 
 /// Addresses are hashed onto so many counters, so strangers cannot make the table grow.
 const ADDRESSES: usize = 4096;
@@ -128,6 +134,12 @@ pub(crate) struct Policy {
     /// The node is about to leave: load balancers are to send nobody here any more.
     pub(crate) is_leaving: AtomicBool,
     pub(crate) routes: Routes,
+    rules: RwLock<Arc<Rules>>,
+    pub(crate) storm: Mutex<Storm>,
+    /// Where clients reach this gateway.
+    pub(crate) url: OnceLock<String>,
+    /// Where they should connect, best first.
+    pub(crate) gateways: RwLock<Vec<String>>,
     tokens: Option<Arc<dyn Tokens>>,
     hasher: Seeded,
     addresses: Vec<Mutex<Strangers>>,
@@ -149,12 +161,29 @@ impl Policy {
             proxies,
             is_leaving: AtomicBool::new(false),
             routes,
+            rules: RwLock::default(),
+            storm: Mutex::new(Storm::new()),
+            url: OnceLock::new(),
+            gateways: RwLock::default(),
             tokens,
             hasher: Seeded::default(),
             addresses,
             figures: Counters::default(),
             refusals,
         }
+    }
+
+    pub(crate) fn rules(&self) -> Arc<Rules> {
+        self.rules.read().clone()
+    }
+
+    pub(crate) fn set_rules(&self, rules: Rules) {
+        self.storm.lock().set_ceiling(rules.logins_per_second);
+        *self.rules.write() = Arc::new(rules);
+    }
+
+    pub(super) fn route_rate(&self, route: &str) -> Option<RouteRate> {
+        self.rules.read().rates.get(route).copied()
     }
 
     pub(crate) fn figures(&self) -> Figures {

@@ -165,6 +165,10 @@ impl Link {
         self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
         self.repeats = hello["sys"]["millet"]["repeats"] == true;
         self.confirms = hello["sys"]["millet"]["confirmed"] == true && self.policy.routes.has_outbox();
+        if let Err(text) = self.policy.rules().check_version(hello["user"]["version"].as_str()) {
+            self.close(Farewell { reason: Reason::OldClient, text: Some(text) });
+            return Ok(());
+        }
         match hello["user"]["token"].as_str() {
             Some(token) => {
                 let shown = Credentials { token: Some(token.into()), resume: None, user: None };
@@ -276,6 +280,9 @@ impl Link {
             (Some(Token { user, .. }), _) | (None, Some(Resume { user, .. })) => user.as_str().into(),
             (None, None) => return Err(Reason::BadToken),
         };
+        if resume.is_none() && self.policy.storm.lock().is_crowded(now.boot) {
+            return Err(Reason::Crowded);
+        }
         self.begin(asked, user, token, resume, now)
     }
 

@@ -11,11 +11,12 @@ use millet_core::{
 use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
 
-use super::{Gateway, hub::Hub, inbox::Input};
+use super::{Gateway, hub::Hub, inbox::Input, survey};
 use crate::{
     connection_id::Stage,
     protocol::{
-        ClientRow, Count, Hint, ListClients, ListRooms, Ordered, Page, Request, StreamName, ToStream, encode,
+        ClientRow, Count, Hint, Later, ListClients, ListRooms, Load, NotTaken, Ordered, Page, Request,
+        StreamName, ToStream, encode,
     },
     view::Changed,
 };
@@ -48,6 +49,8 @@ async fn answer(hub: &Hub, Envelope { method, args, deadline, .. }: &Envelope) -
     Ok(match *method {
         ToStream::METHOD => encode(&hub.feeds.append(ToStream::decode(args)?, now)),
         Ordered::METHOD => encode(&order(hub, Ordered::decode(args)?, deadline.since(now)).await?),
+        Later::METHOD => encode(&later(hub, Later::decode(args)?, deadline.since(now)).await?),
+        Load::METHOD => encode(&survey::load(hub)),
         Changed::METHOD => {
             hub.views.changed(&Changed::decode(args)?.0);
             encode(&())
@@ -68,6 +71,13 @@ async fn order(hub: &Hub, order: Ordered, within: Duration) -> Result<Stage, Err
     let (reply, stage) = oneshot::channel();
     inbox.tell(Input::Order(Box::new(order), reply));
     tokio::time::timeout(within, stage).await.ok().and_then(Result::ok).ok_or_else(no_answer)
+}
+
+async fn later(hub: &Hub, later: Later, within: Duration) -> Result<Result<(), NotTaken>, ErrorKind> {
+    let Some(inbox) = hub.inbox(later.number) else { return Ok(Err(NotTaken::Gone)) };
+    let (reply, taken) = oneshot::channel();
+    inbox.tell(Input::Later(Box::new(later), reply));
+    tokio::time::timeout(within, taken).await.ok().and_then(Result::ok).ok_or_else(no_answer)
 }
 
 fn clients(hub: &Hub, page: &Page, now: BootTime) -> Vec<ClientRow> {

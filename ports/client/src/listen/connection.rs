@@ -161,6 +161,9 @@ impl Connection {
                     self.subscribe();
                     let _gave_up = reply.send(self.link.stage());
                 }
+                Input::Later(later, reply) => {
+                    let _gave_up = reply.send(self.link.later(*later, now));
+                }
                 Input::Move { is_leaving } => self.link.ask_to_move(is_leaving),
                 Input::Close(reason) => self.link.close(reason.into()),
             }

@@ -15,16 +15,14 @@ use millet_core::{
 };
 use millet_directory::Owners as _;
 use parking_lot::RwLock;
-use tokio::{
-    sync::Semaphore,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 use super::{
     Deps,
     feeds::Feeds,
     holders::Holders,
     inbox::{Inbox, Input},
+    logins::Logins,
     views::Views,
 };
 use crate::{
@@ -36,10 +34,6 @@ use crate::{
     protocol::{Closed, Request},
 };
 
-/// Logins that the cluster works on at a time. The others wait, so a storm is let in as fast as the cluster answers.
-const LOGINS_AT_ONCE: usize = 128;
-/// Resumes never wait behind logins. A resume may spend a quarter of a second waiting for a dead gateway.
-const RESUMES_AT_ONCE: usize = 2048;
 /// A login without an answer is repeated after this time, and gives its place to the next.
 const REPEAT: Duration = Duration::from_secs(1);
 /// The first pause after a failed call.
@@ -61,8 +55,7 @@ pub(super) struct Hub {
     numbers: AtomicU64,
     /// A connection is listed for as long as one of its calls may start (E2).
     connections: RwLock<BTreeMap<u64, Arc<Inbox>>>,
-    logins: Semaphore,
-    resumes: Semaphore,
+    logins: Logins,
 }
 
 impl Hub {
@@ -77,8 +70,7 @@ impl Hub {
             is_stopped: AtomicBool::new(false),
             numbers: AtomicU64::new(1),
             connections: RwLock::default(),
-            logins: Semaphore::new(LOGINS_AT_ONCE),
-            resumes: Semaphore::new(RESUMES_AT_ONCE),
+            logins: Logins::new(),
         });
         hub.deps.spawner.spawn("gateway", Box::pin(hub.clone().watch()));
         hub
@@ -127,6 +119,10 @@ impl Hub {
         self.connections.read().values().cloned().collect()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.connections.read().len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.connections.read().is_empty()
     }
@@ -167,7 +163,7 @@ impl Hub {
 
     /// Repeats a login until it is refused. The connection drops this when it is admitted.
     pub(super) async fn log_in(self: Arc<Self>, user: GrainId, login: Login) -> Farewell {
-        let place = if login.resumes.is_empty() { &self.logins } else { &self.resumes }.acquire().await;
+        let place = self.logins.enter(&self.policy.storm, &*self.deps.clock, !login.resumes.is_empty()).await;
         let mut asking = std::pin::pin!(async {
             let mut backoff = Backoff::new(RETRY, REPEAT);
             loop {

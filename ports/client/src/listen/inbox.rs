@@ -13,13 +13,18 @@ use millet_core::BootTime;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::{Reason, connection_id::Stage, protocol::Ordered};
+use crate::{
+    Reason,
+    connection_id::Stage,
+    protocol::{Later, NotTaken, Ordered},
+};
 
 /// Orders that wait for one connection, whose task never waits for anything else. Senders of more repeat them.
 const ORDERS: usize = 1024;
 
 pub(super) enum Input {
     Order(Box<Ordered>, oneshot::Sender<Stage>),
+    Later(Box<Later>, oneshot::Sender<Result<(), NotTaken>>),
     Move { is_leaving: bool },
     Close(Reason),
 }
@@ -98,8 +103,10 @@ impl Inbox {
 
 impl Input {
     fn too_late(self) {
-        if let Self::Order(_, reply) = self {
-            let _gave_up = reply.send(Stage::Ended);
-        }
+        let _gave_up = match self {
+            Self::Order(_, reply) => reply.send(Stage::Ended).is_err(),
+            Self::Later(_, reply) => reply.send(Err(NotTaken::Gone)).is_err(),
+            Self::Move { .. } | Self::Close(_) => false,
+        };
     }
 }

@@ -4,6 +4,7 @@
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
 //! - `feeds`: the copies of streams. `holders`: who gives way when the buffers are full.
 //! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
+//! - `logins`: the queues of logins and resumes. `survey`: where clients should connect.
 //! - `address`: the calls that grains and operators make to a gateway (E26).
 
 mod address;
@@ -12,7 +13,9 @@ mod feeds;
 mod holders;
 mod hub;
 mod inbox;
+mod logins;
 mod port;
+mod survey;
 mod views;
 mod watching;
 
@@ -41,6 +44,7 @@ use crate::{
     link::{Link, Policy, Tokens},
     proxy::Proxies,
     routes::Routes,
+    rules::Rules,
 };
 
 /// Connections that are being told why they are not taken. More are closed without a word.
@@ -116,6 +120,22 @@ impl Gateway {
         }
     }
 
+    /// Replaces its rules. They hold for the next handshake, login or call of every connection.
+    pub fn set_rules(&self, rules: Rules) {
+        // No error: during a deploy, two builds read one file.
+        for route in rules.rates.keys().filter(|route| !self.policy.routes.has(route)) {
+            tracing::warn!(route, "a rate names no route of this gateway; write Interface.method");
+        }
+        self.policy.set_rules(rules);
+    }
+
+    /// Names the address at which clients reach it, and begins to tell them where to connect. Only the first counts.
+    pub fn advertise(self: &Arc<Self>, url: String) {
+        if self.policy.url.set(url).is_ok() {
+            self.deps.spawner.spawn("survey of gateways", Box::pin(survey::run(Arc::downgrade(self))));
+        }
+    }
+
     /// `residents`, with calls to this gateway's address taken out.
     pub fn in_front_of(self: &Arc<Self>, residents: Arc<dyn Residents>) -> Arc<dyn Residents> {
         Arc::new(address::WithGateway { gateway: self.clone(), residents })
@@ -131,6 +151,7 @@ impl Gateway {
     ///
     /// Cancel safety: may be dropped at any time.
     pub async fn leave(&self, within: Duration) {
+        self.fail_health_checks();
         let Some(hub) = self.hub.read().clone() else { return };
         if self.deps.directory.view().sessions().nth(1).is_some() {
             let _late = tokio::time::timeout(within * 3 / 4, move_clients(&hub, within / 2)).await;

@@ -91,6 +91,7 @@ impl Port {
                         self.framing.receive(bytes, &hub.policy.settings.origins);
                         self.framing
                             .answer_probe(|| now.is_valid && !hub.policy.is_leaving.load(Ordering::SeqCst));
+                        self.framing.answer_gateways(|| hub.policy.gateways.read().clone());
                         if self.framing.is_open() {
                             link.opened(self.framing.take_upgrade(), now);
                         }

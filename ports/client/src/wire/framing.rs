@@ -52,6 +52,8 @@ enum Mode {
     Probe {
         wants_body: bool,
     },
+    /// A client has asked where to connect, and is not answered yet.
+    Gateways,
     /// So many bytes of a frame's payload follow; the next one has the mask's first byte.
     WebSocket {
         left: usize,
@@ -88,7 +90,7 @@ impl Framing {
         let (mut out, mut rest) = (self.take_reply(), &packets[..]);
         match self.mode {
             Mode::Unknown | Mode::Tcp => return packets,
-            Mode::Http | Mode::Probe { .. } => {}
+            Mode::Http | Mode::Probe { .. } | Mode::Gateways => {}
             Mode::WebSocket { .. } => {
                 while let Some(length) = body_length(rest) {
                     let (frame, after) = rest.split_at(if merged { rest.len() } else { HEAD_BYTES + length });
@@ -141,6 +143,13 @@ impl Framing {
         }
     }
 
+    /// Tells a client where to connect, if it has asked.
+    pub(crate) fn answer_gateways(&mut self, urls: impl FnOnce() -> Vec<String>) {
+        if let Mode::Gateways = self.mode {
+            (self.mode, self.reply) = (Mode::Http, upgrade::gateways(&urls()));
+        }
+    }
+
     /// Whether bytes of a packet are left after [`Framing::packet`].
     pub(crate) fn has_part(&self) -> bool {
         !self.packets.is_empty()
@@ -183,6 +192,10 @@ impl Framing {
             }
             Opening::Probe { wants_body } => {
                 self.mode = Mode::Probe { wants_body };
+                Err(Reason::Closed)
+            }
+            Opening::Gateways => {
+                self.mode = Mode::Gateways;
                 Err(Reason::Closed)
             }
             Opening::Refused(answer) => {

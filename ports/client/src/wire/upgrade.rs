@@ -32,6 +32,8 @@ pub(super) enum Opening {
     Probe {
         wants_body: bool,
     },
+    /// `GET /gateways`, under any prefix.
+    Gateways,
     /// The answer to anything else.
     Refused(Vec<u8>),
 }
@@ -44,6 +46,9 @@ pub(super) fn read(raw: &[u8], origins: &[String]) -> Opening {
         Err(_) => None,
     };
     if is_probe(raw) {
+        if parsed.is_some_and(|(_, request)| request.uri().path().ends_with("/gateways")) {
+            return Opening::Gateways;
+        }
         return Opening::Probe { wants_body: !raw.starts_with(b"HEAD ") };
     }
     let Some((length, mut request)) = parsed else { return refused("400 Bad Request", "") };
@@ -81,6 +86,14 @@ pub(super) fn health(is_ready: bool, wants_body: bool) -> Vec<u8> {
         if is_ready { ("200 OK", "ready\n") } else { ("503 Service Unavailable", "not ready\n") };
     let head = format!("connection: close\r\ncontent-type: text/plain\r\ncontent-length: {}", body.len());
     format!("HTTP/1.1 {status}\r\n{head}\r\n\r\n{}", if wants_body { body } else { "" }).into_bytes()
+}
+
+/// Tells where to connect. Any page may read it: the addresses are public.
+pub(super) fn gateways(urls: &[String]) -> Vec<u8> {
+    let body = serde_json::json!({ "urls": urls }).to_string();
+    let head = "content-type: application/json\r\ncache-control: no-store\r\naccess-control-allow-origin: *";
+    format!("HTTP/1.1 200 OK\r\nconnection: close\r\n{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+        .into_bytes()
 }
 
 /// A request for a WebSocket whose proxy has dropped `Upgrade` is no health check: it still has its key.
@@ -166,6 +179,7 @@ mod tests {
         let answer = match read(request.as_bytes(), &[]) {
             Opening::WebSocket(_, answer, _) | Opening::Refused(answer) => answer,
             Opening::Probe { wants_body } => health(true, wants_body),
+            Opening::Gateways => gateways(&[]),
             Opening::Unfinished => Vec::new(),
         };
         String::from_utf8(answer).unwrap().to_ascii_lowercase()

@@ -20,7 +20,7 @@ use tonic::service::Routes;
 use super::{
     Node, Outside, Plan, StartError,
     database::{Checked, Postgres},
-    health,
+    files, health,
     listeners::Listeners,
     parts::{ApiListener, Assembly, Parts, advertised},
     rebalance, reminders,
@@ -49,7 +49,9 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     if cfg!(panic = "abort") {
         return Err(StartError::PanicAbort);
     }
-    let Plan { hosting, memory, in_memory, launcher } = plan;
+    let Plan { mut hosting, memory, in_memory, launcher } = plan;
+    let mut polled =
+        hosting.files.drain(..).map(|file| file.open(&*world.disk)).collect::<Result<Vec<_>, _>>()?;
     // A session in memory ends with the process.
     let launcher = launcher.filter(|_| !in_memory);
     let Opened { world, security, mut ports, stores } = match in_memory {
@@ -61,6 +63,9 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     let (addresses, client_address) = (ports.addresses(), ports.address(PortId::Client));
     let transport = Transport::new(world.clone(), TransportConfig::new(stores.node, world.threads.cores()));
     let parts = Parts::build(&world, &config, &security, hosting, &stores, &transport, addresses)?;
+    if let Some(rules) = parts.clients.as_ref().and_then(|clients| clients.rules_file(&config.node)) {
+        polled.push(rules.open(&*world.disk)?);
+    }
 
     let assembly = Assembly {
         world: &world,
@@ -92,6 +97,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     finish.after_joining(&stores, &config, stop.clone()).await?;
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
     rebalance::start(&world, &config.node, &parts.directory, &parts.runtime, leaving.clone());
+    files::keep_up(&world, polled, stop.clone());
     trim::start(&world, leaving.clone());
     tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {

@@ -4,13 +4,14 @@ use std::{path::Path, sync::Arc};
 
 use millet_config::Config;
 use millet_core::{Service, labels, store::StateStore};
+use millet_edge::middleware::Middleware;
 use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder, hooks::TurnHook};
 use millet_world::{
     RealDisk, Spare, Tasks, World, network_pool, os,
     signals::{Ending, Endings},
 };
 
-use super::{Departure, Node, StartError, assemble, blocked, plan::Plan, stores::Memory};
+use super::{DataFile, Departure, Node, StartError, assemble, blocked, plan::Plan, stores::Memory};
 use crate::adapters::launcher::Launcher;
 
 /// Describes a node; see [`Node::builder`].
@@ -89,6 +90,35 @@ impl NodeBuilder {
     #[must_use]
     pub fn hook(self, hook: impl TurnHook) -> Self {
         self.step(|runtime| runtime.hook(hook))
+    }
+
+    /// Runs `middleware` around clients' calls at this gateway, inside the middleware that was given before.
+    #[must_use]
+    pub fn client_middleware(mut self, middleware: impl Middleware) -> Self {
+        self.plan.hosting.middleware.push(Arc::new(middleware));
+        self
+    }
+
+    /// Gives grains the resource [`DataFile<T>`]: a JSON file of up to 16 MiB that is read again when it changes. A bad
+    /// file stops the start. A bad change is logged, and the old value stays.
+    #[must_use]
+    pub fn data_file<T: serde::de::DeserializeOwned + Send + Sync + 'static>(
+        self,
+        path: impl AsRef<Path>,
+    ) -> Self {
+        self.data_file_with(path, |text| serde_json::from_str::<T>(text).map_err(|e| e.to_string()))
+    }
+
+    /// As [`data_file`](Self::data_file), for another format or with checks of your own.
+    #[must_use]
+    pub fn data_file_with<T: Send + Sync + 'static>(
+        mut self,
+        path: impl AsRef<Path>,
+        parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
+    ) -> Self {
+        let (file, polled) = DataFile::new(path.as_ref().into(), parse);
+        self.plan.hosting.files.push(polled);
+        self.resource(file)
     }
 
     /// Uses these settings.

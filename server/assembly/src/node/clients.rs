@@ -16,7 +16,7 @@ use millet_world::{Incoming, Listener, World};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
 
-use super::proxied::proxies;
+use super::{files::Polled, proxied::proxies};
 
 /// Half of `node.client_buffer_bytes`: connections have one half, streams the other.
 pub(super) fn budget(node: &NodeSettings) -> Arc<Budget> {
@@ -61,7 +61,17 @@ impl Clients {
             failures_per_second: node.client_failures_per_second.try_into().unwrap_or(u32::MAX),
         };
         let gateway = Gateway::behind(proxies(node), deps, settings, routes);
+        if !node.client_advertise.is_empty() {
+            gateway.advertise(node.client_advertise.clone());
+        }
         Self { gateway, buffers, closing: CancellationToken::new() }
+    }
+
+    /// The file of its rules, if the settings name one.
+    pub(super) fn rules_file(&self, node: &NodeSettings) -> Option<Polled> {
+        let (gateway, path) = (self.gateway.clone(), &node.client_rules_file);
+        let apply = move |text: &str| millet_config::client_rules(text).map(|rules| gateway.set_rules(rules));
+        (!path.is_empty()).then(|| Polled::new(path.into(), Box::new(apply)))
     }
 
     /// Accepts connections on the grains' threads, where the gateway serves them.

@@ -12,12 +12,13 @@ use millet_core::{
 use millet_directory::Known;
 use millet_edge::{
     budget::Budget,
+    middleware::Middleware,
     routes::{Codec, Routes},
 };
 use millet_gateway::{InterfaceError, Interfaces, JsonMethod, KeyOf};
 use millet_runtime::{Routed, RuntimeBuilder, Site};
 
-use super::StartError;
+use super::{StartError, files::Polled};
 
 pub(super) type Step = Box<dyn FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send>;
 
@@ -37,6 +38,8 @@ pub(super) struct Hosting {
     marks: BTreeMap<&'static str, &'static [(MethodId, Marks)]>,
     /// The views of all offered interfaces.
     views: Vec<(ServiceInfo, (&'static str, Audience))>,
+    pub(super) middleware: Vec<Arc<dyn Middleware>>,
+    pub(super) files: Vec<Polled>,
     pub(super) wants_clients: bool,
     /// The `install` of each crate of system grains that the program has asked for.
     pub(super) system_grains: BTreeMap<&'static str, fn(RuntimeBuilder) -> RuntimeBuilder>,
@@ -90,6 +93,7 @@ impl Hosting {
     /// What clients may call (E28).
     pub(super) fn routes(&self, interfaces: &Interfaces) -> Result<Routes, StartError> {
         let mut routes = Routes::default();
+        self.middleware.iter().for_each(|layer| routes.add_middleware(layer.clone()));
         for (service, marks) in &self.offered {
             for &(method, mark) in *marks {
                 JsonMethod::new(interfaces, service.name, method)

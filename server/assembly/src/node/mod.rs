@@ -5,7 +5,7 @@
 //! - `hosting`: which grains it hosts and offers. `listeners`: its ports. `proxied`: the PROXY protocol.
 //! - `clients`: the role `gateway`. `reminders`: keeps their table active. `rebalance`: evens out grains.
 //! - `stores`: where its metadata and state live. `database`: PostgreSQL. `named_stores`: all stores, as grains see them.
-//! - `trim`: gives freed memory back.
+//! - `trim`: gives freed memory back. `files`: reloads data files and rules.
 //! - `outside`: the ports `api` and `admin`. `absent` stands in for it in a build without the feature `cluster`.
 //! - `health`: when the node says that it is ready. `blocked`: logs the turns that block its threads.
 //! - `leave`: the graceful way out.
@@ -18,6 +18,7 @@ mod builder;
 mod clients;
 mod database;
 mod error;
+mod files;
 mod health;
 mod hosting;
 mod leave;
@@ -44,6 +45,7 @@ pub use database::DatabaseFigures;
 #[cfg(feature = "postgres")]
 pub use database::drop_schema;
 pub use error::StartError;
+pub use files::DataFile;
 pub use health::waits_for;
 pub use leave::Departure;
 use millet_config::Config;

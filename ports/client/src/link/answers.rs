@@ -1,0 +1,79 @@
+//! Turns the outcome of a call into what its client is told.
+
+use millet_core::{CallError, ErrorKind, Outcome, Ran};
+use serde_json::{Value, json};
+
+use super::{Link, Now, calls::Call};
+use crate::{Reason, limits, wire::Id};
+
+impl Link {
+    /// Answers a call that has left the gateway.
+    pub(super) fn conclude(&mut self, call: Call, outcome: Outcome, now: Now) {
+        let codec = &call.route.codec;
+        let (error, ran) = match outcome.map(|result| codec.result(&result)) {
+            Ok(Ok(json)) => return self.deliver(call, Ok(json), "yes", now),
+            Ok(Err(kind)) => platform_error(&kind),
+            Err(CallError::App(error)) => (self.own_error(&codec.error(&error)), "yes"),
+            Err(CallError::Platform(error)) if codec.is_result_too_large(error.kind()) => {
+                (self.counted(Reason::AnswerTooLarge), "yes")
+            }
+            Err(CallError::Platform(error)) => {
+                tracing::debug!(connection = %self.id, %error, "a client's call failed");
+                platform_error(error.kind())
+            }
+        };
+        self.deliver(call, Err(error), ran, now);
+    }
+
+    /// Shows the middleware an answer, and writes it.
+    pub(super) fn deliver(&mut self, call: Call, answer: Result<String, Value>, ran: &str, now: Now) {
+        match (self.screen_answer(&call.route, &call.target, answer), call.named) {
+            (Ok(json), _) if self.readable(&json).len() > limits::ANSWER_BYTES => {
+                self.fail(call.id, self.counted(Reason::AnswerTooLarge), ran);
+            }
+            (Ok(json), Some(user)) => self.login_by_method(call.id, user.into(), json, now),
+            (Ok(json), None) => self.answer(call.id, &json),
+            (Err(error), _) => self.fail(call.id, error, ran),
+        }
+    }
+
+    pub(super) fn fail_with(&mut self, id: Option<Id>, kind: &ErrorKind) {
+        let (error, ran) = platform_error(kind);
+        self.fail(id, error, ran);
+    }
+
+    /// Counts a refusal, and gives its body.
+    pub(super) fn counted(&self, reason: Reason) -> Value {
+        self.policy.count(reason);
+        reason.json()
+    }
+
+    /// The error of a method that has refused.
+    fn own_error(&self, details: &Value) -> Value {
+        let bytes = self.readable(&details.to_string()).len();
+        if bytes > limits::ANSWER_BYTES {
+            return self.counted(Reason::AnswerTooLarge);
+        }
+        // The message repeats the details, if there is room for both.
+        let message = details.as_str().or(details["message"].as_str());
+        let message =
+            message.filter(|_| 2 * bytes <= limits::ANSWER_BYTES).unwrap_or("the grain has refused");
+        json!({ "code": 500, "error": "refused", "message": message, "details": details })
+    }
+}
+
+/// The error and its `ran`. The texts of most errors name other grains, methods and nodes. Clients do not see those (E28).
+fn platform_error(kind: &ErrorKind) -> (Value, &'static str) {
+    let (ran, message) = match kind.ran() {
+        Ran::No if kind.is_retryable() => ("no", "the call has not run; try again"),
+        Ran::No if matches!(kind, ErrorKind::Aborted { .. }) => {
+            ("no", "the transaction was taken back; nothing has changed")
+        }
+        Ran::No => ("no", "the call has not run"),
+        Ran::Yes => ("yes", "the call has failed while it ran"),
+        Ran::Unknown => ("unknown", "the call may have run; read back before repeating it"),
+    };
+    let is_the_clients = matches!(kind, ErrorKind::BadArgument { .. } | ErrorKind::BadKey { .. });
+    let message = if is_the_clients { kind.to_string() } else { message.to_owned() };
+    (json!({ "code": 500, "error": kind.name(), "message": message }), ran)
+}

@@ -1,0 +1,137 @@
+//! Admission in a storm of logins. Pure.
+//!
+//! The cluster works on a fixed number of a gateway's logins at a time. How long each keeps its place gives the rate
+//! (Little's law), and the rate tells how long a further login would wait.
+
+use std::{num::NonZeroU32, time::Duration};
+
+use millet_core::BootTime;
+
+/// Places for logins that the cluster works on.
+pub(crate) const LOGINS_AT_ONCE: u32 = 128;
+/// While many resumes are under way, a login takes so many places. Only the user's grain can tell a forged resume from
+/// a true one, so logins slow down and never stop.
+const PLACES_BEHIND_RESUMES: u32 = 4;
+/// A login that would wait longer is refused: `crowded`.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// How long a login is assumed to take before any was measured.
+const FIRST_GUESS: Duration = Duration::from_millis(50);
+/// Clients are told to come back within this time, which is below the SDK's default timeout.
+const LATEST_RETURN: Duration = Duration::from_secs(20);
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A gateway's logins and resumes that wait for a place or have one.
+pub(crate) struct Storm {
+    logins: u32,
+    resumes: u32,
+    /// The moving average of the time for which a login keeps its place.
+    mean: Duration,
+    /// The least time between two logins, by `logins_per_second`.
+    pace: Duration,
+    /// The logins so far have used that rate up to this time.
+    paced_until: BootTime,
+    /// When the last refused client is expected back.
+    last_return: BootTime,
+}
+
+impl Storm {
+    pub(crate) fn new() -> Self {
+        Self {
+            logins: 0,
+            resumes: 0,
+            mean: FIRST_GUESS,
+            pace: Duration::ZERO,
+            paced_until: BootTime(0),
+            last_return: BootTime(0),
+        }
+    }
+
+    pub(crate) fn set_ceiling(&mut self, per_second: Option<NonZeroU32>) {
+        self.pace = per_second.map_or(Duration::ZERO, |count| SECOND / count.get());
+        self.paced_until = BootTime(0);
+    }
+
+    /// Whether a login must come back later. A resume never must.
+    pub(crate) fn is_crowded(&self, now: BootTime) -> bool {
+        self.interval() * self.logins >= LONGEST_WAIT || self.paced_until.since(now) + self.pace > SECOND
+    }
+
+    /// Gives a refused client a time of its own, so that the crowd returns at the rate at which it can be let in.
+    pub(crate) fn retry_after(&mut self, now: BootTime) -> Duration {
+        let wait = self.last_return.since(now).max(SECOND) + self.interval().max(self.pace);
+        // A larger crowd is spread over the same time once more.
+        let wait = if wait > LATEST_RETURN { SECOND } else { wait };
+        self.last_return = now.after(wait);
+        wait
+    }
+
+    /// Counts a login or a resume, and tells how many places it takes.
+    pub(crate) fn enter(&mut self, is_resume: bool, now: BootTime) -> u32 {
+        if is_resume {
+            self.resumes += 1;
+            return 1;
+        }
+        self.logins += 1;
+        self.paced_until = self.paced_until.max(now).after(self.pace);
+        self.places()
+    }
+
+    /// It is over. `held`: for how long it had a place, if it got one.
+    pub(crate) fn leave(&mut self, is_resume: bool, held: Option<Duration>) {
+        if is_resume {
+            self.resumes -= 1;
+        } else {
+            self.logins -= 1;
+            self.mean = held.map_or(self.mean, |held| (self.mean * 31 + held) / 32);
+        }
+    }
+
+    fn places(&self) -> u32 {
+        if self.resumes >= LOGINS_AT_ONCE { PLACES_BEHIND_RESUMES } else { 1 }
+    }
+
+    /// The measured time between two logins.
+    fn interval(&self) -> Duration {
+        self.mean * self.places() / LOGINS_AT_ONCE
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: BootTime = BootTime(1);
+
+    /// How many logins of a crowd are let in, after logins that took `held_ms` each.
+    fn admitted(held_ms: u64, resumes: u32) -> (u32, Storm) {
+        let mut storm = Storm::new();
+        for _ in 0..1000 {
+            storm.enter(false, NOW);
+            storm.leave(false, Some(Duration::from_millis(held_ms)));
+        }
+        (0..resumes).for_each(|_| assert_eq!(storm.enter(true, NOW), 1));
+        while !storm.is_crowded(NOW) {
+            storm.enter(false, NOW);
+        }
+        (storm.logins, storm)
+    }
+
+    #[test]
+    fn five_seconds_of_logins_are_let_in_and_resumes_take_three_quarters_at_most() {
+        for (held_ms, resumes, wanted) in
+            [(10, 0, 64_000), (640, 0, 1000), (640, 128, 250), (640, 100_000, 250)]
+        {
+            assert!(admitted(held_ms, resumes).0.abs_diff(wanted) <= 1, "{held_ms} ms, {resumes} resumes");
+        }
+    }
+
+    #[test]
+    fn the_refused_come_back_at_the_measured_rate() {
+        let (_, mut storm) = admitted(640, 0);
+        let waits: Vec<_> = (0..10_000).map(|_| storm.retry_after(NOW)).collect();
+        assert_eq!(waits[..3000].iter().filter(|wait| wait.as_secs() == 7).count(), 200);
+        assert!(waits.iter().all(|wait| (SECOND..=LATEST_RETURN).contains(wait)));
+        storm.leave(false, None);
+        assert!(!storm.is_crowded(NOW));
+    }
+}

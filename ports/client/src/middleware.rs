@@ -1,0 +1,108 @@
+//! The application's code on a gateway: it sees, changes or refuses clients' calls, and sees or changes their answers.
+
+use std::{
+    net::IpAddr,
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::Arc,
+};
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::Reason;
+
+/// Runs on the connection's task, so it must not block. A panic fails that one call with `middleware_failed`.
+pub trait Middleware: Send + Sync + 'static {
+    /// Sees a call that has passed rights and rates. `args` is the client's text, which may be invalid.
+    ///
+    /// # Errors
+    /// The call is not made, and the client gets `rejected` with this message.
+    fn call(&self, _call: &ClientCall<'_>, _args: &mut Body) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Sees the result, or the error object, of a call that has left the gateway.
+    fn answer(&self, _call: &ClientCall<'_>, _answer: Result<&mut Body, &mut Value>) {}
+}
+
+/// Who calls what.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ClientCall<'a> {
+    /// `Interface.method`, without the key.
+    pub route: &'a str,
+    /// The grain's key.
+    pub key: &'a millet_core::Key,
+    /// `None` before a login.
+    pub user: Option<&'a str>,
+    /// The client's address, as trusted proxies name it.
+    pub address: IpAddr,
+}
+
+/// Arguments or a result as JSON. It is parsed only when asked for.
+#[derive(Debug)]
+pub struct Body(String);
+
+impl Body {
+    /// The text.
+    pub fn json(&self) -> &str {
+        &self.0
+    }
+
+    /// Parses it, for example as a `serde_json::Value`.
+    ///
+    /// # Errors
+    /// Why it does not fit the type.
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
+        serde_json::from_str(&self.0).map_err(|e| e.to_string())
+    }
+
+    /// Replaces it.
+    pub fn set(&mut self, value: &Value) {
+        self.0 = value.to_string();
+    }
+}
+
+/// A gateway's middleware, outermost first.
+#[derive(Default)]
+pub(crate) struct Chain(pub(crate) Vec<Arc<dyn Middleware>>);
+
+impl Chain {
+    /// Whether it has something to run for this route. The SDK's own calls pass unseen.
+    pub(crate) fn covers(&self, route: &str) -> bool {
+        !self.0.is_empty() && !route.starts_with("millet.")
+    }
+
+    /// The arguments that the grain gets, or the refusal and its message.
+    pub(crate) fn call(&self, call: &ClientCall<'_>, args: &str) -> Result<String, (Reason, String)> {
+        let mut args = Body(args.into());
+        guarded(call, || self.0.iter().try_for_each(|layer| layer.call(call, &mut args)))
+            .map_err(|reason| (reason, reason.message().into()))?
+            .map_err(|message| (Reason::Rejected, message))?;
+        Ok(args.0)
+    }
+
+    /// The answer that the client gets.
+    pub(crate) fn answer(
+        &self,
+        call: &ClientCall<'_>,
+        answer: Result<String, Value>,
+    ) -> Result<Result<String, Value>, Reason> {
+        let mut answer = answer.map(Body);
+        guarded(call, || {
+            self.0.iter().rev().for_each(|layer| layer.answer(call, answer.as_mut()));
+            assert!(
+                answer.as_ref().err().is_none_or(Value::is_object),
+                "middleware must leave an error a JSON object"
+            );
+        })?;
+        Ok(answer.map(|body| body.0))
+    }
+}
+
+fn guarded<T>(call: &ClientCall<'_>, run: impl FnOnce() -> T) -> Result<T, Reason> {
+    catch_unwind(AssertUnwindSafe(run)).map_err(|_| {
+        tracing::error!(route = call.route, "middleware has panicked; the call fails");
+        Reason::MiddlewareFailed
+    })
+}
