@@ -13,7 +13,7 @@ writeFileSync("dist/millet.d.ts", `export {};\ndeclare global { ${globals} }\n`)
 
 const all = { bundle: true, minify: true, target: "es2018" };
 for (const format of ["esm", "cjs"]) {
-  const entryPoints = ["src/index.ts", "src/views.ts", "src/react.ts", "src/locate.ts"];
+  const entryPoints = ["src/index.ts", "src/views.ts", "src/react.ts", "src/channels.ts", "src/locate.ts"];
   // Stack traces keep their names, and debuggers show the sources.
   const readable = { keepNames: true, sourcemap: true, lineLimit: 200 };
   await build({ ...all, ...readable, format, entryPoints, external: ["react"], outdir: `dist/${format}` });

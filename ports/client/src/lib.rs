@@ -14,10 +14,11 @@
 //! - [`protocol`]: what gateways and grains ask each other. [`routes`]: what clients may call. `repeats`: and repeat.
 //! - [`middleware`]: the application's code around calls. [`rules`]: settings that change while a gateway runs.
 //! - `later`: the messages of replies that come after their turn.
-//! - [`proxy`]: the address of a client behind a proxy.
+//! - [`proxy`]: the address of a client behind a proxy. [`bans`]: who is kept out.
 //!
 //! Drivers: [`listen`] is the gateway; [`bot`] is a client for tests and load.
 
+pub mod bans;
 pub mod bot;
 pub mod budget;
 mod connection_id;

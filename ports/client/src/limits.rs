@@ -24,6 +24,20 @@ pub const ROOMS: usize = 512;
 pub const KICK_BYTES: usize = 1024;
 /// Secrets that a resume may show: its connection's, and those of resumes whose answers were lost.
 pub const SECRETS: usize = 16;
+/// Sessions of one user that have a device class: `too_many_devices`.
+pub const DEVICES: usize = 8;
+/// The name of a device class, or of a session's value.
+pub const NAME_BYTES: usize = 32;
+/// A session's values with their names: `TooLarge`. They travel in the context of each call.
+pub const VALUES_BYTES: usize = 1024;
+/// The reason of a ban: `TooLarge`.
+pub const BAN_BYTES: usize = 256;
+/// Banned addresses and networks: `BadArgument`. A gateway gets them all in one answer.
+pub const BANS: usize = 4096;
+/// Channels of one connection, whatever its token says: `full`.
+pub const CHANNELS: usize = 4096;
+/// What a channel has sent and the gateway has not read. Then the channel is closed.
+pub const CHANNEL_BYTES: usize = 256 * 1024;
 
 /// A client's call, and JOINED and LEFT. A takeover may have to wait this long (E2).
 pub const CALL_DEADLINE: Duration = Duration::from_secs(5);

@@ -12,8 +12,10 @@ use millet_core::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    Farewell, limits,
-    login::{Login, Rooms},
+    Farewell,
+    bans::{BanList, ReadBans, Refusal},
+    limits,
+    login::{Login, Rooms, Values},
     stream::{Append, Appended, Position},
 };
 pub use crate::{
@@ -35,6 +37,12 @@ pub mod context {
     pub const CONNECTION: &str = "millet.connection";
     /// The call's number on its connection, for methods that may log a user in.
     pub const CALL: &str = "millet.call";
+    /// The session's device class, if it has one.
+    pub const DEVICE: &str = "millet.device";
+    /// The session's values, as lines of `name=value`.
+    pub const VALUES: &str = "millet.values";
+    /// The client's address, on gateways that ban addresses.
+    pub const ADDRESS: &str = "millet.address";
     /// The call's number on its connection, for a reply that comes later.
     pub const REPLY: &str = "millet.reply";
 }
@@ -142,6 +150,9 @@ macro_rules! requests {
 requests! {
     // To grains. A login is answered at once only if it is refused; else an `Order::Admit` follows (E23).
     Login: "login" -> Option<Farewell>;
+    PlainLogin: "login" -> Option<Refusal>;
+    DeviceLogin: "login_on" -> Option<Refusal>;
+    ReadBans: "read" -> Option<BanList>;
     Closed: "closed" -> ();
     Attach: "attach" -> ();
     // To gateways.
@@ -154,6 +165,20 @@ requests! {
     Load: "load" -> Option<(usize, String)>;
     ListClients: "clients" -> Vec<ClientRow>;
     ListRooms: "rooms" -> Vec<(Arc<str>, u64)>;
+}
+
+/// A [`Login`] whose refusal is read with its details.
+#[derive(Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct PlainLogin(pub(crate) Login);
+
+/// A login with a device class. It has its own method, so that an older worker cannot take it for one without.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DeviceLogin {
+    /// The login or the resume.
+    pub login: Login,
+    /// The class that the token or the open method has named.
+    pub device: Arc<str>,
 }
 
 /// A connection has ended, and none of its calls can start any more.
@@ -195,12 +220,29 @@ pub struct Ordered {
     /// For [`Order::Admit`]: how long the session outlives a connection.
     #[serde(default)]
     pub grace_ms: Option<u64>,
+    /// For [`Order::Admit`] and [`Order::Name`]: the device class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device: Option<Arc<str>>,
+    /// For any order: the session's values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub values: Option<Values>,
+    /// For [`Order::End`]: the kick is a ban that ends then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub banned_until_ms: Option<u64>,
 }
 
 impl Ordered {
     /// An order without details.
     pub fn new(to: ConnectionId, order: Order) -> Self {
-        Self { number: to.number, order, last: Vec::new(), grace_ms: None }
+        Self {
+            number: to.number,
+            order,
+            last: Vec::new(),
+            grace_ms: None,
+            device: None,
+            values: None,
+            banned_until_ms: None,
+        }
     }
 }
 

@@ -74,6 +74,10 @@ reasons! {
     MiddlewareFailed = "middleware_failed", false, "the gateway's middleware has panicked; its log says why";
     NoReply = "no_reply", true, "the call ran, but its later reply did not come in time, or the connection ends";
     Crowded = "crowded", true, "too many clients log in at the moment; come back after retry_after_ms";
+    Banned = "banned", false, "the user or the address is banned until details.until_ms";
+    BadDevice = "bad_device", false, "a device class (millet_device) has 1 to 32 letters, digits, _, - or .";
+    TooManyDevices = "too_many_devices", false, "the user has sessions in 8 device classes; log one out";
+    NoChannels = "no_channels", false, "channels need a token with millet_channels, and a connection without a login";
 }
 
 impl Reason {
@@ -88,7 +92,7 @@ impl Reason {
 pub struct Farewell {
     /// Why it ends.
     pub reason: Reason,
-    /// The application's own words, for a kick. For another reason, what was refused.
+    /// The application's own words, for a kick or a ban. For another reason, what was refused.
     pub text: Option<String>,
 }
 
@@ -103,7 +107,9 @@ impl Farewell {
         let mut body = self.reason.json();
         body["reason"] = self.reason.name().into();
         match &self.text {
-            Some(text) if self.reason == Reason::Kicked => body["reason"] = text.as_str().into(),
+            Some(text) if matches!(self.reason, Reason::Kicked | Reason::Banned) => {
+                body["reason"] = text.as_str().into()
+            }
             Some(text) => body["message"] = format!("{}: {text}", self.reason.message()).into(),
             None => {}
         }

@@ -77,6 +77,7 @@ pub struct Routes {
     /// By interface, then by method.
     pub(crate) views: BTreeMap<&'static str, BTreeMap<&'static str, ViewRoute>>,
     pub(crate) hooks: Vec<Hook>,
+    pub(crate) has_address_bans: bool,
     pub(crate) middleware: Chain,
     /// A type whose key is the user's id has integer keys.
     has_numbered_users: bool,
@@ -157,6 +158,11 @@ impl Routes {
     /// Whether `Interface.method` is a route.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.routes.values().flat_map(BTreeMap::values).any(|route| *route.name == *name)
+    }
+
+    /// Makes the gateway follow the grain `millet.Bans`.
+    pub fn follow_address_bans(&mut self) {
+        self.has_address_bans = true;
     }
 
     /// The method and the key that `Interface.Method` or `Interface/key.Method` means for this user.

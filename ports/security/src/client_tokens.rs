@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millet_core::Clock;
 use millet_edge::{
     Reason,
-    link::{Token, Tokens},
+    link::{ExtraClaims, Token, Tokens},
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -46,10 +46,17 @@ struct Claims {
     /// Cognito's access tokens have this instead of `aud`.
     #[serde(default)]
     client_id: Value,
+    millet_device: Option<Value>,
+    #[serde(default)]
+    millet_channels: Value,
 }
 
 impl Tokens for ClientTokens {
     fn check(&self, token: &str) -> Result<Token, Reason> {
+        self.check_with_claims(token).map(|(token, _)| token)
+    }
+
+    fn check_with_claims(&self, token: &str) -> Result<(Token, ExtraClaims), Reason> {
         let (now_ms, known) = (self.clock.wall_ms(), self.fetches.as_ref().map(|it| (it, it.succeeded())));
         let claims = self.claims(token, now_ms).map_err(|refused| {
             if known.is_some_and(|(fetches, known)| fetches.may_bring(&refused, known)) {
@@ -62,7 +69,10 @@ impl Tokens for ClientTokens {
             return Err(Reason::TokenExpired);
         }
         let user = claims.sub.as_str().unwrap_or_default().to_owned();
-        Ok(Token { user, issued_ms: claims.iat.map_or(0, millis), expires_ms: millis(claims.exp) })
+        let mut extra = ExtraClaims::default();
+        extra.device = claims.millet_device.map(|class| class.as_str().unwrap_or_default().into());
+        extra.channels = claims.millet_channels.as_u64().unwrap_or_default().try_into().unwrap_or(usize::MAX);
+        Ok((Token { user, issued_ms: claims.iat.map_or(0, millis), expires_ms: millis(claims.exp) }, extra))
     }
 }
 

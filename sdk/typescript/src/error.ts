@@ -21,9 +21,9 @@ export class MilletError extends Error {
   readonly error: string;
   /** Whether the method ran. */
   readonly ran: Ran;
-  /** The method's own error for `refused`; what the token function threw for `no_token`. */
+  /** The method's own error for `refused`; what the token function threw for `no_token`; `{ until_ms }` for `banned`. */
   readonly details?: unknown;
-  /** The application's text for `kicked`. */
+  /** The application's text for `kicked` and `banned`. */
   readonly reason?: string;
   /** For `rate_limit` and `crowded`: milliseconds after which another try may succeed. */
   readonly retryAfter?: number;

@@ -33,9 +33,9 @@ export function memory(text) {
   return { getItem: () => text, setItem: (_, value) => (text = value), removeItem: () => (text = null) };
 }
 
-export function token(user, seconds = 3600) {
+export function token(user, seconds = 3600, claims = {}) {
   const iat = Math.floor(Date.now() / 1000);
-  const parts = [{ alg: "HS256" }, { sub: user, aud: "players", iat, exp: iat + seconds }];
+  const parts = [{ alg: "HS256" }, { sub: user, aud: "players", iat, exp: iat + seconds, ...claims }];
   const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   return `${signed}.${createHmac("sha256", SECRET).update(signed).digest("base64url")}`;
 }

@@ -29,6 +29,13 @@ impl NodeBuilder {
             .offer::<confirmed::OutboxService>()
     }
 
+    /// Hosts the list of banned addresses, and makes this node's gateway obey it.
+    #[must_use]
+    #[inline] // As `millet_edge_grains::install_bans`.
+    pub fn address_bans(self) -> Self {
+        self.install("bans", millet_edge_grains::install_bans)
+    }
+
     /// Offers `millet.Push` on the port `api`, by which a back office pushes to users and rooms, and hosts its jobs.
     #[must_use]
     #[inline] // As `millet_push::install`.
@@ -82,6 +89,11 @@ pub mod counters {
 }
 
 impl Node {
+    /// The cluster's banned addresses; see [`NodeBuilder::address_bans`].
+    pub fn address_bans(&self) -> clients::AddressBans {
+        clients::AddressBans::new(self.runtime().detached())
+    }
+
     /// The stored grains of a type: to read them without activating any, or to erase one.
     pub fn stored<S: Service>(&self) -> data::StoredGrains<S> {
         data::StoredGrains::new(self.runtime().detached())
@@ -97,12 +109,14 @@ pub mod data {
 pub mod clients {
     pub use millet_core::Event;
     pub use millet_edge::{
+        bans::Ban,
         login::Presence,
         middleware::{Body, ClientCall, Middleware},
         protocol::EVERYBODY,
     };
     pub use millet_edge_grains::{
-        Client, ClientCtx, LaterReply, RoomHandle, RoomOptions, RoomStatus, UserHandle, UserStatus,
+        AddressBans, Client, ClientCtx, LaterReply, RoomHandle, RoomOptions, RoomStatus, SessionStatus,
+        UserHandle, UserStatus,
     };
 }
 

@@ -1,6 +1,8 @@
 //! The client edge on whole nodes, over real sockets: sessions, streams and their ends, proxies, bad input, reminders.
 
 mod bad_input;
+mod bans;
+mod devices;
 mod ends;
 mod front;
 mod grains;

@@ -3,6 +3,8 @@
 //! Every method here is one or more calls. Its errors are those of any call, and dropping its future leaves open
 //! whether it has taken effect.
 
+mod sessions;
+
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
 use futures::future::{join_all, try_join_all};
@@ -13,8 +15,8 @@ use millet_core::{
 };
 use millet_edge::{
     limits,
-    login::Membership,
-    protocol::{Attach, ConnectionId, Count, EVERYBODY, Order, Stage, StreamName, ToConnection, context},
+    login::{Membership, is_name},
+    protocol::{Attach, ConnectionId, Count, EVERYBODY, Order, Ordered, Stage, StreamName, context},
     stream::{Message, Position},
 };
 use millet_runtime::{Ctx, Detached, Grain};
@@ -97,14 +99,28 @@ impl<'a> Client<'a> {
         &self,
         user: U,
     ) -> impl Future<Output = Result<(), PlatformError>> + Send + use<U> {
-        let (calls, user) = (self.calls.clone(), user.to_string());
+        self.name(user.to_string(), None)
+    }
+
+    fn name(
+        &self,
+        user: String,
+        device: Option<Arc<str>>,
+    ) -> impl Future<Output = Result<(), PlatformError>> + Send + use<> {
+        let calls = self.calls.clone();
         let connection = self.entry(context::CONNECTION).and_then(ConnectionId::parse);
         let call = connection.zip(self.entry(context::CALL).and_then(|call| call.parse().ok()));
         async move {
             let method = "ctx.client().login() outside a client's call of an open method".into();
             let (connection, call) = call.ok_or(ErrorKind::PermissionDenied { method })?;
             StreamName::User(user.as_str().into()).key()?;
-            calls.order(connection, Order::Name { call, user }, DEFAULT_DEADLINE).await.map(drop)
+            if !device.as_deref().is_none_or(is_name) {
+                let why = "a device class has 1 to 32 letters, digits, _, - or .".into();
+                return Err(ErrorKind::BadArgument { why }.into());
+            }
+            let mut order = Ordered::new(connection, Order::Name { call, user });
+            order.device = device;
+            calls.order(connection, order, DEFAULT_DEADLINE).await.map(drop)
         }
     }
 
@@ -162,7 +178,7 @@ impl UserHandle {
         self.send(Message::checked(event, json)?).await
     }
 
-    /// Ends the user's session, and returns when that is stored. A connected client gets what was pushed to
+    /// Ends the user's sessions, and returns when that is stored. A connected client gets what was pushed to
     /// it and published in its rooms before, and then the reason. Its secret, and tokens issued until now, no longer
     /// count. False if there was no session.
     ///
@@ -247,7 +263,7 @@ impl RoomHandle {
         }
     }
 
-    /// Lets a user in until the session ends. The user hears everything that is published after this has returned.
+    /// Lets a user in until the last session ends. The user hears everything that is published after this has returned.
     /// False if the user has no session. It is safe to repeat.
     ///
     /// # Errors
@@ -266,14 +282,17 @@ impl RoomHandle {
         };
         let changed =
             self.calls.call::<user::Join>(&user, user::JoinArgs { membership }).await?.ok_or_else(full)?;
-        if let Some(to @ ConnectionId { gateway, .. }) = changed.connection
-            && self.calls.order(to, Order::Rooms(changed.rooms), JOIN_WAIT).await == Ok(Stage::Open)
-            && !gateways.contains(&gateway)
-        {
-            let _gateway_does_too =
-                self.call::<room::Attach>(room::AttachArgs { request: Attach { gateway } }).await;
-        }
-        Ok(changed.has_session)
+        let (has_session, gateways) = (changed.has_session, &gateways);
+        let told =
+            changed.connections().into_iter().map(|(to @ ConnectionId { gateway, .. }, rooms)| async move {
+                let stage = self.calls.order(to, Ordered::new(to, Order::Rooms(rooms)), JOIN_WAIT).await;
+                if stage == Ok(Stage::Open) && !gateways.contains(&gateway) {
+                    let _gateway_does_too =
+                        self.call::<room::Attach>(room::AttachArgs { request: Attach { gateway } }).await;
+                }
+            });
+        join_all(told).await;
+        Ok(has_session)
     }
 
     /// Lets a user out. The user hears everything that was published before this call, or a gap, and nothing that is
@@ -285,11 +304,8 @@ impl RoomHandle {
         let (user, room) = (self.member(user)?, self.name.to_string());
         let until = self.calls.hurried().head(&StreamName::Room(self.name.clone())).await;
         let changed = self.calls.call::<user::Leave>(&user, user::LeaveArgs { room, until }).await?;
-        let Some(connection) = changed.connection else { return Ok(()) };
-        let told = self.calls.order(connection, Order::Rooms(changed.rooms), DEFAULT_DEADLINE).await;
-        told.map(drop).map_err(|e| {
-            ErrorKind::Unknown { why: format!("the user's gateway has not confirmed: {e}") }.into()
-        })
+        let order = |(to, rooms)| (to, Ordered::new(to, Order::Rooms(rooms)));
+        self.calls.confirm(changed.connections().into_iter().map(order).collect()).await
     }
 
     /// Sends all members an event, and returns when it has its place in the room's stream.
@@ -439,8 +455,21 @@ impl Calls {
         Ok(())
     }
 
-    async fn order(&self, to: ConnectionId, order: Order, within: Duration) -> Result<Stage, PlatformError> {
-        let request = ToConnection { number: to.number, order };
+    /// Tells connections of a change that is stored already.
+    async fn confirm(&self, orders: Vec<(ConnectionId, Ordered)>) -> Result<(), PlatformError> {
+        let told =
+            try_join_all(orders.into_iter().map(|(to, order)| self.order(to, order, DEFAULT_DEADLINE)));
+        told.await.map(drop).map_err(|e| {
+            ErrorKind::Unknown { why: format!("the user's gateway has not confirmed: {e}") }.into()
+        })
+    }
+
+    async fn order(
+        &self,
+        to: ConnectionId,
+        request: Ordered,
+        within: Duration,
+    ) -> Result<Stage, PlatformError> {
         Ok(ask_gateway(&self.out, to.gateway, &request, within.min(self.left()))
             .await?
             .unwrap_or(Stage::Ended))

@@ -58,9 +58,15 @@ impl News {
     }
 
     /// After `Silence`, the job starts again with the news that this returns.
-    pub(crate) async fn tell(self, out: Detached, user: String) -> (Done, Option<Self>) {
+    pub(crate) async fn tell(
+        self,
+        out: Detached,
+        user: String,
+        extra: Vec<(String, String)>,
+    ) -> (Done, Option<Self>) {
         let Self { job, session, known, unheard } = self;
-        let calls = unheard.into_iter().map(|(hook, failed)| call(&out, &user, session, hook, failed));
+        let calls =
+            unheard.into_iter().map(|(hook, failed)| call(&out, &user, session, &extra, hook, failed));
         let unknown = |end| if let End::Unknown(hook, failed) = end { Some((hook, failed)) } else { None };
         let unheard: Vec<_> = join_all(calls).await.into_iter().filter_map(unknown).collect();
         if unheard.is_empty() {
@@ -71,13 +77,20 @@ impl News {
     }
 }
 
-async fn call(out: &Detached, user: &str, session: u64, hook: Hook, mut failed: u8) -> End {
+async fn call(
+    out: &Detached,
+    user: &str,
+    session: u64,
+    extra: &[(String, String)],
+    hook: Hook,
+    mut failed: u8,
+) -> End {
     // The gateway has checked the id.
     let Ok(key) = Key::parse(hook.keys, user) else { return End::Over };
     let (grain, method) = (GrainId::new(hook.ty.clone(), key), &hook.method);
     let args = Bytes::from_static(if hook.is_protobuf { &[] } else { NO_FIELDS });
     let context = [(context::USER, user.to_owned()), (context::SESSION, session.to_string())];
-    let context = Arc::new(context.map(|(name, value)| (name.to_owned(), value)).to_vec());
+    let context = Arc::new([&context.map(|(name, value)| (name.to_owned(), value)), extra].concat());
     while failed < limits::HOOK_TRIES {
         let to = (grain.clone(), MethodId::of(method));
         let Err(error) = out.call(to, args.clone(), context.clone(), limits::CALL_DEADLINE).await else {

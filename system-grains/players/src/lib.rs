@@ -1,16 +1,19 @@
 //! The grains behind players' connections, written on the public API, and what a user's grains do with them.
 //!
-//! - `user`: `millet.User`, the session and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
+//! - `user`: `millet.User`, the sessions and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
 //! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
+//! - `bans`: `millet.Bans`, the banned addresses. `missed`: counts confirmed pushes that no client will get.
 //! - `handles`: `ctx.client()`, `ctx.user(id)`, `ctx.room(name)`, `ctx.everybody()`.
 //! - `later`: replies that come after their turn.
 //!
 //! The rules are in the pure parts of `millet-edge`.
 
+mod bans;
 mod handles;
 mod hooks;
 mod later;
+mod missed;
 mod orphans;
 mod outlet;
 mod room;
@@ -22,11 +25,13 @@ use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context};
 use millet_edge::{budget::Budget, protocol::Request};
 use millet_runtime::{Detached, RuntimeBuilder};
 
+pub use bans::{AddressBans, install_bans};
 pub use handles::{Client, ClientCtx, RoomHandle, UserHandle};
 pub use later::LaterReply;
+pub use missed::MissedPushes;
 pub use outlet::Published;
 pub use room::{Room, RoomOptions, RoomStatus};
-pub use user::{User, UserStatus};
+pub use user::{SessionStatus, User, UserStatus};
 
 /// Shards of `millet.User`, and of `millet.Room`: so many workers can share each.
 const SHARDS: u32 = 64;

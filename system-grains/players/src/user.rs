@@ -1,19 +1,16 @@
-//! The grain `millet.User`: drives one user's [`Session`] and owns the user's stream.
+//! The grain `millet.User`: drives one user's sessions, and owns the stream that they all hear.
 //!
 //! A turn only decides and saves. Everything that waits for a gateway or a player is a job off the turn (E23).
 
+mod driver;
 mod jobs;
+mod status;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use futures::{
-    FutureExt as _,
-    future::{AbortHandle, abortable},
-};
-use millet_core::{BootTime, BoxFuture, SessionId};
 use millet_edge::{
-    Farewell,
-    login::{Done, Job, Login, Membership, Presence, Record, Rooms, Session},
+    bans::{Ban, Refusal},
+    login::{Devices, Job, Login, Membership, Presence, Records, Rooms, Session, Values},
     protocol::{self, ConnectionId, StreamName},
     stream::{Image, Message, Position},
 };
@@ -21,50 +18,43 @@ use millet_reminders::{RemindCtx as _, Reminder};
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent};
 use serde::{Deserialize, Serialize};
 
+use self::driver::Work;
+pub use self::status::{SessionStatus, UserStatus};
 use crate::{
     SHARDS, Shared,
-    hooks::News,
     outlet::{HasOutlet, Outlet, Published, now},
 };
-
-/// How a user stands.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct UserStatus {
-    /// How far the session is.
-    pub presence: Presence,
-    /// The number of the current or last session.
-    pub session: u64,
-    /// The node session of the gateway, while the user is connected.
-    pub gateway: Option<SessionId>,
-    /// The session's rooms, without `everybody`.
-    pub rooms: Vec<String>,
-    /// The reason of the last kick.
-    pub kicked: Option<String>,
-}
 
 /// The rooms after a join or a leave.
 #[derive(Serialize, Deserialize)]
 pub struct Changed {
     pub(crate) has_session: bool,
     /// The connection that is to hear of them.
-    pub(crate) connection: Option<ConnectionId>,
-    pub(crate) rooms: Rooms,
+    connection: Option<ConnectionId>,
+    rooms: Rooms,
+    /// The same for further sessions.
+    #[serde(default)]
+    others: Vec<(ConnectionId, Rooms)>,
+}
+
+impl Changed {
+    /// Each connection that is to hear of its rooms.
+    pub(crate) fn connections(mut self) -> Vec<(ConnectionId, Rooms)> {
+        self.others.extend(self.connection.zip(Some(self.rooms)));
+        self.others
+    }
 }
 
 /// The grain of one user.
 pub struct User {
-    record: Persistent<Record>,
+    record: Persistent<Records>,
     image: Persistent<Option<Image>>,
-    session: Session,
+    devices: Devices,
     outlet: Outlet,
-    running: Vec<(Job, AbortHandle)>,
-    /// A JOINED or LEFT whose job has ended in silence.
-    news: Option<Box<News>>,
-    /// How far the streams were at a kick, until its connection has ended.
-    last: Vec<(StreamName, Position)>,
-    /// When the grace period ends, while its job runs.
-    grace_until: BootTime,
+    /// By the index of its session.
+    work: Vec<Work>,
+    /// How far the streams were at a kick, until its connections have ended.
+    last: Box<[(StreamName, Position)]>,
     shared: Arc<Shared>,
 }
 
@@ -78,16 +68,13 @@ impl Grain for User {
     fn create(c: &mut Create<'_, Self>) -> Self {
         let shared = c.resource();
         let outlet = Outlet::new(StreamName::User(c.key().to_string().into()), &shared);
-        let session = Session::new(Record::default());
         Self {
             record: c.state("session"),
             image: c.state("stream"),
-            session,
+            devices: Devices::new(&Records::default()),
             outlet,
-            running: Vec::new(),
-            news: None,
-            last: Vec::new(),
-            grace_until: BootTime(0),
+            work: Vec::new(),
+            last: Box::default(),
             shared,
         }
     }
@@ -95,9 +82,9 @@ impl Grain for User {
     millet_runtime::states!(record, image);
 
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        self.session = Session::new(self.record.clone());
+        self.devices = Devices::new(&self.record);
         self.outlet.open(ctx, &mut self.image, 0).await?;
-        if let Some(connection) = self.session.connection() {
+        for connection in self.devices.sessions().filter_map(Session::connection) {
             self.outlet.attach(ctx, connection.gateway);
         }
         self.step(ctx).await;
@@ -105,20 +92,22 @@ impl Grain for User {
     }
 
     async fn deactivate(&mut self, ctx: &Ctx<Self>, _: EndReason) {
-        let mut record = self.session.record().clone();
-        if record.presence == Presence::Out {
+        if self.devices.sessions().all(|session| session.record().presence == Presence::Out) {
             return;
         }
         *self.image = Some(self.outlet.owner.image());
-        if self.running.iter().any(|(job, _)| matches!(job, Job::Grace(_))) {
-            record.grace_left_ms = self.grace_until.since(now(ctx)).as_millis().try_into().ok();
+        for (index, work) in self.work.iter().enumerate() {
+            if let Some(left) = work.grace_left(now(ctx)) {
+                self.devices.keep_grace(index, left.as_millis().try_into().ok());
+            }
         }
-        let wake = user::WakeArgs { session: record.session };
-        if *self.record != record {
-            *self.record = record;
+        let records = self.devices.records();
+        if *self.record != records {
+            *self.record = records;
         }
         // This follows the grain and activates it again: its gateway may be dead, and then nobody else calls (C4). If it
         // is lost, the reminder does the same later.
+        let wake = user::WakeArgs { session: self.devices.session(0).record().session };
         let _lost = ctx.get::<UserService>(ctx.key().clone()).tell::<user::Wake>(wake);
     }
 }
@@ -127,17 +116,20 @@ impl Grain for User {
 impl User {
     /// Takes a login, or says why not.
     #[idempotent]
-    async fn login(&mut self, ctx: &Ctx<Self>, request: Login) -> Option<Farewell> {
-        let refusal = self.session.login(request, self.outlet.owner.tail.head());
-        self.step(ctx).await;
-        self.end_if_unused(ctx);
-        refusal
+    async fn login(&mut self, ctx: &Ctx<Self>, request: Login) -> Option<Refusal> {
+        self.take_login(ctx, request, None).await
+    }
+
+    /// The same with a device class.
+    #[idempotent]
+    async fn login_on(&mut self, ctx: &Ctx<Self>, request: protocol::DeviceLogin) -> Option<Refusal> {
+        self.take_login(ctx, request.login, Some(&request.device)).await
     }
 
     /// A connection has ended.
     #[idempotent]
     async fn closed(&mut self, ctx: &Ctx<Self>, request: protocol::Closed) {
-        self.session.closed(request.connection, request.is_final);
+        self.devices.sessions_mut().for_each(|session| session.closed(request.connection, request.is_final));
         self.step(ctx).await;
         self.end_if_unused(ctx);
     }
@@ -150,133 +142,150 @@ impl User {
 
     /// Gives a message its offset. `None` without a session.
     async fn push(&mut self, ctx: &Ctx<Self>, message: Message) -> Option<Published> {
-        self.session.record().current.is_some().then(|| self.outlet.publish(ctx, message))
+        self.has_session().then(|| self.outlet.publish(ctx, message))
     }
 
-    /// Ends the session. False if there was none. The client still gets its own stream, and `rooms` up to these positions.
+    /// Ends all sessions. False if there was none. Clients still get their own stream, and `rooms` up to these positions.
     async fn kick(&mut self, ctx: &Ctx<Self>, reason: String, rooms: Vec<(StreamName, Position)>) -> bool {
-        if self.session.connection().is_some() {
-            self.last = rooms;
-            self.last.push((self.outlet.name.clone(), self.outlet.owner.tail.head()));
+        if self.devices.sessions().any(|session| session.connection().is_some()) {
+            self.last = rooms
+                .into_iter()
+                .chain([(self.outlet.name.clone(), self.outlet.owner.tail.head())])
+                .collect();
         }
-        let had_session = self.session.kick(reason, ctx.detached().clock().wall_ms());
+        let had_session = self.devices.kick(&reason, wall_ms(ctx));
         self.step(ctx).await;
         had_session
     }
 
-    /// Adds a room to the session. `None` if it has as many as it may.
-    #[idempotent]
-    async fn join(&mut self, ctx: &Ctx<Self>, membership: Membership) -> Option<Changed> {
-        if self.session.join(membership) { Some(self.rooms_changed(ctx).await) } else { None }
+    /// Stores a ban together with a kick.
+    async fn set_ban(&mut self, ctx: &Ctx<Self>, ban: Ban, rooms: Vec<(StreamName, Position)>) {
+        let reason = ban.reason.clone();
+        self.devices.set_ban(Some(ban));
+        self.kick(ctx, reason, rooms).await;
     }
 
-    /// Takes a room from the session. The client still gets its messages up to `until`.
+    /// Lifts the ban. False if none was in force.
+    async fn unban(&mut self, ctx: &Ctx<Self>) -> bool {
+        let was_banned = self.devices.ban(wall_ms(ctx)).is_some();
+        if was_banned {
+            self.devices.set_ban(None);
+            self.step(ctx).await;
+        }
+        was_banned
+    }
+
+    /// Sets or removes a value in all sessions, or `only` in the one with this class and number. Returns for each what its
+    /// connection is to hear, or `None` if the values would be too large.
+    #[idempotent]
+    async fn set_value(
+        &mut self,
+        ctx: &Ctx<Self>,
+        only: Option<(Option<String>, u64)>,
+        name: String,
+        value: Option<String>,
+    ) -> Option<Vec<Option<(ConnectionId, Values)>>> {
+        let only = only.map(|(class, session)| (self.devices.index(class.as_deref()), session));
+        let is_meant = |&index: &usize| {
+            let record = self.devices.session(index).record();
+            record.current.is_some() && only.is_none_or(|only| only == (Some(index), record.session))
+        };
+        let indexes: Vec<_> = (0..self.work.len()).filter(is_meant).collect();
+        if !self.devices.set_value(&indexes, &name, value.as_deref()) {
+            return None;
+        }
+        indexes.iter().for_each(|&index| self.work[index].stop(|job| matches!(job, Job::Admit(..))));
+        self.step(ctx).await;
+        let news = |index| self.devices.session(index).connection().zip(self.devices.values(index).cloned());
+        Some(indexes.into_iter().map(news).collect())
+    }
+
+    /// Adds a room to the sessions. `None` if they have as many as they may.
+    #[idempotent]
+    async fn join(&mut self, ctx: &Ctx<Self>, membership: Membership) -> Option<Changed> {
+        let has_room = self.devices.sessions_mut().all(|session| session.join(membership.clone()));
+        Some(self.rooms_changed(ctx).await).filter(|_| has_room)
+    }
+
+    /// Takes a room from the sessions. Clients still get its messages up to `until`.
     #[idempotent]
     async fn leave(&mut self, ctx: &Ctx<Self>, room: String, until: Option<Position>) -> Changed {
-        self.session.leave_at(&room, until);
+        self.devices.sessions_mut().for_each(|session| session.leave_at(&room, until));
         self.rooms_changed(ctx).await
     }
 
-    /// The reminder of a session (E22). It is cancelled only here, and no later session has its name, so a cancel that
-    /// comes late does no harm.
+    /// The reminder of a session without a class.
     #[idempotent]
     async fn wake(&mut self, ctx: &Ctx<Self>, session: u64) {
-        let record = self.session.record();
-        if record.session != session || record.presence == Presence::Out {
-            let reminder = reminder(ctx, session);
-            // If this fails, it fires once more.
-            ctx.spawn(async move { reminder.cancel().await }, |_, _, _| ());
-        }
-        self.session.check();
-        self.step(ctx).await;
+        self.check(ctx, None, session).await;
+    }
+
+    /// The reminder of a session with a class.
+    #[idempotent]
+    async fn wake_device(&mut self, ctx: &Ctx<Self>, device: String, session: u64) {
+        self.check(ctx, Some(&device), session).await;
     }
 
     /// How the user stands.
-    async fn status(&self, _ctx: &Ctx<Self>) -> UserStatus {
-        let record = self.session.record();
-        UserStatus {
-            presence: record.presence,
-            session: record.session,
-            gateway: self.session.connection().map(|connection| connection.gateway),
-            rooms: record.rooms.list.iter().map(|membership| membership.room.to_string()).collect(),
-            kicked: record.kick.as_ref().map(|kick| kick.reason.clone()),
-        }
+    async fn status(&self, ctx: &Ctx<Self>) -> UserStatus {
+        UserStatus::of(&self.devices, wall_ms(ctx))
     }
 }
 
 impl User {
+    async fn take_login(&mut self, ctx: &Ctx<Self>, login: Login, class: Option<&str>) -> Option<Refusal> {
+        let refusal = self.devices.login(login, class, self.outlet.owner.tail.head(), wall_ms(ctx));
+        self.step(ctx).await;
+        self.end_if_unused(ctx);
+        refusal
+    }
+
+    /// A session's reminder has fired (E22). It is cancelled only here, and no later session has its name, so a cancel that
+    /// comes late does no harm.
+    async fn check(&mut self, ctx: &Ctx<Self>, class: Option<&str>, session: u64) {
+        let record = self.devices.index(class).map(|index| self.devices.session(index).record());
+        if record.is_none_or(|record| record.session != session || record.presence == Presence::Out) {
+            let reminder = reminder(ctx, class, session);
+            // If this fails, it fires once more.
+            ctx.spawn(async move { reminder.cancel().await }, |_, _, _| ());
+        }
+        self.devices.sessions_mut().for_each(Session::check);
+        self.step(ctx).await;
+    }
+
+    fn has_session(&self) -> bool {
+        self.devices.sessions().any(|session| session.record().current.is_some())
+    }
+
     /// Anybody can invent a name to resume.
     fn end_if_unused(&self, ctx: &Ctx<Self>) {
-        if self.session.is_unused() {
+        if self.devices.sessions().all(Session::is_unused) {
             ctx.deactivate_when_idle();
         }
     }
 
     async fn rooms_changed(&mut self, ctx: &Ctx<Self>) -> Changed {
         self.step(ctx).await;
-        let record = self.session.record();
-        // After a kick, the connection is among these until its end is confirmed.
-        let connection = self.session.connection().or(record.unconfirmed.last().copied());
-        Changed { has_session: record.current.is_some(), connection, rooms: record.rooms.clone() }
-    }
-
-    /// Keeps the session's contract: stores, then starts and stops jobs.
-    fn step<'a>(&'a mut self, ctx: &'a Ctx<Self>) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            if let Some(record) = self.session.unsaved() {
-                *self.record = record;
-                // A save that fails ends the activation, and its caller hears `Unknown`.
-                if self.record.save(ctx).await.is_err() {
-                    return;
-                }
-            }
-            if self.session.record().unconfirmed.is_empty() {
-                self.last = Vec::new();
-            }
-            let jobs = self.session.jobs();
-            self.running
-                .extract_if(.., |(job, _)| !jobs.contains(job))
-                .for_each(|(_, handle)| handle.abort());
-            for job in jobs {
-                if self.running.iter().all(|(other, _)| *other != job) {
-                    self.start(ctx, job);
-                }
-            }
-            self.running.shrink_to_fit();
-        })
-    }
-
-    fn start(&mut self, ctx: &Ctx<Self>, job: Job) {
-        let record = self.session.record();
-        let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
-        if matches!(job, Job::Grace(_)) {
-            self.grace_until = now(ctx).after(grace);
-        }
-        let repeated = self.news.take_if(|news| news.is_of(&job, &record.hooks)).map(|news| *news);
-        let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
-            Some(news) => news.tell(ctx.detached(), ctx.key().to_string()).boxed(),
-            None => jobs::work(ctx, &job, self, grace).map(|done| (done, None)).boxed(),
+        let mut connected = self.devices.sessions().filter_map(|session| {
+            // After a kick, the connection is among these until its end is confirmed.
+            let connection = session.connection().or(session.record().unconfirmed.last().copied())?;
+            Some((connection, session.record().rooms.clone()))
         });
-        let started = (job.clone(), handle.clone());
-        let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
-            Ok((done, news)) if !handle.is_aborted() => {
-                user.news = news.map(Box::new).or(user.news.take());
-                user.done(ctx, &job, done)
-            }
-            Ok(_) | Err(_) => Box::pin(async {}),
-        });
-        self.running.extend(is_running.then_some(started));
-    }
-
-    fn done<'a>(&'a mut self, ctx: &'a Ctx<Self>, job: &Job, done: Done) -> BoxFuture<'a, ()> {
-        self.running.retain(|(other, _)| other != job);
-        self.session.done(job, done);
-        self.step(ctx)
+        let (connection, rooms) = connected.next().unzip();
+        let (rooms, others) = (rooms.unwrap_or_default(), connected.collect());
+        Changed { has_session: self.has_session(), connection, rooms, others }
     }
 }
 
-pub(crate) fn reminder(ctx: &Ctx<User>, session: u64) -> Reminder<UserService> {
-    ctx.reminder(format!("session {session}"))
+fn reminder(ctx: &Ctx<User>, class: Option<&str>, session: u64) -> Reminder<UserService> {
+    ctx.reminder(match class {
+        Some(class) => format!("session {session} on {class}"),
+        None => format!("session {session}"),
+    })
+}
+
+fn wall_ms(ctx: &Ctx<User>) -> u64 {
+    ctx.detached().clock().wall_ms()
 }
 
 impl HasOutlet for User {

@@ -31,7 +31,7 @@ impl Link {
             (Ok(json), _) if self.readable(&json).len() > limits::ANSWER_BYTES => {
                 self.fail(call.id, self.counted(Reason::AnswerTooLarge), ran);
             }
-            (Ok(json), Some(user)) => self.login_by_method(call.id, user.into(), json, now),
+            (Ok(json), Some((user, device))) => self.login_by_method(call.id, user.into(), device, json, now),
             (Ok(json), None) => self.answer(call.id, &json),
             (Err(error), _) => self.fail(call.id, error, ran),
         }

@@ -40,8 +40,8 @@ pub(super) struct Call {
     pub(super) deadline: BootTime,
     /// A client without a login has chosen its key (E32).
     has_strange_key: bool,
-    /// The user whom its method has named.
-    pub(super) named: Option<String>,
+    /// The user whom its method has named, and the device class.
+    pub(super) named: Option<(String, Option<Arc<str>>)>,
     pub(super) deferred: Option<Box<Deferred>>,
 }
 
@@ -97,11 +97,11 @@ impl Calls {
     }
 
     /// Notes whom the method of an open call has named.
-    pub(super) fn name(&mut self, number: u64, user: String) {
+    pub(super) fn name(&mut self, number: u64, user: String, device: Option<Arc<str>>) {
         if let Some(call) =
             self.running.iter_mut().find(|call| call.number == number && call.route.mark == ClientMark::Open)
         {
-            call.named = Some(user);
+            call.named = Some((user, device));
         }
     }
 
@@ -262,6 +262,10 @@ impl Link {
             (context::CALL, (call.route.mark == ClientMark::Open).then(|| call.number.to_string())),
             (context::REPLY, Some(call.number.to_string())),
         ];
-        entries.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+        entries
+            .into_iter()
+            .chain(self.extra_context())
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect()
     }
 }

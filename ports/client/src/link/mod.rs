@@ -6,11 +6,14 @@
 //! - `screen`: their rates and middleware. `answers`: what the client is told. `later`: replies after the turn.
 //! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
 //! - `watches`: the views that it watches.
+//! - `extras`: its device class, values and ban. `carrier`: a game server's channels.
 //! - `policy`: what all connections of a gateway share. `storm`: how many may log in.
 
 mod admission;
 mod answers;
 mod calls;
+mod carrier;
+mod extras;
 mod later;
 mod places;
 mod policy;
@@ -27,7 +30,7 @@ use serde_json::Value;
 
 pub use self::{
     admission::Admission,
-    policy::{Figures, Settings, Token, Tokens},
+    policy::{ExtraClaims, Figures, Settings, Token, Tokens},
 };
 use self::{
     calls::Calls,
@@ -105,6 +108,7 @@ pub(crate) struct Link {
     route_rates: Option<Box<screen::RouteRates>>,
     streams: Streams,
     watches: Option<Box<watches::Watches>>,
+    extras: Option<Box<extras::Extras>>,
     /// Then it ends, for this reason.
     deadline: (BootTime, Reason),
     /// The handshake will be refused.
@@ -164,6 +168,7 @@ impl Link {
             route_rates: None,
             streams: Streams::default(),
             watches: None,
+            extras: None,
             deadline: (now.after(wait), unwelcome.unwrap_or(Reason::Timeout)),
             unwelcome,
             is_input_over: false,
@@ -265,6 +270,7 @@ impl Link {
                 self.heartbeat(body);
                 Ok(())
             }
+            (Kind::Data, Handshake::Done) if self.take_part(body) => Ok(()),
             (Kind::Data, Handshake::Done) => self.data(body, now),
             (Kind::Data | Kind::Ack, Handshake::Expected | Handshake::Unanswered | Handshake::Answered) => {
                 Err(Reason::EarlyData)
@@ -407,6 +413,8 @@ impl Link {
         let route = wire::read_text(route).ok_or(Reason::BadPacket)?;
         match (&*route, wire::read_text(body)) {
             (_, None) => self.refuse(id, Reason::BadPacket),
+            (carrier::OPEN, Some(body)) if self.is_ours => self.open_channels(id, &body, now),
+            _ if self.channel_limit().is_some() => self.refuse(id, Reason::UnknownRoute),
             ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
             ("millet.renew", Some(body)) => self.renew(id, &body, now),
             ("millet.watch", Some(body)) if self.is_ours => self.watch(id, &body, true),
@@ -427,7 +435,7 @@ impl Link {
             return;
         };
         let kind = if self.handshake == Handshake::Unanswered { Kind::Handshake } else { Kind::Kick };
-        let mut body = farewell.json();
+        let mut body = self.tell_ban(farewell.json());
         if farewell.reason == Reason::Crowded {
             body["retry_after_ms"] =
                 serde_json::json!(self.policy.storm.lock().retry_after(now.boot).as_millis());
@@ -463,7 +471,7 @@ impl Link {
             Some(id) => Data::Response(id),
             None => Data::Push(b"millet.error"),
         };
-        let error = error.to_string();
+        let error = self.tell_ban(error).to_string();
         let error = self.readable(&error);
         data.put(&mut self.out, &error);
     }

@@ -15,7 +15,9 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::storm::Storm;
 use crate::{
-    Reason, limits,
+    Reason,
+    bans::BannedNetworks,
+    limits,
     proxy::Proxies,
     routes::Routes,
     rules::{RouteRate, Rules},
@@ -50,6 +52,24 @@ pub trait Tokens: Send + Sync {
     /// # Errors
     /// Why it does not count.
     fn check(&self, token: &str) -> Result<Token, Reason>;
+
+    /// The same, with the claims that only some tokens have.
+    ///
+    /// # Errors
+    /// Why it does not count.
+    fn check_with_claims(&self, token: &str) -> Result<(Token, ExtraClaims), Reason> {
+        Ok((self.check(token)?, ExtraClaims::default()))
+    }
+}
+
+/// Millet's own claims in a token.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ExtraClaims {
+    /// `millet_device`: the device class of the session.
+    pub device: Option<Arc<str>>,
+    /// `millet_channels`: how many channels a connection may carry.
+    pub channels: usize,
 }
 
 /// What a valid token says.
@@ -130,7 +150,8 @@ struct Strangers {
 
 pub(crate) struct Policy {
     pub(crate) settings: Settings,
-    pub(super) proxies: Proxies,
+    pub(crate) proxies: Proxies,
+    pub(crate) bans: RwLock<BannedNetworks>,
     /// The node is about to leave: load balancers are to send nobody here any more.
     pub(crate) is_leaving: AtomicBool,
     pub(crate) routes: Routes,
@@ -159,6 +180,7 @@ impl Policy {
         Self {
             settings,
             proxies,
+            bans: RwLock::default(),
             is_leaving: AtomicBool::new(false),
             routes,
             rules: RwLock::default(),
@@ -250,8 +272,8 @@ impl Policy {
         self.strangers(address).failures.take(SECOND / self.settings.failures_per_second.max(1), now);
     }
 
-    pub(super) fn token(&self, token: &str) -> Result<Token, Reason> {
-        self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check(token))
+    pub(super) fn claims(&self, token: &str) -> Result<(Token, ExtraClaims), Reason> {
+        self.tokens.as_ref().map_or(Err(Reason::BadToken), |tokens| tokens.check_with_claims(token))
     }
 
     fn strangers(&self, address: IpAddr) -> MutexGuard<'_, Strangers> {

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use super::{Handshake, Link, Now, Token, places::Shown};
 use crate::{
     Farewell, Reason,
+    bans::Refusal,
     connection_id::Stage,
     limits,
-    login::{Login, SecretHash},
+    login::{Login, SecretHash, is_name},
     protocol::{Order, Ordered},
     stream::Position,
     wire::{self, Id, Kind},
@@ -86,18 +87,21 @@ impl Link {
     }
 
     /// The user's grain has refused the login.
-    pub(crate) fn refused(&mut self, farewell: Farewell) {
+    pub(crate) fn refused(&mut self, refusal: Refusal) {
         if self.stage() == Stage::Waiting {
-            self.close(farewell);
+            self.close_for(refusal);
         }
     }
 
     /// Carries out an order. The answer is [`Link::stage`].
-    pub(crate) fn order(&mut self, Ordered { order, last, grace_ms, .. }: Ordered, now: Now) {
+    pub(crate) fn order(&mut self, ordered: Ordered, now: Now) {
+        let Ordered { order, last, grace_ms, device, values, banned_until_ms, .. } = ordered;
+        values.into_iter().for_each(|values| self.set_values(values));
         match order {
             Order::Ask => {}
             Order::Admit(admit) => match (self.admission.admit(), self.user.clone()) {
                 (true, Some(user)) => {
+                    self.set_device(device);
                     (self.session, self.revoked_ms) = (Some(admit.session), admit.revoked_ms);
                     self.policy.figures.sessions.fetch_add(1, Relaxed);
                     self.pending.iter_mut().for_each(|pending| pending.grace_ms = grace_ms);
@@ -108,8 +112,11 @@ impl Link {
             },
             Order::Rooms(rooms) if !self.admission.is_closing() => self.streams.change(rooms),
             Order::Rooms(_) => {}
-            Order::End(farewell) => self.close_after(farewell, last, now),
-            Order::Name { call, user } => self.calls.name(call, user),
+            Order::End(farewell) => {
+                let farewell = self.with_ban(farewell, banned_until_ms);
+                self.close_after(farewell, last, now);
+            }
+            Order::Name { call, user } => self.calls.name(call, user, device),
         }
     }
 
@@ -129,6 +136,9 @@ impl Link {
         if self.repeats {
             // Only after a login: a stranger gets no list of names (E28), and no large answer (E32).
             session["repeatable"] = json!(self.policy.routes.repeatable);
+        }
+        if let Some(device) = self.device() {
+            session["device"] = json!(device);
         }
         if self.confirms {
             session["confirmed"] = true.into();
@@ -155,6 +165,9 @@ impl Link {
 
     pub(super) fn greet(&mut self, body: &[u8], now: Now) -> Result<(), Reason> {
         self.handshake = Handshake::Unanswered;
+        if self.close_if_banned(now) {
+            return Ok(());
+        }
         // A frozen gateway takes nobody: the client may have a connection that works.
         self.unwelcome.or((!now.is_valid).then_some(Reason::Busy)).map_or(Ok(()), Err)?;
         // nano's clients may send nothing.
@@ -194,11 +207,20 @@ impl Link {
     }
 
     /// An open method has named `user` and succeeded (E23).
-    pub(super) fn login_by_method(&mut self, id: Option<Id>, user: Arc<str>, result: String, now: Now) {
+    pub(super) fn login_by_method(
+        &mut self,
+        id: Option<Id>,
+        user: Arc<str>,
+        device: Option<Arc<str>>,
+        result: String,
+        now: Now,
+    ) {
         let begun = match &self.user {
-            Some(same) if *same == user && self.pending.is_none() => return self.answer(id, &result),
+            Some(same) if *same == user && self.device() == device.as_ref() && self.pending.is_none() => {
+                return self.answer(id, &result);
+            }
             Some(_) => Err(Reason::OtherUser),
-            None => self.begin(Asked::Method(id, result), user, None, None, now),
+            None => self.begin(Asked::Method(id, result), user, device, None, None, now),
         };
         if let Err(reason) = begun {
             self.policy.count(reason);
@@ -214,7 +236,7 @@ impl Link {
             return self.refuse(id, Reason::Busy);
         }
         let shown = serde_json::from_str::<Credentials>(body).ok().and_then(|shown| shown.token);
-        match self.policy.token(&shown.unwrap_or_default()) {
+        match self.policy.claims(&shown.unwrap_or_default()).map(|(token, _)| token) {
             Ok(token) if self.user.as_deref() != Some(&token.user) => self.refuse(id, Reason::OtherUser),
             Ok(token) if Some(token.issued_ms) <= self.revoked_ms => self.refuse(id, Reason::TokenRevoked),
             Ok(token) => {
@@ -262,12 +284,12 @@ impl Link {
         now: Now,
     ) -> Result<(), Reason> {
         self.policy.may_try(self.address, now.boot)?;
-        let token = token.map(|token| self.policy.token(&token)).transpose();
+        let token = token.map(|token| self.policy.claims(&token)).transpose();
         // `Busy`: the token names a key that has yet to be fetched.
         if matches!(token, Err(Reason::BadToken | Reason::Busy)) {
             self.policy.failed(self.address, now.boot);
         }
-        let token = token?;
+        let (token, claims) = token?.unzip();
         let expected = resume.as_ref().map(|resume| &resume.user).or(expected.as_ref());
         let user = match (&token, &resume) {
             // Without a secret, it would be a login without any proof.
@@ -283,19 +305,23 @@ impl Link {
         if resume.is_none() && self.policy.storm.lock().is_crowded(now.boot) {
             return Err(Reason::Crowded);
         }
-        self.begin(asked, user, token, resume, now)
+        self.begin(asked, user, claims.and_then(|claims| claims.device), token, resume, now)
     }
 
     fn begin(
         &mut self,
         asked: Asked,
         user: Arc<str>,
+        device: Option<Arc<str>>,
         token: Option<Token>,
         resume: Option<Resume>,
         now: Now,
     ) -> Result<(), Reason> {
         if !self.policy.routes.fits(&user) {
             return Err(Reason::BadUser);
+        }
+        if !device.as_deref().is_none_or(is_name) {
+            return Err(Reason::BadDevice);
         }
         let (secrets, positions, version) =
             resume.map(|resume| (resume.secrets, resume.positions, resume.rooms_version)).unwrap_or_default();
@@ -307,6 +333,7 @@ impl Link {
         if !self.admission.ask() {
             return Err(Reason::Closed);
         }
+        self.set_device(device);
         let login = Some(self.login_with(&secrets, token.as_ref()));
         let (is_resume, expires_ms) = (!secrets.is_empty(), token.map(|token| token.expires_ms));
         let shown = is_resume.then_some(shown);
@@ -326,7 +353,7 @@ impl Link {
     }
 
     /// Lets the connection last as long as its token, and tells how many milliseconds that is.
-    fn expire_at(&mut self, expires_ms: Option<u64>, now: Now) -> Option<u64> {
+    pub(super) fn expire_at(&mut self, expires_ms: Option<u64>, now: Now) -> Option<u64> {
         let left = |at| {
             (Duration::from_millis(at) + limits::LEEWAY).saturating_sub(Duration::from_millis(now.wall_ms))
         };

@@ -98,7 +98,7 @@ impl Link {
     /// As [`Link::close`], but the farewell of a kick follows the streams' messages up to `last`, or a gap (C2).
     pub(super) fn close_after(&mut self, farewell: Farewell, last: Vec<(StreamName, Position)>, now: Now) {
         let is_open = self.session.is_some() && self.pending.is_none() && !self.admission.is_closing();
-        if !is_open || farewell.reason != Reason::Kicked {
+        if !is_open || !matches!(farewell.reason, Reason::Kicked | Reason::Banned) {
             return self.close(farewell);
         }
         let mut streams = std::mem::take(&mut self.streams);

@@ -5,7 +5,7 @@ use std::{
     future::poll_fn,
     net::SocketAddr,
     pin::{Pin, pin},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     task::{Context, Poll},
     time::Duration,
 };
@@ -18,6 +18,7 @@ use tokio::{
 };
 
 use super::{
+    channels::Channels,
     feeds::{Feeds, Subscription},
     hub::Hub,
     inbox::{Inbox, Input},
@@ -25,7 +26,8 @@ use super::{
     watching::Watching,
 };
 use crate::{
-    Farewell, Reason, Socket,
+    Reason, Socket,
+    bans::Refusal,
     budget::Share,
     connection_id::Stage,
     link::{Link, Now},
@@ -45,13 +47,14 @@ pub(super) struct Connection {
     link: Link,
     port: Port,
     calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
-    login: Option<BoxFuture<'static, Farewell>>,
+    login: Option<BoxFuture<'static, Refusal>>,
     renewal: Option<BoxFuture<'static, ()>>,
     report: Report,
     /// Those that wait for the connection's end.
     enders: Vec<oneshot::Sender<Stage>>,
     subscriptions: Vec<Subscription>,
     watching: Option<Box<Watching>>,
+    channels: Option<Channels>,
     /// The stream that is read first changes, so a busy one does not starve the others.
     first: usize,
     /// What the timer is set for.
@@ -94,6 +97,7 @@ impl Connection {
             enders: Vec::new(),
             subscriptions: Vec::new(),
             watching: None,
+            channels: None,
             first: 0,
             armed: BootTime::NEVER,
             holds_since: None,
@@ -115,7 +119,9 @@ impl Connection {
             }
             let now = self.hub.now();
             self.take_orders(now);
-            let mut is_busy = self.port.read(cx, &mut self.link, &self.hub, now);
+            let mut is_busy = !self.hub.awaits_bans.load(Ordering::SeqCst)
+                && self.port.read(cx, &mut self.link, &self.hub, now);
+            self.carry();
             is_busy |= self.make_calls(cx, now);
             self.log_in(cx);
             self.renew(cx);
@@ -165,12 +171,23 @@ impl Connection {
                     let _gave_up = reply.send(self.link.later(*later, now));
                 }
                 Input::Move { is_leaving } => self.link.ask_to_move(is_leaving),
+                Input::CheckBan => _ = self.link.close_if_banned(now),
                 Input::Close(reason) => self.link.close(reason.into()),
             }
         }
         if !self.is_shed && self.inbox.is_shed() {
             self.is_shed = true;
             self.link.close(Reason::Memory.into());
+        }
+    }
+
+    /// Moves the bytes of channels. They wait in their channels until the socket has taken the last write.
+    fn carry(&mut self) {
+        let Some(limit) = self.link.channel_limit() else { return self.channels = None };
+        let channels = self.channels.get_or_insert_default();
+        channels.receive(&mut self.link, limit, &self.hub, &self.inbox);
+        if !self.port.is_writing() {
+            channels.send(&mut self.link);
         }
     }
 
@@ -188,8 +205,11 @@ impl Connection {
 
     fn log_in(&mut self, cx: &mut Context<'_>) {
         if let (Some(login), Some(user)) = (self.link.take_login(), self.link.user()) {
-            self.login =
-                Some(Box::pin(self.hub.clone().log_in(StreamName::User(user.clone()).grain(), login)));
+            self.login = Some(Box::pin(self.hub.clone().log_in(
+                StreamName::User(user.clone()).grain(),
+                login,
+                self.link.device().cloned(),
+            )));
             self.report = Report::Due;
         }
         match (&mut self.login, self.link.stage(), self.link.user()) {
@@ -261,6 +281,7 @@ impl Connection {
             self.port.discard();
         }
         let (bytes, number) = (self.link.bytes() + self.port.bytes(), self.link.id.number);
+        let bytes = bytes + self.channels.as_ref().map_or(0, Channels::bytes);
         self.share.hold(bytes);
         if bytes > ALWAYS_BYTES && !self.is_shed {
             let since = *self.holds_since.get_or_insert(now.boot);

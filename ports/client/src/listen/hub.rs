@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -18,7 +18,7 @@ use parking_lot::RwLock;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    Deps,
+    Deps, Gateway,
     feeds::Feeds,
     holders::Holders,
     inbox::{Inbox, Input},
@@ -26,12 +26,12 @@ use super::{
     views::Views,
 };
 use crate::{
-    Farewell,
+    bans::Refusal,
     connection_id::ConnectionId,
     limits,
     link::{Now, Outgoing, Policy},
     login::Login,
-    protocol::{Closed, Request},
+    protocol::{Closed, DeviceLogin, PlainLogin, Request},
 };
 
 /// A login without an answer is repeated after this time, and gives its place to the next.
@@ -45,6 +45,10 @@ const MIN_SWEEP_PAUSE: Duration = Duration::from_millis(20);
 const MAX_SWEEP_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Hub {
+    /// Accepts channels.
+    pub(super) gateway: Weak<Gateway>,
+    /// Nothing is read from clients until the first question for the banned addresses has ended.
+    pub(super) awaits_bans: AtomicBool,
     pub(super) deps: Deps,
     pub(super) policy: Arc<Policy>,
     pub(super) feeds: Feeds,
@@ -59,8 +63,15 @@ pub(super) struct Hub {
 }
 
 impl Hub {
-    pub(super) fn start(deps: Deps, policy: Arc<Policy>, lease: Arc<SessionLease>) -> Arc<Self> {
+    pub(super) fn start(
+        gateway: Weak<Gateway>,
+        deps: Deps,
+        policy: Arc<Policy>,
+        lease: Arc<SessionLease>,
+    ) -> Arc<Self> {
         let hub = Arc::new(Self {
+            gateway,
+            awaits_bans: AtomicBool::new(policy.routes.has_address_bans),
             views: Views::new(deps.streams.limit()),
             holders: Holders::new(deps.buffers.limit()),
             deps,
@@ -162,12 +173,22 @@ impl Hub {
     }
 
     /// Repeats a login until it is refused. The connection drops this when it is admitted.
-    pub(super) async fn log_in(self: Arc<Self>, user: GrainId, login: Login) -> Farewell {
+    pub(super) async fn log_in(
+        self: Arc<Self>,
+        user: GrainId,
+        login: Login,
+        device: Option<Arc<str>>,
+    ) -> Refusal {
         let place = self.logins.enter(&self.policy.storm, &*self.deps.clock, !login.resumes.is_empty()).await;
         let mut asking = std::pin::pin!(async {
             let mut backoff = Backoff::new(RETRY, REPEAT);
             loop {
-                match self.ask(user.clone(), &login).await {
+                let (user, login) = (user.clone(), login.clone());
+                let answer = match device.clone() {
+                    Some(device) => self.ask(user, &DeviceLogin { login, device }).await,
+                    None => self.ask(user, &PlainLogin(login)).await,
+                };
+                match answer {
                     Ok(Some(farewell)) => return farewell,
                     Ok(None) => {}
                     Err(error) if error.kind().is_retryable() => tracing::debug!(%error, "a login waits"),
@@ -228,7 +249,7 @@ impl Hub {
         self.wake_all();
     }
 
-    fn wake_all(&self) {
+    pub(super) fn wake_all(&self) {
         self.inboxes().iter().for_each(|inbox| inbox.waker.wake());
     }
 }

@@ -27,6 +27,7 @@ pub(super) enum Input {
     Later(Box<Later>, oneshot::Sender<Result<(), NotTaken>>),
     Move { is_leaving: bool },
     Close(Reason),
+    CheckBan,
 }
 
 pub(super) struct Inbox {
@@ -106,7 +107,7 @@ impl Input {
         let _gave_up = match self {
             Self::Order(_, reply) => reply.send(Stage::Ended).is_err(),
             Self::Later(_, reply) => reply.send(Err(NotTaken::Gone)).is_err(),
-            Self::Move { .. } | Self::Close(_) => false,
+            Self::Move { .. } | Self::Close(_) | Self::CheckBan => false,
         };
     }
 }

@@ -5,9 +5,12 @@
 //! - `feeds`: the copies of streams. `holders`: who gives way when the buffers are full.
 //! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
 //! - `logins`: the queues of logins and resumes. `survey`: where clients should connect.
+//! - `bans`: follows the banned addresses. `channels`: several users on one connection.
 //! - `address`: the calls that grains and operators make to a gateway (E26).
 
 mod address;
+mod bans;
+mod channels;
 mod connection;
 mod feeds;
 mod holders;
@@ -22,7 +25,7 @@ mod watching;
 use std::{
     net::SocketAddr,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -77,6 +80,7 @@ pub struct Deps {
 
 /// A node's gateway.
 pub struct Gateway {
+    this: Weak<Self>,
     deps: Deps,
     policy: Arc<Policy>,
     /// Of the last node session that had a connection.
@@ -94,7 +98,8 @@ impl Gateway {
 
     /// The same behind proxies, whose `X-Forwarded-For` names the client.
     pub fn behind(proxies: Proxies, deps: Deps, settings: Settings, routes: Routes) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             seats: Arc::new(Semaphore::new(settings.connections.min(Semaphore::MAX_PERMITS))),
             unwelcome: Arc::new(Semaphore::new(UNWELCOME)),
             policy: Arc::new(Policy::new(settings, proxies, routes, deps.tokens.clone())),
@@ -176,7 +181,14 @@ impl Gateway {
         let mut hub = self.hub.write();
         let lease = self.deps.directory.session().filter(|_| !self.is_stopped.load(Ordering::SeqCst))?;
         hub.take_if(|hub| hub.session() != lease.id());
-        Some(hub.get_or_insert_with(|| Hub::start(self.deps.clone(), self.policy.clone(), lease)).clone())
+        let start = || {
+            let hub = Hub::start(self.this.clone(), self.deps.clone(), self.policy.clone(), lease);
+            if self.policy.routes.has_address_bans {
+                self.deps.spawner.spawn("banned addresses", Box::pin(bans::follow(hub.clone())));
+            }
+            hub
+        };
+        Some(hub.get_or_insert_with(start).clone())
     }
 }
 

@@ -6,9 +6,11 @@
 //! 2. Start those of [`Session::jobs`] that do not run, and stop those that are no longer listed.
 //! 3. Report each job's end with [`Session::done`]. A job that is still listed afterwards starts again.
 
+mod devices;
 mod record;
 #[cfg(test)]
 mod tests;
+mod values;
 
 use std::collections::VecDeque;
 
@@ -17,6 +19,10 @@ use millet_core::sabotage;
 pub(crate) use self::record::Departure;
 pub use self::record::{
     Admit, Current, Departures, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash,
+};
+pub use self::{
+    devices::{Devices, Records},
+    values::{Values, is_name},
 };
 use crate::{
     Farewell, Reason,

@@ -15,9 +15,9 @@ pub struct Proxies(Vec<Network>);
 
 /// The first `bits` of an IPv6 address. IPv4 is kept in its mapped form.
 #[derive(Clone, Copy, Debug)]
-struct Network {
-    address: u128,
-    bits: u32,
+pub(crate) struct Network {
+    pub(crate) address: u128,
+    pub(crate) bits: u32,
 }
 
 impl Proxies {
@@ -56,7 +56,7 @@ impl Proxies {
 }
 
 impl Network {
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (address, bits) =
             text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
         let address: IpAddr = address.parse().ok()?;
@@ -66,7 +66,7 @@ impl Network {
     }
 }
 
-fn mapped(address: IpAddr) -> u128 {
+pub(crate) fn mapped(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
         IpAddr::V6(v6) => v6.to_bits(),

@@ -93,6 +93,9 @@ impl Hosting {
     /// What clients may call (E28).
     pub(super) fn routes(&self, interfaces: &Interfaces) -> Result<Routes, StartError> {
         let mut routes = Routes::default();
+        if self.system_grains.contains_key("bans") {
+            routes.follow_address_bans();
+        }
         self.middleware.iter().for_each(|layer| routes.add_middleware(layer.clone()));
         for (service, marks) in &self.offered {
             for &(method, mark) in *marks {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::{
     User, reminder,
-    user::{Wake, WakeArgs},
+    user::{Wake, WakeArgs, WakeDevice, WakeDeviceArgs},
 };
 use crate::{RETRY, ask_gateway};
 
@@ -24,21 +24,30 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// A gateway that takes longer to say whether a newcomer still waits loses its turn; it repeats the login.
 const ASK: Duration = Duration::from_secs(2);
 
-/// `grace` is what is left of the grace period.
-pub(crate) fn work(ctx: &Ctx<User>, job: &Job, user: &User, grace: Duration) -> BoxFuture<'static, Done> {
-    let out = ctx.detached();
+/// `index` names the session. `grace` is what is left of the grace period.
+pub(crate) fn work(
+    ctx: &Ctx<User>,
+    job: &Job,
+    user: &User,
+    index: usize,
+    grace: Duration,
+) -> BoxFuture<'static, Done> {
+    let (out, class) = (ctx.detached(), user.devices.class(index).cloned());
     let wait = |span| async move { sleep(span).await }.map(|()| Done::Yes).boxed();
     match job {
         Job::Ask(to) => tell(out, *to, Ordered::new(*to, Order::Ask), ASK).boxed(),
         Job::End(to, farewell) => {
             let mut end = Ordered::new(*to, Order::End(farewell.clone()));
             if farewell.reason == Reason::Kicked {
-                end.last.clone_from(&user.last);
+                end.last = user.last.to_vec();
+                end.banned_until_ms = user.devices.ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
             }
             tell(out, *to, end, limits::CALL_SETTLED).boxed()
         }
         Job::Admit(to, _) => {
-            let mut admit = Ordered::new(*to, user.session.admit().map_or(Order::Ask, Order::Admit));
+            let mut admit =
+                Ordered::new(*to, user.devices.session(index).admit().map_or(Order::Ask, Order::Admit));
+            (admit.device, admit.values) = (class, user.devices.values(index).cloned());
             admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
             tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
@@ -47,10 +56,13 @@ pub(crate) fn work(ctx: &Ctx<User>, job: &Job, user: &User, grace: Duration) -> 
         Job::Grace(_) => wait(grace),
         Job::Settle => wait(limits::CALL_SETTLED),
         &Job::Remind(session) => {
-            let reminder = reminder(ctx, session);
+            let (reminder, every) = (reminder(ctx, class.as_deref(), session), limits::REFRESH);
             Box::pin(async move {
-                match reminder.set::<Wake>(WakeArgs { session }, limits::REFRESH, Some(limits::REFRESH)).await
-                {
+                let set = match class.map(|class| WakeDeviceArgs { device: class.to_string(), session }) {
+                    Some(args) => reminder.set::<WakeDevice>(args, every, Some(every)).await,
+                    None => reminder.set::<Wake>(WakeArgs { session }, every, Some(every)).await,
+                };
+                match set {
                     Ok(()) => Done::Yes,
                     Err(_) => sleep(RETRY).map(|()| Done::Silence).await,
                 }

@@ -39,7 +39,9 @@ pub(super) async fn clients(
     })
     .await?;
     let more = clients.len() > size;
-    clients.truncate(size);
+    // The next page begins after a name, so a user's devices stay on one page if they fit.
+    let whole = clients.get(size).and_then(|next| clients.iter().position(|row| row.user == next.user));
+    clients.truncate(whole.filter(|rows| *rows > 0).unwrap_or(size));
     Ok(ListClientsResponse { clients, missing, more })
 }
 

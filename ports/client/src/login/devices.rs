@@ -1,0 +1,271 @@
+//! All sessions of one user: one without a device class, and one for each class. Pure.
+//!
+//! Each is a [`Session`] with that type's contract, so C1 and C4 hold for each. This file decides which session a login
+//! belongs to, and keeps what they share. A session is named by its index; 0 is the one without a class.
+
+use std::{collections::BTreeMap, iter::once, mem, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Done, Job, Kick, Login, Membership, Presence, Record, Rooms, Session, Values};
+use crate::{
+    Farewell, Reason,
+    bans::{Ban, Refusal},
+    limits,
+    stream::Position,
+};
+
+/// What `millet.User` stores. Without classes, values or a ban, it is written as a [`Record`].
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Records {
+    #[serde(flatten)]
+    plain: Record,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    more: Option<Box<More<Record>>>,
+}
+
+/// What most users do not have.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct More<S> {
+    /// A class stays after its session, for its kick and its numbers, until its place is needed.
+    classes: Vec<(Arc<str>, S)>,
+    /// By class; the empty name is for the session without one.
+    values: BTreeMap<String, Values>,
+    ban: Option<Ban>,
+}
+
+impl<S> More<S> {
+    fn map<T>(&self, convert: impl Fn(&S) -> T) -> Box<More<T>> {
+        let classes = self.classes.iter().map(|(class, session)| (class.clone(), convert(session))).collect();
+        Box::new(More { classes, values: self.values.clone(), ban: self.ban.clone() })
+    }
+}
+
+/// The sessions of one user, at the activation of `millet.User`.
+pub struct Devices {
+    plain: Session,
+    more: Option<Box<More<Session>>>,
+}
+
+impl Devices {
+    /// Goes on from what is stored.
+    pub fn new(Records { plain, more }: &Records) -> Self {
+        let session = |record: &Record| Session::new(record.clone());
+        Self { plain: session(plain), more: more.as_ref().map(|more| more.map(session)) }
+    }
+
+    /// The sessions in the order of their indexes, also those that have ended.
+    pub fn sessions(&self) -> impl Iterator<Item = &Session> {
+        once(&self.plain).chain(self.classes().iter().map(|(_, session)| session))
+    }
+
+    /// The same, for an input to each.
+    pub fn sessions_mut(&mut self) -> impl Iterator<Item = &mut Session> {
+        let classes = self.more.iter_mut().flat_map(|more| &mut more.classes);
+        once(&mut self.plain).chain(classes.map(|(_, session)| session))
+    }
+
+    /// One session.
+    pub fn session(&self, index: usize) -> &Session {
+        self.sessions().nth(index).expect("an index stays valid")
+    }
+
+    /// The same, for an input.
+    pub fn session_mut(&mut self, index: usize) -> &mut Session {
+        self.sessions_mut().nth(index).expect("an index stays valid")
+    }
+
+    /// A session's device class.
+    pub fn class(&self, index: usize) -> Option<&Arc<str>> {
+        self.classes().get(index.checked_sub(1)?).map(|(class, _)| class)
+    }
+
+    /// The index of a class's session.
+    pub fn index(&self, class: Option<&str>) -> Option<usize> {
+        let Some(class) = class else { return Some(0) };
+        self.classes().iter().position(|(other, _)| **other == *class).map(|at| at + 1)
+    }
+
+    /// The records as they are now.
+    pub fn records(&self) -> Records {
+        self.records_with(self.plain.record.clone())
+    }
+
+    /// As [`Session::unsaved`].
+    pub fn unsaved(&mut self) -> Option<Records> {
+        let is_unsaved =
+            self.sessions_mut().fold(false, |any, session| any | mem::take(&mut session.is_unsaved));
+        self.plain.is_unsaved = is_unsaved;
+        self.plain.unsaved().map(|plain| self.records_with(plain))
+    }
+
+    /// Notes what is left of a session's grace period, for the next activation.
+    pub fn keep_grace(&mut self, index: usize, left_ms: Option<u64>) {
+        self.session_mut(index).record.grace_left_ms = left_ms;
+    }
+
+    /// As [`Session::login`]. A resume need not name its class: its secret tells the session.
+    pub fn login(
+        &mut self,
+        login: Login,
+        class: Option<&str>,
+        head: Position,
+        now_ms: u64,
+    ) -> Option<Refusal> {
+        let known = self.sessions().position(|session| knows(&session.record, &login));
+        let is_resume = !login.resumes.is_empty();
+        // Strangers do not learn who is banned.
+        let is_proven = known.is_some() || !is_resume || login.token_ms.is_some();
+        if let Some(ban) = self.ban(now_ms).filter(|_| is_proven) {
+            return Some(ban.into());
+        }
+        let index = match (known.or(self.index(class)), class) {
+            (Some(index), _) => Ok(index),
+            (None, Some(class)) if !is_resume => self.add(class).ok_or(Reason::TooManyDevices),
+            (None, _) => Err(Reason::SessionEnded),
+        };
+        match index {
+            Ok(index) => self.session_mut(index).login(login, head).map(Refusal::from),
+            Err(reason) => Some(Farewell::from(reason).into()),
+        }
+    }
+
+    /// As [`Session::done`]. A session that begins is in the rooms that the user's other sessions are in.
+    pub fn done(&mut self, index: usize, job: &Job, done: Done) {
+        if self.session(index).record.presence == Presence::Out {
+            self.session_mut(index).record.rooms = self.rooms_to_inherit();
+        }
+        let session = self.session_mut(index);
+        session.done(job, done);
+        if session.record.presence == Presence::Out {
+            session.record.rooms = Rooms::default();
+            let name = self.name(index).to_owned();
+            self.more.iter_mut().for_each(|more| drop(more.values.remove(&name)));
+        }
+    }
+
+    /// As [`Session::kick`], for all sessions.
+    pub fn kick(&mut self, reason: &str, now_ms: u64) -> bool {
+        self.sessions_mut().fold(false, |any, session| any | session.kick(reason.into(), now_ms))
+    }
+
+    /// The ban that is in force.
+    pub fn ban(&self, now_ms: u64) -> Option<&Ban> {
+        self.more.as_ref()?.ban.as_ref().filter(|ban| ban.holds_at(now_ms))
+    }
+
+    /// Sets or lifts the ban. Logins that wait are dropped; their gateways repeat them.
+    pub fn set_ban(&mut self, ban: Option<Ban>) {
+        (self.more().ban, self.plain.is_unsaved) = (ban, true);
+        self.sessions_mut().for_each(|session| while session.next_login().is_some() {});
+    }
+
+    /// A session's values, if it has had any.
+    pub fn values(&self, index: usize) -> Option<&Values> {
+        let values = self.more.as_ref()?.values.get(self.name(index));
+        // A build without values keeps them in the store beyond their session.
+        values.filter(|values| values.session == self.session(index).record.session)
+    }
+
+    /// Sets or removes a value in these sessions. False, and no change, if one has no room for it.
+    ///
+    /// The driver stops their [`Job::Admit`], which starts again with the new values.
+    pub fn set_value(&mut self, indexes: &[usize], name: &str, value: Option<&str>) -> bool {
+        let changed = |&index: &usize| {
+            self.values(index).unwrap_or(&Values::of(self.session(index).record.session)).with(name, value)
+        };
+        let Some(changed) = indexes.iter().map(changed).collect::<Option<Vec<_>>>() else { return false };
+        for (&index, values) in indexes.iter().zip(changed) {
+            let class = self.name(index).to_owned();
+            self.more().values.insert(class, values);
+            let session = self.session_mut(index);
+            (session.synced, session.is_unsaved) = (None, true);
+        }
+        true
+    }
+
+    fn records_with(&self, plain: Record) -> Records {
+        let more = self
+            .more
+            .as_ref()
+            .filter(|it| !it.classes.is_empty() || !it.values.is_empty() || it.ban.is_some());
+        Records { plain, more: more.map(|more| more.map(|session| session.record.clone())) }
+    }
+
+    fn classes(&self) -> &[(Arc<str>, Session)] {
+        self.more.as_ref().map_or(&[], |more| &more.classes)
+    }
+
+    fn name(&self, index: usize) -> &str {
+        self.class(index).map_or("", |class| class)
+    }
+
+    fn more(&mut self) -> &mut More<Session> {
+        self.more
+            .get_or_insert_with(|| Box::new(More { classes: Vec::new(), values: BTreeMap::new(), ban: None }))
+    }
+
+    /// Finds a place for a class. It may have had one before, so it takes on the highest number and the latest kick.
+    fn add(&mut self, class: &str) -> Option<usize> {
+        let records = || self.sessions().map(Session::record);
+        let session = records().map(|record| record.session).max().unwrap_or_default();
+        let kick = records().filter_map(|record| record.kick.clone()).max_by_key(|kick| kick.at_ms);
+        let kick = kick.map(|kick| Kick { secret: None, ..kick });
+        let new = (class.into(), Session::new(Record { session, kick, ..Record::default() }));
+        let classes = &mut self.more().classes;
+        if classes.len() < limits::DEVICES {
+            classes.reserve_exact(1);
+            classes.push(new);
+            return Some(classes.len());
+        }
+        let at = classes
+            .iter()
+            .position(|(_, old)| old.record.presence == Presence::Out && old.jobs().is_empty())?;
+        classes[at] = new;
+        Some(at + 1)
+    }
+
+    fn rooms_to_inherit(&self) -> Rooms {
+        let other = self.sessions().find(|session| session.record.current.is_some());
+        let rooms = other.into_iter().flat_map(|session| &session.record.rooms.list);
+        let list: Vec<_> =
+            rooms.zip(1..).map(|(room, joined)| Membership { joined, ..room.clone() }).collect();
+        Rooms { version: list.len() as u64, list, ..Rooms::default() }
+    }
+}
+
+/// Whether a login has the secret of this record's current connection, or of the one that its kick has ended.
+fn knows(record: &Record, login: &Login) -> bool {
+    let secrets =
+        [record.current.map(|current| current.secret), record.kick.as_ref().and_then(|kick| kick.secret)];
+    secrets.iter().flatten().any(|secret| *secret == login.secret || login.resumes.contains(secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use millet_core::SessionId;
+
+    use super::*;
+    use crate::{connection_id::ConnectionId, login::SecretHash};
+
+    #[test]
+    fn a_plain_user_is_stored_as_the_released_builds_store_it() {
+        let record = Record { session: 3, ..Record::default() };
+        let released = serde_json::to_string(&record).unwrap();
+        let devices = Devices::new(&serde_json::from_str(&released).unwrap());
+        assert_eq!(serde_json::to_string(&devices.records()).unwrap(), released);
+    }
+
+    #[test]
+    fn a_ban_stops_a_login_that_waits_and_ends_at_its_time() {
+        let (connection, secret) = (ConnectionId { gateway: SessionId(1), number: 1 }, SecretHash::of("a"));
+        let login = Login { connection, secret, resumes: vec![], token_ms: None, hooks: vec![] };
+        let (mut devices, ban) = (Devices::new(&Records::default()), Ban::new(10, "spam".into()));
+        assert_eq!(devices.login(login.clone(), Some("pc"), Position::default(), 0), None);
+        devices.set_ban(Some(ban.clone()));
+        assert_eq!(devices.session(1).jobs(), []);
+        assert_eq!(devices.login(login.clone(), Some("pc"), Position::default(), 9), Some((&ban).into()));
+        assert_eq!(devices.login(login, Some("pc"), Position::default(), 10), None);
+        assert_eq!(devices.session(1).jobs(), [Job::Ask(connection)]);
+    }
+}

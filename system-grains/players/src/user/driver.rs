@@ -1,0 +1,105 @@
+//! Keeps the contract of a user's sessions: stores their records, then starts and stops their jobs.
+
+use std::time::Duration;
+
+use futures::{
+    FutureExt as _,
+    future::{AbortHandle, abortable},
+};
+use millet_core::{BootTime, BoxFuture};
+use millet_edge::{
+    login::{Done, Job},
+    protocol::context,
+};
+use millet_runtime::Ctx;
+
+use super::{User, jobs};
+use crate::{hooks::News, outlet::now};
+
+/// What is under way for one session.
+#[derive(Default)]
+pub(super) struct Work {
+    running: Vec<(Job, AbortHandle)>,
+    /// A JOINED or LEFT whose job has ended in silence.
+    news: Option<Box<News>>,
+    /// When the grace period ends, while its job runs.
+    grace_until: BootTime,
+}
+
+impl Work {
+    pub(super) fn stop(&mut self, is_over: impl Fn(&Job) -> bool) {
+        self.running.extract_if(.., |(job, _)| is_over(job)).for_each(|(_, handle)| handle.abort());
+    }
+
+    pub(super) fn grace_left(&self, now: BootTime) -> Option<Duration> {
+        self.running.iter().any(|(job, _)| matches!(job, Job::Grace(_))).then(|| self.grace_until.since(now))
+    }
+}
+
+impl User {
+    /// Follows every input to the sessions.
+    pub(super) fn step<'a>(&'a mut self, ctx: &'a Ctx<Self>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let count = self.devices.sessions().count();
+            self.work.reserve_exact(count - self.work.len());
+            self.work.resize_with(count, Work::default);
+            if let Some(records) = self.devices.unsaved() {
+                *self.record = records;
+                // A save that fails ends the activation, and its caller hears `Unknown`.
+                if self.record.save(ctx).await.is_err() {
+                    return;
+                }
+            }
+            if self.devices.sessions().all(|session| session.record().unconfirmed.is_empty()) {
+                self.last = Box::default();
+            }
+            for index in 0..count {
+                let jobs = self.devices.session(index).jobs();
+                self.work[index].stop(|job| !jobs.contains(job));
+                for job in jobs {
+                    if self.work[index].running.iter().all(|(other, _)| *other != job) {
+                        self.start(ctx, index, job);
+                    }
+                }
+                self.work[index].running.shrink_to_fit();
+            }
+        })
+    }
+
+    fn start(&mut self, ctx: &Ctx<Self>, index: usize, job: Job) {
+        let record = self.devices.session(index).record();
+        let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
+        if matches!(job, Job::Grace(_)) {
+            self.work[index].grace_until = now(ctx).after(grace);
+        }
+        let repeated =
+            self.work[index].news.take_if(|news| news.is_of(&job, &record.hooks)).map(|news| *news);
+        let (work, handle) = abortable(match repeated.or_else(|| News::of(&job, &record.hooks)) {
+            Some(news) => news.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed(),
+            None => jobs::work(ctx, &job, self, index, grace).map(|done| (done, None)).boxed(),
+        });
+        let started = (job.clone(), handle.clone());
+        let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
+            Ok((done, news)) if !handle.is_aborted() => {
+                let kept = &mut user.work[index].news;
+                *kept = news.map(Box::new).or(kept.take());
+                user.done(ctx, index, &job, done)
+            }
+            Ok(_) | Err(_) => Box::pin(async {}),
+        });
+        self.work[index].running.extend(is_running.then_some(started));
+    }
+
+    fn done<'a>(&'a mut self, ctx: &'a Ctx<Self>, index: usize, job: &Job, done: Done) -> BoxFuture<'a, ()> {
+        self.work[index].running.retain(|(other, _)| other != job);
+        self.devices.done(index, job, done);
+        self.step(ctx)
+    }
+
+    /// The class and the values of a session, for JOINED and LEFT.
+    fn extra_context(&self, index: usize) -> Vec<(String, String)> {
+        let class = self.devices.class(index).map(|class| (context::DEVICE.into(), class.to_string()));
+        let values = self.devices.values(index).map(|values| (context::VALUES.into(), values.text().into()));
+        class.into_iter().chain(values).collect()
+    }
+}
