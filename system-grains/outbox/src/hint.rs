@@ -1,10 +1,11 @@
-//! Tells the client of a connected user to fetch.
+//! Tells the clients of a connected user to fetch.
 //!
 //! The hint goes straight to the gateway. In the user's stream it would take an offset that older clients do not count.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
-use millet_core::{ErrorKind, GrainId, PlatformError, envelope::no_context};
+use futures::future::join_all;
+use millet_core::{ErrorKind, GrainId, PlatformError, SessionId, envelope::no_context};
 use millet_edge::protocol::{Hint, Request as _};
 use millet_edge_grains::UserHandle;
 use millet_runtime::Detached;
@@ -12,9 +13,9 @@ use millet_runtime::Detached;
 /// How long a turn of the outbox waits for its hint.
 const WAIT: Duration = Duration::from_millis(500);
 
-/// True if the user's client will fetch: it gets the hint, or has to log in or resume first.
+/// True if each client of the user will fetch: it gets the hint, or has to log in or resume first.
 pub(crate) async fn give(out: Detached, user: &str) -> bool {
-    let given = tokio::time::timeout(WAIT, tell_gateway(out, user)).await;
+    let given = tokio::time::timeout(WAIT, tell_gateways(out, user)).await;
     let is_given = matches!(given, Ok(Ok(())));
     if !is_given {
         tracing::debug!(?user, ?given, "a hint has failed, and will be repeated");
@@ -22,8 +23,18 @@ pub(crate) async fn give(out: Detached, user: &str) -> bool {
     is_given
 }
 
-async fn tell_gateway(out: Detached, user: &str) -> Result<(), PlatformError> {
-    let Some(gateway) = UserHandle::new(out.clone(), user).status().await?.gateway else { return Ok(()) };
+async fn tell_gateways(out: Detached, user: &str) -> Result<(), PlatformError> {
+    let status = UserHandle::new(out.clone(), user).status().await?;
+    // A worker of 0.1.0 lists no sessions.
+    let gateways: BTreeSet<_> =
+        status.sessions.iter().filter_map(|it| it.gateway).chain(status.gateway).collect();
+    join_all(gateways.into_iter().map(|gateway| tell_gateway(&out, gateway, user)))
+        .await
+        .into_iter()
+        .collect()
+}
+
+async fn tell_gateway(out: &Detached, gateway: SessionId, user: &str) -> Result<(), PlatformError> {
     let (to, hint) = ((GrainId::of_gateway(gateway), Hint::METHOD), Hint { user: user.into() });
     match Hint::reply(out.call(to, hint.encode(), no_context(), WAIT).await) {
         // A gateway of 0.1.0, whose clients cannot fetch.

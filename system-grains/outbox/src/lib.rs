@@ -23,7 +23,7 @@ pub struct Installed;
 /// Makes a node host outboxes.
 #[inline] // So that only programs which call it compile the runtime's code for the grain type.
 pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
-    builder.grain::<outbox::Outbox>()
+    builder.grain::<outbox::Outbox>().resource(millet_edge_grains::MissedPushes::default())
 }
 
 /// What generated code names; users' code finds it in `millet`, which depends on this crate.

@@ -5,11 +5,13 @@
 
 use std::{
     collections::BTreeSet,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, SystemTime},
 };
 
 use millet_core::{PlatformError, sabotage, wait::Backoff};
 use millet_edge::stream::Message;
+use millet_edge_grains::MissedPushes;
 use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, Table};
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +32,8 @@ const FETCH_BYTES: usize = 64 * 1024;
 /// Between two removals of expired pushes from an outbox that nobody uses.
 const SWEEP: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Between the tries of a hint. Each is a commit.
-const HINT_PAUSES: Backoff = Backoff::from_millis(1000, 8000);
+const HINT_PAUSES: Backoff = Backoff::from_millis(1000, LONGEST_PAUSE_MS);
+const LONGEST_PAUSE_MS: u64 = 8000;
 /// The event that tells a client of pushes that it will not get.
 const MISSED: &str = "millet.missed";
 
@@ -58,6 +61,7 @@ pub struct Outbox {
     is_hinted: bool,
     /// This activation has taken a push, so more are likely.
     has_added: bool,
+    metrics: Arc<MissedPushes>,
 }
 
 impl Grain for Outbox {
@@ -68,10 +72,23 @@ impl Grain for Outbox {
     }
 
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { head: c.state("head"), pushes: c.table("pushes"), is_hinted: false, has_added: false }
+        Self {
+            head: c.state("head"),
+            pushes: c.table("pushes"),
+            is_hinted: false,
+            has_added: false,
+            metrics: c.resource(),
+        }
     }
 
     millet_runtime::states!(head, pushes);
+
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        if self.head.hint_ms != 0 {
+            self.back_up_hint(ctx, 0);
+        }
+        Ok(())
+    }
 }
 
 #[millet_macros::grain(name = "millet.Outbox", key = text, crate = crate)]
@@ -101,12 +118,12 @@ impl Outbox {
     async fn add(&mut self, ctx: &Ctx<Self>, push: Confirmed) -> Result<(), PlatformError> {
         self.expire(now_ms(ctx));
         if let Err(error) = push.check() {
-            self.head.missed.dropped += 1;
+            self.count_drop();
             tracing::warn!(user = ?ctx.text_key(), ?error, "a malformed confirmed push is dropped");
         } else if SEND_BOUND.allows(self.pushes.len() + 1, self.head.bytes + size(&push.message)) {
             self.insert(ctx, push)?;
         } else {
-            self.head.missed.dropped += 1;
+            self.count_drop();
             let (user, dropped) = (ctx.text_key(), self.head.missed.dropped);
             if dropped.is_power_of_two() {
                 tracing::warn!(
@@ -183,12 +200,18 @@ impl Outbox {
         found
     }
 
+    fn count_drop(&mut self) {
+        self.head.missed.dropped += 1;
+        self.metrics.dropped.fetch_add(1, Relaxed);
+    }
+
     fn expire(&mut self, now_ms: u64) {
         if self.pushes.is_empty() || now_ms < self.head.earliest_ms {
             return;
         }
         let expired = self.remove(|push| push.expires_ms <= now_ms);
         self.head.missed.expired += expired.len() as u64;
+        self.metrics.expired.fetch_add(expired.len() as u64, Relaxed);
         self.head.earliest_ms = self.pushes.iter().map(|(_, push)| push.expires_ms).min().unwrap_or(u64::MAX);
     }
 
@@ -224,6 +247,10 @@ impl Outbox {
 
     /// Makes the client fetch after this turn. If that fails, the next try is a timed send in the turn's commit.
     async fn hint(&mut self, ctx: &Ctx<Self>, failures: u32) -> Result<(), PlatformError> {
+        if self.head.hint_ms > now_ms(ctx) + LONGEST_PAUSE_MS {
+            // The wall clock has gone back, so that try is far away.
+            self.head.hint_ms = 0;
+        }
         if self.is_hinted || self.head.hint_ms > now_ms(ctx) {
             return Ok(());
         }
@@ -240,8 +267,21 @@ impl Outbox {
         }
         let pause = HINT_PAUSES.after(failures);
         self.head.hint_ms = now_ms(ctx) + millis(pause);
+        self.back_up_hint(ctx, failures.saturating_add(1));
         ctx.send_after::<OutboxService>(ctx.key().clone(), pause)
             .hint_again(self.head.hint_ms, failures.saturating_add(1))
+    }
+
+    /// A timed send is late if the wall clock goes back, and a timer is not. Only the first of the two has an effect.
+    fn back_up_hint(&self, ctx: &Ctx<Self>, failures: u32) {
+        let due_ms = self.head.hint_ms;
+        ctx.timer(Duration::from_millis(LONGEST_PAUSE_MS), None, move |outbox, ctx| {
+            Box::pin(async move {
+                if let Err(error) = outbox.hint_again(ctx, due_ms, failures).await {
+                    tracing::warn!(user = ?ctx.text_key(), %error, "the next try of a hint was not stored");
+                }
+            })
+        });
     }
 }
 

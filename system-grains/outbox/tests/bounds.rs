@@ -1,12 +1,13 @@
 //! A full outbox, expiry, and bad input.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use millet::{
     confirmed::{Confirmed, ConfirmedPush, DEFAULT_EXPIRY, OutboxService, is_full},
     prelude::*,
     testing::*,
 };
+use millet_edge_grains::MissedPushes;
 
 use crate::shop::{Gift, ShopService, enter, gifts, node};
 
@@ -20,6 +21,7 @@ async fn e18_a_full_outbox_refuses_calls_counts_sends_and_blocks_no_login() {
     }
     let status = eventually(async || user.outbox().await.ok().filter(|status| status.dropped == 4)).await;
     assert_eq!(status.waiting, 4096);
+    assert_eq!(cluster.node(0).runtime().resource::<MissedPushes>().unwrap().dropped.load(Relaxed), 4);
     let late = async || user.push_confirmed_once("late", &Gift { number: 0 }).await;
     assert!(is_full(&late().await.unwrap_err()));
 
@@ -86,5 +88,6 @@ async fn e18_an_expired_push_is_told_and_leaves_the_store() -> Result<(), Platfo
     let mut rows = node.stored::<OutboxService>().rows::<u64, serde_json::Value>(bob.key, "pushes");
     assert!(rows.next_page().await.unwrap().unwrap_or_default().is_empty());
     assert_eq!(node.user("bob").outbox().await?.expired, 1);
+    assert_eq!(node.runtime().resource::<MissedPushes>().unwrap().expired.load(Relaxed), 2);
     Ok(())
 }

@@ -7,6 +7,11 @@ use millet::{
     prelude::*,
     testing::*,
 };
+use millet_core::{
+    hash,
+    store::{Token, Write},
+};
+use millet_edge::stream::Position;
 
 use crate::shop::{Gift, Shop, ShopService, enter, gifts, node};
 
@@ -95,4 +100,29 @@ async fn e19_an_acknowledgement_from_before_an_erase_removes_no_later_push() {
     user.push_confirmed_once("second", &Gift { number: 2 }).await.unwrap();
     outbox.fetch(vec![shown[0]["id"].as_str().unwrap().into()], vec![]).await.unwrap();
     assert_eq!(gifts(&mut enter(&cluster, "ada").await).await, [2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn e19_a_try_that_was_planned_before_the_clock_went_back_mutes_no_hint() {
+    let cluster = Cluster::start(1, node).await.unwrap();
+    let (user, key, store) = (cluster.node(0).user("ada"), Key::text("ada").unwrap(), cluster.store());
+    user.push_confirmed_once("first", &Gift { number: 1 }).await.unwrap();
+    let shown = json!(cluster.get::<OutboxService>(key.clone()).fetch(vec![], vec![]).await.unwrap());
+    let mut ada = enter(&cluster, "ada").await;
+    assert_eq!(gifts(&mut ada).await, [1]);
+    pass(Duration::from_secs(120)).await;
+    assert_eq!(cluster.node_of::<OutboxService>(key.clone()).await, None);
+
+    // As if the last activation, whose epoch is in the push's id, had run with a clock far ahead.
+    let (epoch, _) = shown[0]["id"].as_str().unwrap().split_once('-').unwrap();
+    let session = user.status().await.unwrap().gateway.unwrap();
+    let token = Token { epoch: Position::parse(epoch, 0).unwrap().stream, session };
+    let grain = &grain_id::<OutboxService>(key);
+    let shard = Some(hash::shard_of(hash::grain_hash(grain), 64));
+    let version = store.look(grain, "head").await.unwrap().version;
+    let head = json!({ "last": 1, "hint_ms": 1_u64 << 50 }).to_string();
+    store.save(Write { grain, slot: "head", shard, token, version }, head.into()).await.unwrap();
+
+    user.push_confirmed_once("second", &Gift { number: 2 }).await.unwrap();
+    assert_eq!(tokio::time::timeout(Duration::from_secs(1), ada.event("gift")).await.unwrap()["number"], 2);
 }

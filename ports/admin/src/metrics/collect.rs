@@ -8,6 +8,7 @@ use std::sync::{
 use millet_config::ports::label;
 use millet_core::NodeId;
 use millet_directory::Directory;
+use millet_edge_grains::MissedPushes;
 use millet_listen::{Addresses, Port};
 use millet_peer::{Refusal, Transport};
 use millet_raft_meta::Member;
@@ -129,6 +130,10 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
         out.labelled(Metric::ReminderCalls, &[outcome], calls.count(what));
     }
     out.number(Metric::RemindersLate, calls.count(Counted::Late));
+    if let Some(missed) = runtime.resource::<MissedPushes>() {
+        out.labelled(Metric::ConfirmedMissed, &["expired"], missed.expired.load(Ordering::Relaxed));
+        out.labelled(Metric::ConfirmedMissed, &["dropped"], missed.dropped.load(Ordering::Relaxed));
+    }
 }
 
 fn grain_type(out: &mut Exposition, figures: &TypeFigures) {

@@ -277,6 +277,8 @@ metrics! {
         "Requests that this gateway has refused and connections that it has ended, by the name that the client is told.";
     ClientBuffers = Gauge "millet_client_buffer_bytes" ["use"]
         "Bytes held for connections and for streams; each may take half of node.client_buffer_bytes.";
+    ConfirmedMissed = Counter "millet_confirmed_pushes_missed_total" ["cause"]
+        "Confirmed pushes that this node's outboxes have removed as expired, or dropped because they were full; absent without outboxes.";
 
     ProcessMemory = Gauge "process_resident_memory_bytes" []
         "Resident memory of the process.";
