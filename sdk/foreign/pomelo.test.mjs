@@ -1,4 +1,4 @@
-// Every public client goes through the same tests against one real node, with the grains of server/tests/edge/grains.rs.
+// Every public client goes through the same tests against real nodes, with the grains of server/tests/edge/grains.rs.
 // Started by `run`.
 
 import assert from "node:assert/strict";
@@ -17,12 +17,16 @@ const PATIENCE_MS = 60_000;
 /** Characters of one to four bytes. */
 const TEXT = 'a "é" 米 😀🌾';
 const KEY = randomBytes(32).toString("hex");
-let node, port;
+const DICTIONARY = ["note", "test.Player.echo", "test.Player.push"];
+/** The second node has the dictionary. */
+let node, coded;
 
-async function startNode() {
+async function startNode(rules) {
   const dir = mkdtempSync(`${tmpdir()}/millet-pomelo-`);
   writeFileSync(`${dir}/key`, `hs256:${KEY}`, { mode: 0o600 });
+  writeFileSync(`${dir}/rules.toml`, rules);
   const env = {
+    MILLET_NODE_CLIENT_RULES_FILE: `${dir}/rules.toml`,
     MILLET_NODE_ROLES: "meta,worker,gateway",
     MILLET_NODE_DATA_DIR: `${dir}/data`,
     // A busy machine may hold a client up for one heartbeat, and the node for one TTL.
@@ -32,13 +36,15 @@ async function startNode() {
     MILLET_SECURITY_CLIENT_JWT_AUDIENCE: "game",
   };
   for (const name of ["PEER", "API", "ADMIN", "CLIENT"]) env[`MILLET_NODE_${name}_LISTEN`] = "127.0.0.1:0";
-  node = spawn(process.env.EDGE_NODE, ["--init"], { env, stdio: ["ignore", "pipe", "inherit"] });
+  const node = spawn(process.env.EDGE_NODE, ["--init"], { env, stdio: ["ignore", "pipe", "inherit"] });
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
   process.on("exit", () => {
     node.kill("SIGKILL");
     rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
   });
-  for await (const line of createInterface(node.stdout)) return Number(JSON.parse(line).client.split(":")[1]);
+  for await (const line of createInterface(node.stdout)) {
+    return Object.assign(node, { port: Number(JSON.parse(line).client.split(":")[1]) });
+  }
   assert.fail("the node ended before it was ready");
 }
 
@@ -56,7 +62,7 @@ class Connection {
   #requests = 0;
 
   constructor(test, client, options = {}) {
-    const all = { host: "127.0.0.1", port, events: ["note", "millet.error"], ...options };
+    const all = { host: "127.0.0.1", port: node.port, events: ["note", "voice", "millet.error"], ...options };
     this.client = client.open(all, (event, body) => {
       this.#heard.push({ event, body });
       this.#news.emit("heard");
@@ -195,6 +201,17 @@ function testsOf(client, n) {
     assert.deepEqual(await third.next("note"), { text: TEXT });
   });
 
+  it("uses the route dictionary beside plain routes, and hears only its part of a room", async (t) => {
+    const [user, room, terse] = [`terse-${n}`, `den-${n}`, await connect(t, { port: coded.port })];
+    await terse.call("sign_in", { user, password: "secret" });
+    await terse.assertUser(user);
+    terse.notify("push", { user, text: TEXT });
+    assert.deepEqual(await terse.next("note"), { text: TEXT });
+    await terse.call("join", { room });
+    for (const to of ["another", user]) await terse.call("whisper", { room, to, text: to });
+    assert.deepEqual(await terse.next("voice"), { base64: btoa(user) });
+  });
+
   if (!client.reconnects) return;
   it("reconnects and logs in by itself", async (t) => {
     const user = `keen-${n}`;
@@ -207,8 +224,9 @@ function testsOf(client, n) {
 }
 
 describe("public pomelo clients", { concurrency: true }, () => {
-  before(async () => void (port = await startNode()), { timeout: PATIENCE_MS });
-  after(() => node.kill("SIGKILL"));
+  const rules = ["", `dictionary = ${JSON.stringify(DICTIONARY)}`];
+  before(async () => void ([node, coded] = await Promise.all(rules.map(startNode))), { timeout: PATIENCE_MS });
+  after(() => [node, coded].forEach((it) => it.kill("SIGKILL")));
   // The test of heartbeats waits beside the others.
   CLIENTS.forEach((client, n) => describe(client.name, { concurrency: 2 }, () => testsOf(client, n)));
 });

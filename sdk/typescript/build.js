@@ -8,17 +8,22 @@ rmSync("dist", { recursive: true, force: true });
 execFileSync(process.execPath, ["node_modules/typescript/bin/tsc"], { stdio: "inherit" });
 cpSync("dist/esm", "dist/cjs", { recursive: true });
 writeFileSync("dist/cjs/package.json", '{ "type": "commonjs" }\n');
-const globals = 'var Millet: typeof import("./esm/index.js"), MilletViews: typeof import("./esm/views.js");';
+const scripts = [
+  ["index", "Millet", "millet"],
+  ["views", "MilletViews", "millet-views"],
+  ["lz4", "MilletLz4", "millet-lz4"],
+];
+const globals = scripts.map(([entry, name]) => `var ${name}: typeof import("./esm/${entry}.js");`).join(" ");
 writeFileSync("dist/millet.d.ts", `export {};\ndeclare global { ${globals} }\n`);
 
 const all = { bundle: true, minify: true, target: "es2018" };
 for (const format of ["esm", "cjs"]) {
-  const entryPoints = ["src/index.ts", "src/views.ts", "src/react.ts", "src/channels.ts", "src/locate.ts"];
+  const entryPoints = ["src/index.ts", "src/views.ts", "src/react.ts", "src/lz4.ts", "src/channels.ts", "src/locate.ts"];
   // Stack traces keep their names, and debuggers show the sources.
   const readable = { keepNames: true, sourcemap: true, lineLimit: 200 };
   await build({ ...all, ...readable, format, entryPoints, external: ["react"], outdir: `dist/${format}` });
 }
-for (const [entry, globalName, file] of [["index", "Millet", "millet"], ["views", "MilletViews", "millet-views"]]) {
+for (const [entry, globalName, file] of scripts) {
   await build({
     ...all,
     entryPoints: [`src/${entry}.ts`],

@@ -30,6 +30,27 @@ impl Method {
         }
     }
 
+    /// The reverse. Fields with default values are left out, so that a small message stays small.
+    pub(crate) fn args_to_json(&self, mut args: &[u8]) -> Result<String, ErrorKind> {
+        let bad = |why: &dyn std::fmt::Display| ErrorKind::BadArgument {
+            why: format!("{}: {why}", self.info.name),
+        };
+        match &self.types {
+            _ if self.streams => Err(bad(&"a method that answers with a stream takes only JSON")),
+            Types::Protobuf { input, .. } => {
+                let message = DynamicMessage::decode(input.clone(), args).map_err(|e| bad(&e))?;
+                millet_json::write(&message, Form::Sent).map_err(|e| bad(&e))
+            }
+            Types::Named(_) => {
+                let read = millet_json::named::reading(args, || {
+                    millet_json::write(&Copy::new(&mut rmp_serde::Deserializer::new(&mut args)), Form::Sent)
+                });
+                let json = read.flatten().map_err(|e| bad(&e))?;
+                if args.is_empty() { Ok(json) } else { Err(bad(&"bytes follow the MessagePack map")) }
+            }
+        }
+    }
+
     /// A result as JSON.
     ///
     /// # Errors
@@ -145,6 +166,14 @@ pub(crate) mod tests {
     }
 
     const FULL: &str = r#"{"force":"-9007199254740993","seal":"AP8=","spot":{"x":-1,"y":2},"runes":{"ur":3},"stance":"STANCE_LOW","path":[{"x":1,"y":0}]}"#;
+
+    #[test]
+    fn binary_arguments_mean_the_same_as_their_json() {
+        let (method, bytes) = (echo(), strike_bytes());
+        assert_eq!(method.args_from_json(&method.args_to_json(&bytes).unwrap()).unwrap(), bytes);
+        assert!(method.args_to_json(&bytes[..bytes.len() - 1]).is_err());
+        assert!(Method { streams: true, ..method }.args_to_json(&bytes).is_err());
+    }
 
     pub(crate) fn strike_bytes() -> Vec<u8> {
         echo().args_from_json(FULL).expect("good").to_vec()

@@ -29,6 +29,14 @@ impl JsonMethod {
         self.0.args_from_json(json)
     }
 
+    /// Arguments that a caller has encoded as protobuf or MessagePack, as the JSON that [`JsonMethod::arguments`] takes.
+    ///
+    /// # Errors
+    /// `BadArgument`: they cannot be read, or the method answers with a stream.
+    pub fn arguments_to_json(&self, arguments: &[u8]) -> Result<String, ErrorKind> {
+        self.0.args_to_json(arguments)
+    }
+
     /// An encoded result as JSON.
     ///
     /// # Errors

@@ -41,6 +41,15 @@ impl Place {
         }
     }
 
+    /// Moves to the copy's start if all that the member has missed has newer values in the copy. True if it has moved.
+    pub(crate) fn skip_replaced(&mut self, copy: &Tail) -> bool {
+        let moves = matches!(*self, Self::At(at) if at < copy.base() && at >= copy.complete_from());
+        if moves {
+            *self = Self::At(copy.base());
+        }
+        moves
+    }
+
     /// Finds the place in the copy. The member gets the gap, if any, and then what follows the position. `None`: the
     /// copy does not reach the place yet.
     pub fn seek(&mut self, copy: &Tail) -> Option<(Position, Option<Gap>)> {

@@ -6,6 +6,14 @@ use std::time::Duration;
 pub const PACKET_BYTES: usize = 64 * 1024;
 /// An event as JSON: `TooLarge` for the grain that sends it. With its name it fits into such a packet.
 pub const EVENT_BYTES: usize = 63 * 1024;
+/// An event's binary body: `TooLarge`. As base64 it fits into [`EVENT_BYTES`].
+pub const BINARY_EVENT_BYTES: usize = 47 * 1024;
+/// Users that a message for a part of a room names: `BadArgument`. The list travels to every gateway of the room.
+pub const RECIPIENTS: usize = 1024;
+/// The key of a newest value: `TooLarge`.
+pub const VALUE_KEY_BYTES: usize = 255;
+/// The names in the route dictionary together: the rules are refused. A handshake's answer has them three times.
+pub const DICTIONARY_BYTES: usize = 8 * 1024;
 /// An answer as JSON: `answer_too_large`.
 pub const ANSWER_BYTES: usize = 1024 * 1024;
 /// The HTTP request that opens a WebSocket, cookies included: `bad_handshake`.

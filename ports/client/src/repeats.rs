@@ -38,10 +38,10 @@ impl Repeat {
     ///
     /// The ids of the turn's own calls and its effect keys follow from this one, so a client must not get the same for
     /// other arguments. A bare `#[once]` refuses those; for other methods they are part of the id.
-    pub(crate) fn request(self, user: &str, method: u32, chosen: &[u8], args: &str) -> RequestId {
-        let args = if self == Self::Once(OnceMark::ByRequest) { "" } else { args };
+    pub(crate) fn request(self, user: &str, method: u32, chosen: &[u8], args: impl AsRef<[u8]>) -> RequestId {
+        let args = if self == Self::Once(OnceMark::ByRequest) { &[] } else { args.as_ref() };
         let mut hash = Sha256::new();
-        for part in [&b"player"[..], user.as_bytes(), &method.to_be_bytes(), chosen, args.as_bytes()] {
+        for part in [&b"player"[..], user.as_bytes(), &method.to_be_bytes(), chosen, args] {
             hash.update((part.len() as u64).to_be_bytes());
             hash.update(part);
         }

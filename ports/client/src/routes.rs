@@ -26,6 +26,14 @@ pub trait Codec: Send + Sync {
     /// `BadArgument` that names the field.
     fn arguments(&self, json: &str) -> Result<Bytes, ErrorKind>;
 
+    /// Converts arguments in the method's own encoding, protobuf or MessagePack, to JSON.
+    ///
+    /// # Errors
+    /// `BadArgument`: they cannot be read, or the method takes only JSON.
+    fn binary_to_json(&self, _arguments: &[u8]) -> Result<String, ErrorKind> {
+        Err(ErrorKind::BadArgument { why: "this method takes only JSON".into() })
+    }
+
     /// A result as JSON.
     ///
     /// # Errors

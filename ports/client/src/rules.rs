@@ -1,8 +1,10 @@
 //! The settings that a gateway can change while it runs (`node.client_rules_file`, docs/clients/gateway.md). Pure.
 
-use std::{collections::BTreeMap, fmt, num::NonZeroU32};
+use std::{collections::BTreeMap, fmt, num::NonZeroU32, sync::Arc};
 
 use serde::Deserialize;
+
+use crate::wire::Dictionary;
 
 /// Bytes of `update_hint`, which anybody can draw with a handshake (E32).
 const HINT_BYTES: usize = 256;
@@ -20,6 +22,8 @@ pub struct Rules {
     pub(crate) logins_per_second: Option<NonZeroU32>,
     /// By `Interface.method`.
     pub(crate) rates: BTreeMap<String, RouteRate>,
+    /// Routes and events that pomelo clients know by a code.
+    pub(crate) dictionary: Option<Arc<Dictionary>>,
 }
 
 /// One connection may make `calls` at once, and as many again in each `per_ms`.

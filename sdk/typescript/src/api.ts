@@ -10,6 +10,8 @@ export interface Options {
   version?: string;
   /** Asked before each dial, with the address whose turn it is; `@millet/client/locate` has one. */
   locate?: (url: string) => Promise<string>;
+  /** Lets gateways compress what they send: pass `lz4` of `@millet/client/lz4`. */
+  lz4?: (block: Uint8Array) => ArrayBuffer;
   /** A class with the interface of browsers' WebSocket. Default: the global one. */
   WebSocket?: new (url: string) => unknown;
   /** Keeps the session over a reload. Default: a page's `sessionStorage`; `null`: nothing is kept. */
@@ -109,7 +111,7 @@ export interface Client<Events = Record<string, any>> {
   /** The address of the gateway that was used last. */
   readonly url: string;
 
-  /** Calls `Interface.method` or `Interface/key.method`. Rejects with a `MilletError`. */
+  /** Calls `Interface.method` or `Interface/key.method`. A `Uint8Array` makes a binary call. Rejects with a `MilletError`. */
   request<Result = unknown>(route: string, args?: object, options?: CallOptions): Promise<Result>;
   /** The methods of a grain; without a key, of the user's own. */
   grain<Methods>(service: Service<Methods>, key?: string | number | bigint, options?: CallOptions): Methods;

@@ -5,7 +5,7 @@ import { type Failure, MilletError } from "./error.js";
 import type { Answer, Link } from "./link.js";
 import { after } from "./host.js";
 import { Budget, type Mark, SETTLED_MS, isPassing, newId, pause } from "./repeats.js";
-import { utf8 } from "./wire.js";
+import { BINARY, utf8 } from "./wire.js";
 
 /** Requests on the wire, and their bytes: below the limits at which a gateway stops reading, so it still hears pings. */
 const SENT = 32;
@@ -18,6 +18,8 @@ const REQUEST_BYTES = 64 * 1024 - 6;
 interface Call {
   route: Uint8Array;
   body: Uint8Array;
+  /** `BINARY`, or 0 for JSON. */
+  flag: number;
   /** The parts of its route. */
   service: string;
   key: string;
@@ -136,6 +138,9 @@ export class Calls {
   private offer(call: Call, link: Link): void {
     // Timers stand still while a laptop sleeps.
     if (Date.now() > call.deadline) return call.expire();
+    if (call.flag && !link.binary) {
+      return call.settle({ error: "bad_request", message: "the gateway takes only JSON", ran: "no" });
+    }
     const mark = link.welcome?.repeatable?.[call.service]?.[call.method];
     if (call.id && (!mark || (call.doubts && mark !== call.mark))) {
       const message = "an id needs a login, and a method that the gateway knows as once or idempotent";
@@ -169,7 +174,7 @@ export class Calls {
       if (!isHandedBack) this.answered(call, Date.now() - sentAt, failure, result);
       if (!link.end) this.pump();
     };
-    link.request(call.route, call.body, answer, fits ? id : undefined);
+    link.request(call.route, call.body, answer, fits ? id : undefined, call.flag);
   }
 
   private answered(call: Call, tookMs: number, failure: Failure | undefined, result: unknown): void {
@@ -197,10 +202,13 @@ function hasRoom(route: Uint8Array, body: Uint8Array, id?: Uint8Array): boolean 
 }
 
 function encode(name: string, args: object, ownId?: string) {
+  const flag = args instanceof Uint8Array ? BINARY : 0;
   let route, body;
   try {
     route = utf8(name);
-    body = utf8(JSON.stringify(args, (_, value) => (typeof value === "bigint" ? `${value}` : value)));
+    // A copy, since a repeat must send the same bytes.
+    if (flag) body = new Uint8Array(args as Uint8Array);
+    else body = utf8(JSON.stringify(args, (_, value) => (typeof value === "bigint" ? `${value}` : value)));
   } catch (error) {
     throw new MilletError({ error: "bad_request", message: `the arguments of ${name} are not JSON: ${error}` });
   }
@@ -213,5 +221,5 @@ function encode(name: string, args: object, ownId?: string) {
     throw new MilletError({ error: "packet_too_large", message: `${name} is over the limit of 64 KiB` });
   }
   const [, service = "", key = "", method = ""] = /^([^/]*)\/?([^]*)\.([^.]*)$/.exec(name) ?? [];
-  return { route, body, id, service, key, method };
+  return { route, body, flag, id, service, key, method };
 }

@@ -256,7 +256,7 @@ export class Driver implements Client<any> {
       },
       ended: (why) => this.ended(link, why),
     };
-    const link: Link = new Link(url, socket, this.options.patience ?? 2000, failures, listener, this.options.version);
+    const link: Link = new Link(url, socket, this.options.patience ?? 2000, failures, listener, this.options);
     this.links.add(link);
     return link;
   }

@@ -1,5 +1,6 @@
 // One connection: handshake, heartbeats, answers by id, and noticing that it is dead.
 
+import type { Options } from "./api.js";
 import type { Failure } from "./error.js";
 import { after } from "./host.js";
 import type { Welcome } from "./session.js";
@@ -12,7 +13,7 @@ import { Reader, Type, data, json, packet, request, utf8 } from "./wire.js";
 const PING_TICKS = 4;
 /** A later try gets up to three times as many, for slow networks. */
 const HANDSHAKE_TICKS = 5;
-const SYS = { millet: { version: 1, pieces: true, repeats: true, confirmed: true } };
+const OFFERS = { version: 1, pieces: true, repeats: true, confirmed: true, binary: true };
 
 /** Called once: with the answer, or with the link's `end`. */
 export type Answer = (failure: Failure | undefined, result?: any) => void;
@@ -30,6 +31,8 @@ export class Link {
   /** Settles with the handshake. */
   readonly ready: Promise<void>;
   secret = "";
+  /** Its gateway takes binary calls. */
+  binary?: boolean;
   /** What its gateway has said at the login. */
   welcome?: Welcome;
   /** The gateway has asked for a move. */
@@ -56,13 +59,14 @@ export class Link {
     private readonly patience: number,
     failures: number,
     private readonly listener: Listener,
-    version?: string,
+    private readonly options: Options,
   ) {
     this.ready = new Promise((resolve, reject) => (this.handshake = (why) => (why ? reject(why) : resolve())));
     this.ticksLeft = HANDSHAKE_TICKS * Math.min(1 + failures, 3);
     this.timer = setInterval(() => this.tick(), patience / 2);
     socket.binaryType = "arraybuffer";
-    socket.onopen = () => this.send(packet(Type.Handshake, utf8(JSON.stringify({ sys: SYS, user: { version } }))));
+    const hello = { sys: { millet: { ...OFFERS, lz4: !!options.lz4 } }, user: { version: options.version } };
+    socket.onopen = () => this.send(packet(Type.Handshake, utf8(JSON.stringify(hello))));
     socket.onmessage = (message) => this.read(message.data);
     socket.onclose = () => this.close();
     socket.onerror = (event) => {
@@ -72,11 +76,11 @@ export class Link {
     };
   }
 
-  request(route: Uint8Array, body: Uint8Array, answer: Answer, requestId?: Uint8Array): void {
+  request(route: Uint8Array, body: Uint8Array, answer: Answer, requestId?: Uint8Array, flag?: number): void {
     if (this.end) return answer(this.end);
     this.lastId = (this.lastId % 0x0fffffff) + 1;
     this.asked.set(this.lastId, { at: Date.now(), answer });
-    this.send(request(this.lastId, route, body, requestId));
+    this.send(request(this.lastId, route, body, requestId, flag));
   }
 
   /** Calls a route of the gateway. `take` runs before the next packet is read; a promise's reaction would not. */
@@ -118,10 +122,10 @@ export class Link {
     }
   }
 
-  private read(message: ArrayBuffer): void {
+  private read(message: ArrayBuffer, reader = this.reader): void {
     this.heardAt = Date.now();
     try {
-      for (const [type, body] of this.reader.packets(message)) if (!this.end) this.take(type, body);
+      for (const [type, body] of reader.packets(message)) if (!this.end) this.take(type, body);
     } catch (error) {
       this.close(`cannot be read: ${error}`);
     }
@@ -137,6 +141,7 @@ export class Link {
         const answer = json(bytes);
         if (answer.code !== 200) return this.finish(answer);
         this.secret = answer.sys.millet.secret;
+        this.binary = answer.sys.millet.binary;
         this.heartbeatMs = answer.sys.heartbeat * 1000;
         this.send(packet(Type.Acknowledgement));
         return this.handshake(undefined);
@@ -151,6 +156,8 @@ export class Link {
         this.asked.delete(message.id);
         return asked?.answer(message.isError ? message.body : undefined, message.body);
       }
+      case Type.Block:
+        return this.read(this.options.lz4!(bytes), new Reader());
       case Type.View:
         return this.listener.view(bytes);
       case Type.Farewell:

@@ -8,6 +8,7 @@ export const enum Type {
   Farewell,
   Position,
   View,
+  Block = 15,
 }
 
 /** A response has an id, a push a route. */
@@ -16,6 +17,8 @@ export type Data = { id: number; isError: boolean; body: any } | { route: string
 const PUSH = 0x06;
 const ERROR = 0x24;
 const REQUEST_ID = 0x40;
+/** The bit of a flag for a body that is bytes, not JSON. */
+export const BINARY = 0x80;
 const decoder = typeof TextDecoder === "function" ? new TextDecoder("utf-8", { ignoreBOM: true }) : undefined;
 
 export function utf8(text: string): Uint8Array {
@@ -48,8 +51,8 @@ function joined(parts: ArrayLike<number>[]) {
   return bytes;
 }
 
-export function request(id: number, route: Uint8Array, body: Uint8Array, requestId?: Uint8Array): ArrayBuffer {
-  const head = requestId ? [REQUEST_ID, requestId.length, ...requestId, 0] : [0];
+export function request(id: number, route: Uint8Array, body: Uint8Array, requestId?: Uint8Array, flag = 0): ArrayBuffer {
+  const head = requestId ? [REQUEST_ID, requestId.length, ...requestId, flag] : [flag];
   for (; id > 127; id >>>= 7) head.push((id & 127) | 128);
   return packet(Type.Data, head, [id, route.length], route, body);
 }
@@ -78,13 +81,14 @@ export class Reader {
 }
 
 export function data(bytes: Uint8Array): Data {
-  if (bytes[0] === PUSH) {
+  const body = (at: number) => (bytes[0] & BINARY ? bytes.slice(at) : json(bytes.subarray(at)));
+  if ((bytes[0] & ~BINARY) === PUSH) {
     const end = 2 + bytes[1];
-    return { route: text(bytes.subarray(2, end)), body: json(bytes.subarray(end)) };
+    return { route: text(bytes.subarray(2, end)), body: body(end) };
   }
   let id = 0;
   let at = 1;
   do id += (bytes[at] & 127) * 128 ** (at - 1);
   while (bytes[at++] > 127);
-  return { id, isError: bytes[0] === ERROR, body: json(bytes.subarray(at)) };
+  return { id, isError: bytes[0] === ERROR, body: body(at) };
 }

@@ -115,8 +115,8 @@ pub mod clients {
         protocol::EVERYBODY,
     };
     pub use millet_edge_grains::{
-        AddressBans, Client, ClientCtx, LaterReply, RoomHandle, RoomOptions, RoomStatus, SessionStatus,
-        UserHandle, UserStatus,
+        AddressBans, Client, ClientCtx, LaterReply, RoomHandle, RoomOptions, RoomSender, RoomStatus,
+        SessionStatus, UserHandle, UserStatus,
     };
 }
 

@@ -111,6 +111,12 @@ impl Player {
         ctx.room(room).publish(&Note { text }).await.map_err(self::text)
     }
 
+    /// Sends one member a text's bytes, as the event `voice`.
+    #[client]
+    async fn whisper(&self, ctx: &Ctx<Self>, room: String, to: String, text: String) -> Result<(), String> {
+        ctx.room(room).only([to]).publish_bytes("voice", text.as_bytes()).await.map_err(self::text)
+    }
+
     /// Publishes in the room that has the grain's key as its name.
     #[client(any)]
     async fn say(&self, ctx: &Ctx<Self>, text: String) -> Result<(), String> {

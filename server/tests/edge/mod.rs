@@ -14,3 +14,4 @@ mod rules;
 mod sessions;
 mod streams;
 mod town;
+mod traffic;

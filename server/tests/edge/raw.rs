@@ -105,14 +105,31 @@ impl Raw {
         }
     }
 
+    /// The body of the next packet of this type, as it is on the wire.
+    pub async fn body_of(&mut self, kind: u8) -> Vec<u8> {
+        loop {
+            let end =
+                self.input.first_chunk().map(|&[_, a, b, c]| 4 + u32::from_be_bytes([0, a, b, c]) as usize);
+            match end.filter(|end| *end <= self.input.len()).map(|end| self.input.split_to(end)) {
+                Some(packet) if packet[0] == kind => return packet[4..].to_vec(),
+                Some(_) => {}
+                None => self.read().await,
+            }
+        }
+    }
+
+    async fn read(&mut self) {
+        self.input.reserve(64 * 1024);
+        let read = tokio::time::timeout(LIMIT, self.socket.read_buf(&mut self.input)).await;
+        assert!(matches!(read, Ok(Ok(1..))), "{read:?} after {:?}", self.passed.last());
+    }
+
     pub async fn next(&mut self) -> (String, Value) {
         let (kind, packet) = loop {
             if let Some(packet) = wire::take_packet(&mut self.input, usize::MAX).expect("a packet") {
                 break packet;
             }
-            self.input.reserve(64 * 1024);
-            let read = tokio::time::timeout(LIMIT, self.socket.read_buf(&mut self.input)).await;
-            assert!(matches!(read, Ok(Ok(1..))), "{read:?} after {:?}", self.passed.last());
+            self.read().await;
         };
         let (name, body) = match (kind, Data::read(&packet)) {
             (Kind::Data, Ok((Data::Push(name), body))) => (String::from_utf8_lossy(name).into_owned(), body),

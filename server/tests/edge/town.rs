@@ -70,6 +70,15 @@ impl Town {
 
     /// A bot that has logged in.
     pub async fn visitor(&self, user: &str) -> Visitor {
+        self.visitor_by(user, Bot::new).await
+    }
+
+    /// The same from another constructor.
+    pub async fn visitor_by(
+        &self,
+        user: &str,
+        new: impl FnOnce(Options, Box<dyn FnMut(Heard) + Send>) -> (Bot, millet::core::BoxFuture<'static, ()>),
+    ) -> Visitor {
         let gateways = self.gateways.clone();
         let dial: Dial = Box::new(move || {
             let all: Vec<_> = gateways.lock().iter().rev().copied().collect();
@@ -77,8 +86,10 @@ impl Town {
         });
         let heard = Arc::<Mutex<Vec<Heard>>>::default();
         let ears = heard.clone();
-        let (bot, run) =
-            Bot::new(Options { dial, token: None, patience: LIMIT, seed: 1 }, move |it| ears.lock().push(it));
+        let (bot, run) = new(
+            Options { dial, token: None, patience: LIMIT, seed: 1 },
+            Box::new(move |it| ears.lock().push(it)),
+        );
         tokio::spawn(run);
         let visitor = Visitor { bot, heard };
         visitor.call("sign_in", json!({ "user": user, "password": "secret" })).await;

@@ -5,6 +5,8 @@
 
 mod sessions;
 
+mod sender;
+
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
 use futures::future::{join_all, try_join_all};
@@ -22,6 +24,7 @@ use millet_edge::{
 use millet_runtime::{Ctx, Detached, Grain};
 use serde::de::DeserializeOwned;
 
+pub use self::sender::RoomSender;
 use crate::{
     LaterReply, Published, RoomOptions, RoomStatus, UserStatus, ask_gateway, room::room, user::user,
 };
@@ -326,6 +329,7 @@ impl RoomHandle {
     }
 
     /// The events of type `E` among the messages that a new member would get ([`RoomOptions::history`]), oldest first.
+    /// Events for a part of the room are left out.
     ///
     /// # Errors
     /// `BadArgument` if one has the event's name and does not fit its type.

@@ -26,7 +26,7 @@ use millet_edge::{budget::Budget, protocol::Request};
 use millet_runtime::{Detached, RuntimeBuilder};
 
 pub use bans::{AddressBans, install_bans};
-pub use handles::{Client, ClientCtx, RoomHandle, UserHandle};
+pub use handles::{Client, ClientCtx, RoomHandle, RoomSender, UserHandle};
 pub use later::LaterReply;
 pub use missed::MissedPushes;
 pub use outlet::Published;

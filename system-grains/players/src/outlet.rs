@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use millet_core::{BootTime, Epoch, SessionId};
+use millet_core::{BootTime, Epoch, ErrorKind, PlatformError, SessionId};
 use millet_edge::{
     budget::Share,
     limits,
     protocol::{StreamName, ToStream},
     stream::{Appended, Image, Message, Owner},
 };
-use millet_runtime::{Ctx, Grain, Persistent};
+use millet_runtime::{Ctx, Detached, Grain, Persistent};
 use serde::{Deserialize, Serialize};
 
 use crate::{Shared, ask_gateway};
@@ -113,8 +113,7 @@ impl Outlet {
         }
         for (gateway, append) in self.owner.appends() {
             let (out, request) = (ctx.detached(), ToStream { stream: self.name.clone(), append });
-            let call = async move { ask_gateway(&out, gateway, &request, limits::CALL_DEADLINE).await };
-            let is_sent = ctx.spawn(call, move |grain, ctx, answer| {
+            let is_sent = ctx.spawn(send_append(out, gateway, request), move |grain, ctx, answer| {
                 let answer = answer.ok().map(|answer| answer.unwrap_or(Appended::Unwanted));
                 grain.outlet().owner.appended(gateway, answer);
                 grain.outlet().release_senders();
@@ -136,6 +135,25 @@ impl Outlet {
                 Box::pin(async { grain.outlet().trim(ctx) })
             });
             self.is_trim_due = timer.is_set();
+        }
+    }
+}
+
+/// An older gateway cannot read marks, and gets the append again without them.
+async fn send_append(
+    out: Detached,
+    gateway: SessionId,
+    mut request: ToStream,
+) -> Result<Option<Appended>, PlatformError> {
+    loop {
+        match ask_gateway(&out, gateway, &request, limits::CALL_DEADLINE).await {
+            Err(error)
+                if matches!(error.kind(), ErrorKind::BadArgument { .. })
+                    && request.append.messages.iter().any(Message::is_marked) =>
+            {
+                request.append = request.append.unmarked()
+            }
+            answer => return answer,
         }
     }
 }

@@ -117,10 +117,13 @@ impl Room {
         }
     }
 
-    /// The messages that a new member would get.
+    /// The messages that every new member would get, as JSON.
     async fn history(&self, _ctx: &Ctx<Self>) -> Vec<Message> {
         let tail = &self.outlet.owner.tail;
-        tail.after(tail.head().offset.saturating_sub(self.options.history.into())).cloned().collect()
+        let head = tail.head().offset;
+        let first = head.saturating_sub(self.options.history.into()).max(tail.base().offset);
+        let current = (first..).zip(tail.after(first)).filter(|(at, _)| !tail.is_replaced_before(*at, head));
+        current.filter_map(|(_, message)| message.unmarked()).collect()
     }
 
     /// How it stands.

@@ -20,6 +20,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
     ("docs/clients/views.md", "ports/views/tests"),
     ("docs/clients/gateway.md", "server/tests/edge"),
+    ("docs/clients/traffic.md", "server/tests/edge"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
     ("docs/testing.md", "samples/"),

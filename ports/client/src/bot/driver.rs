@@ -34,9 +34,15 @@ const SETTLE: Duration = Duration::from_secs(1);
 pub(super) struct Call {
     pub(super) request: Option<String>,
     pub(super) route: String,
-    pub(super) body: String,
+    pub(super) body: Payload,
     /// Dropping it says that the outcome is unknown.
-    pub(super) reply: oneshot::Sender<Result<Value, Failure>>,
+    pub(super) reply: oneshot::Sender<Result<Payload, Failure>>,
+}
+
+/// Arguments, or a result.
+pub(super) enum Payload {
+    Json(Value),
+    Binary(Vec<u8>),
 }
 
 /// How a connection's use ends.
@@ -51,6 +57,7 @@ enum End {
 
 pub(super) struct Driver {
     options: Arc<Options>,
+    offers_lz4: bool,
     heard: Box<dyn FnMut(Heard) + Send>,
     calls: mpsc::Receiver<Call>,
     /// Calls that have not run and go out first, and those that wait for answers.
@@ -76,12 +83,14 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn new(
         options: Options,
+        offers_lz4: bool,
         calls: mpsc::Receiver<Call>,
         heard: Box<dyn FnMut(Heard) + Send>,
     ) -> Self {
         Self {
             dice: options.seed,
             options: Arc::new(options),
+            offers_lz4,
             heard,
             calls,
             again: VecDeque::new(),
@@ -154,7 +163,8 @@ impl Driver {
         let limit = self.tries.checked_sub(2).map_or(Duration::ZERO, |n| BACKOFF.after(n));
         let (wait, options) = (limit * u32::from(self.dice.to_be_bytes()[0]) / 255, self.options.clone());
         self.tries = self.tries.saturating_add(1);
-        sleep(wait).then(|()| Line::open(options)).boxed()
+        let offers_lz4 = self.offers_lz4;
+        sleep(wait).then(move |()| Line::open(options, offers_lz4)).boxed()
     }
 
     async fn serve(&mut self, line: &mut Line) -> End {
@@ -224,8 +234,20 @@ impl Driver {
     }
 
     fn send(&mut self, line: &mut Line, call: Call) {
-        if !call.reply.is_closed() {
-            self.sent.push((line.request(call.request.as_deref(), &call.route, &call.body), call));
+        let id = match &call.body {
+            _ if call.reply.is_closed() => return,
+            Payload::Json(args) => {
+                Some(line.request(call.request.as_deref(), &call.route, &args.to_string()))
+            }
+            Payload::Binary(args) => line.binary_request(&call.route, args),
+        };
+        match id {
+            Some(id) => self.sent.push((id, call)),
+            None => drop(call.reply.send(Err(Failure::new(
+                "bad_request",
+                "the gateway takes only JSON",
+                Ran::No,
+            )))),
         }
     }
 
@@ -237,8 +259,9 @@ impl Driver {
             }
             Said::Answer(id, result) => {
                 self.views.lock().answered(id, &result);
-                answer(&mut self.sent, id, result);
+                answer(&mut self.sent, id, result.map(Payload::Json));
             }
+            Said::Bytes(id, result) => answer(&mut self.sent, id, Ok(Payload::Binary(result))),
             Said::View(body) => self.views.lock().take(&body),
             Said::Push(name, session) if name == "millet.session" => self.logged_in(&session, line),
             Said::Push(name, body) if name == "millet.rooms" => self.keep_rooms(&body),
@@ -283,7 +306,8 @@ async fn last_answers(mut line: Line, mut sent: Vec<(Id, Call)>) -> Vec<Call> {
     let answered = async {
         while !sent.is_empty() {
             match line.next().await {
-                Said::Answer(id, result) => answer(&mut sent, id, result),
+                Said::Answer(id, result) => answer(&mut sent, id, result.map(Payload::Json)),
+                Said::Bytes(id, result) => answer(&mut sent, id, Ok(Payload::Binary(result))),
                 Said::Farewell(_) => break,
                 Said::Broken => sent.clear(),
                 Said::Handshake(_) | Said::Push(..) | Said::Position(_) | Said::View(_) => {}
@@ -294,7 +318,7 @@ async fn last_answers(mut line: Line, mut sent: Vec<(Id, Call)>) -> Vec<Call> {
     timeout(limits::CALL_DEADLINE + SETTLE, answered).await.unwrap_or_default()
 }
 
-fn answer(sent: &mut Vec<(Id, Call)>, id: Id, result: Result<Value, Value>) {
+fn answer(sent: &mut Vec<(Id, Call)>, id: Id, result: Result<Payload, Value>) {
     let Some(at) = sent.iter().position(|(other, _)| *other == id) else { return };
     let failure = |error: Value| {
         let text = |field| error[field].as_str().unwrap_or_default();

@@ -4,7 +4,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::BytesMut;
 use futures::{SinkExt as _, StreamExt as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::{Sleep, sleep, timeout};
 use tokio_tungstenite::{
     WebSocketStream, client_async_with_config,
@@ -14,8 +14,9 @@ use tokio_tungstenite::{
 use super::Options;
 use crate::{
     Socket,
+    stream::bytes_as_json,
     view::packet,
-    wire::{self, Data, Id, Kind},
+    wire::{self, Data, Id, Kind, block},
 };
 
 /// tungstenite's default takes 128 KiB for each connection.
@@ -25,6 +26,8 @@ const READ_BYTES: usize = 2048;
 pub(super) enum Said {
     Handshake(Value),
     Answer(Id, Result<Value, Value>),
+    /// The result of a binary call.
+    Bytes(Id, Vec<u8>),
     Push(String, Value),
     Position(Value),
     View(BytesMut),
@@ -36,6 +39,7 @@ pub(super) enum Said {
 pub(super) struct Line {
     socket: WebSocketStream<Box<dyn Socket>>,
     pub(super) secret: Value,
+    takes_binary: bool,
     input: BytesMut,
     output: Vec<u8>,
     requests: u32,
@@ -48,7 +52,7 @@ pub(super) struct Line {
 
 impl Line {
     /// A connection whose handshake is done.
-    pub(super) async fn open(options: Arc<Options>) -> Option<Self> {
+    pub(super) async fn open(options: Arc<Options>, offers_lz4: bool) -> Option<Self> {
         let patience = options.patience;
         let opening = async {
             let config = WebSocketConfig::default().read_buffer_size(READ_BYTES);
@@ -58,6 +62,7 @@ impl Line {
             let mut line = Self {
                 socket,
                 secret: Value::Null,
+                takes_binary: false,
                 input,
                 output,
                 requests: 0,
@@ -65,9 +70,11 @@ impl Line {
                 silences: 0,
                 patience,
             };
-            let hello = br#"{"sys":{"millet":{"version":1,"confirmed":true}}}"#;
-            wire::put_packet(&mut line.output, Kind::Handshake, &[hello]);
+            let offers = json!({ "version": 1, "confirmed": true, "binary": true, "lz4": offers_lz4 });
+            let hello = json!({ "sys": { "millet": offers } }).to_string();
+            wire::put_packet(&mut line.output, Kind::Handshake, &[hello.as_bytes()]);
             let Said::Handshake(answer) = line.next().await else { return None };
+            line.takes_binary = answer["sys"]["millet"]["binary"] == true;
             line.secret = answer.pointer("/sys/millet/secret")?.clone();
             wire::put_packet(&mut line.output, Kind::Ack, &[]);
             Some(line)
@@ -86,11 +93,24 @@ impl Line {
         self.requests.into()
     }
 
+    /// `None` if the gateway takes only JSON.
+    pub(super) fn binary_request(&mut self, route: &str, body: &[u8]) -> Option<Id> {
+        self.requests = self.requests.wrapping_add(1);
+        let id = self.takes_binary.then(|| self.requests.into())?;
+        Data::Request(id, route.as_bytes()).put_binary(&mut self.output, body);
+        Some(id)
+    }
+
     /// Cancel safety: nothing is lost.
     pub(super) async fn next(&mut self) -> Said {
         loop {
-            if self.input.first() == Some(&packet::TYPE) {
+            if let Some(&kind @ (packet::TYPE | block::TYPE)) = self.input.first() {
                 match packet::take(&mut self.input) {
+                    Some(body) if kind == block::TYPE => {
+                        let Some(packets) = block::decompress(&body) else { return Said::Broken };
+                        self.input = BytesMut::from(&[&packets, &self.input[..]].concat()[..]);
+                        continue;
+                    }
                     Some(body) => return Said::View(body),
                     None if self.exchange().await => continue,
                     None => return Said::Broken,
@@ -139,6 +159,15 @@ impl Line {
 }
 
 fn read(kind: Kind, packet: &[u8]) -> Option<Said> {
+    if let Some(read) = Data::read_binary(packet).filter(|_| kind == Kind::Data) {
+        return match read.ok()? {
+            (Data::Response(id), body) => Some(Said::Bytes(id, body.into())),
+            (Data::Push(name), body) => {
+                Some(Said::Push(str::from_utf8(name).ok()?.into(), bytes_as_json(body).parse().ok()?))
+            }
+            (Data::Request(..) | Data::Notify(_) | Data::Failure(_), _) => None,
+        };
+    }
     let json = |body| serde_json::from_slice(body).ok();
     Some(match kind {
         Kind::Handshake => Said::Handshake(json(packet)?),

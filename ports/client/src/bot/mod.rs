@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use self::driver::{Call, Driver};
+use self::driver::{Call, Driver, Payload};
 use crate::{Socket, wire::ROUTE_BYTES};
 
 /// A call ends after this time at the latest.
@@ -56,7 +56,7 @@ pub enum Heard {
         stream: String,
         /// The event's name.
         name: String,
-        /// The event's body, as JSON.
+        /// The event's body, as JSON. A binary one is `{"base64": …}`.
         body: Value,
     },
     /// Messages of a stream are missing here.
@@ -102,8 +102,24 @@ impl Bot {
         options: Options,
         heard: impl FnMut(Heard) + Send + 'static,
     ) -> (Self, BoxFuture<'static, ()>) {
+        Self::start(options, false, Box::new(heard))
+    }
+
+    /// As [`Bot::new`], for a bot that offers to read compressed packets.
+    pub fn with_compression(
+        options: Options,
+        heard: impl FnMut(Heard) + Send + 'static,
+    ) -> (Self, BoxFuture<'static, ()>) {
+        Self::start(options, true, Box::new(heard))
+    }
+
+    fn start(
+        options: Options,
+        offers_lz4: bool,
+        heard: Box<dyn FnMut(Heard) + Send>,
+    ) -> (Self, BoxFuture<'static, ()>) {
         let (bot, calls) = mpsc::channel(IN_FLIGHT);
-        let driver = Driver::new(options, calls, Box::new(heard));
+        let driver = Driver::new(options, offers_lz4, calls, heard);
         (Self(bot, driver.views.clone()), Box::pin(driver.run()))
     }
 
@@ -130,11 +146,36 @@ impl Bot {
         self.send(Some(request.into()), route, args).await
     }
 
+    /// As [`Bot::call`], with arguments and result as protobuf or MessagePack, whichever the method has.
+    ///
+    /// # Errors
+    /// Also `bad_request` at a gateway that takes only JSON, and `not_binary` if middleware has replaced the result.
+    ///
+    /// Cancel safety: the call may run or not.
+    pub async fn call_bytes(&self, route: &str, args: &[u8]) -> Result<Vec<u8>, Failure> {
+        match self.exchange(None, route, Payload::Binary(args.into())).await? {
+            Payload::Binary(result) => Ok(result),
+            Payload::Json(result) => Err(Failure::new("not_binary", &result.to_string(), Ran::Yes)),
+        }
+    }
+
     async fn send(&self, request: Option<String>, route: &str, args: Value) -> Result<Value, Failure> {
+        match self.exchange(request, route, Payload::Json(args)).await? {
+            Payload::Json(result) => Ok(result),
+            Payload::Binary(_) => Err(Failure::new("bad_packet", "the result is no JSON", Ran::Yes)),
+        }
+    }
+
+    async fn exchange(
+        &self,
+        request: Option<String>,
+        route: &str,
+        body: Payload,
+    ) -> Result<Payload, Failure> {
         let (reply, answer) = oneshot::channel();
         let call = async {
             self.0
-                .send(Call { request, route: route.into(), body: args.to_string(), reply })
+                .send(Call { request, route: route.into(), body, reply })
                 .await
                 .map_err(|_| Failure::offline())?;
             answer.await.unwrap_or_else(|_| Err(Failure::new("lost", "the connection broke", Ran::Unknown)))

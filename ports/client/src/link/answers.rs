@@ -1,14 +1,18 @@
 //! Turns the outcome of a call into what its client is told.
 
+use bytes::Bytes;
 use millet_core::{CallError, ErrorKind, Outcome, Ran};
 use serde_json::{Value, json};
 
-use super::{Link, Now, calls::Call};
+use super::{Link, Now, calls::Call, forms::ResultBody};
 use crate::{Reason, limits, wire::Id};
 
 impl Link {
     /// Answers a call that has left the gateway.
     pub(super) fn conclude(&mut self, call: Call, outcome: Outcome, now: Now) {
+        if let (true, Ok(result)) = (call.is_binary, &outcome) {
+            return self.deliver_binary(call, result.clone(), now);
+        }
         let codec = &call.route.codec;
         let (error, ran) = match outcome.map(|result| codec.result(&result)) {
             Ok(Ok(json)) => return self.deliver(call, Ok(json), "yes", now),
@@ -27,12 +31,34 @@ impl Link {
 
     /// Shows the middleware an answer, and writes it.
     pub(super) fn deliver(&mut self, call: Call, answer: Result<String, Value>, ran: &str, now: Now) {
-        match (self.screen_answer(&call.route, &call.target, answer), call.named) {
-            (Ok(json), _) if self.readable(&json).len() > limits::ANSWER_BYTES => {
+        let answer = self.screen_answer(&call.route, &call.target, answer);
+        self.write_answer(call, answer.map(ResultBody::Json), ran, now);
+    }
+
+    /// Middleware sees a binary result as JSON. One that it has changed goes out as JSON.
+    fn deliver_binary(&mut self, call: Call, result: Bytes, now: Now) {
+        if !self.policy.routes.middleware.covers(&call.route.name) {
+            return self.write_answer(call, Ok(ResultBody::Binary(result)), "yes", now);
+        }
+        let json = call.route.codec.result(&result).map_err(|kind| platform_error(&kind).0);
+        let answer = self.screen_answer(&call.route, &call.target, json.clone());
+        let answer = if answer == json {
+            answer.map(|_| ResultBody::Binary(result))
+        } else {
+            answer.map(ResultBody::Json)
+        };
+        self.write_answer(call, answer, "yes", now);
+    }
+
+    fn write_answer(&mut self, call: Call, answer: Result<ResultBody, Value>, ran: &str, now: Now) {
+        match (answer, call.named) {
+            (Ok(result), _) if self.result_bytes(&result) > limits::ANSWER_BYTES => {
                 self.fail(call.id, self.counted(Reason::AnswerTooLarge), ran);
             }
-            (Ok(json), Some((user, device))) => self.login_by_method(call.id, user.into(), device, json, now),
-            (Ok(json), None) => self.answer(call.id, &json),
+            (Ok(result), Some((user, device))) => {
+                self.login_by_method(call.id, user.into(), device, result, now)
+            }
+            (Ok(result), None) => self.put_result(call.id, &result),
             (Err(error), _) => self.fail(call.id, error, ran),
         }
     }

@@ -8,7 +8,7 @@ use std::{
 use bytes::Bytes;
 use millet_core::{BootTime, CallError, ClientMark, ErrorKind, GrainId, MethodId, Outcome, Ran, RequestId};
 
-use super::{Link, Now};
+use super::{Link, Now, forms::SentArguments};
 use crate::{
     Reason, limits,
     protocol::{EncodedReply, context},
@@ -40,6 +40,8 @@ pub(super) struct Call {
     pub(super) deadline: BootTime,
     /// A client without a login has chosen its key (E32).
     has_strange_key: bool,
+    /// Its arguments were binary, so its result will be.
+    pub(super) is_binary: bool,
     /// The user whom its method has named, and the device class.
     pub(super) named: Option<(String, Option<Arc<str>>)>,
     pub(super) deferred: Option<Box<Deferred>>,
@@ -173,7 +175,7 @@ impl Link {
         id: Option<Id>,
         chosen: Option<&[u8]>,
         route: &str,
-        body: &str,
+        sent: SentArguments<'_>,
         now: Now,
     ) {
         let user = self.session.and(self.user.clone());
@@ -193,11 +195,11 @@ impl Link {
             }
             return self.close(Reason::Crowded.into());
         }
-        let target = match route.grain(key) {
-            Ok(target) => target,
+        let (target, json) = match route.grain(key).and_then(|target| Ok((target, sent.to_json(&route)?))) {
+            Ok(read) => read,
             Err(kind) => return self.fail_with(id, &kind),
         };
-        let body = &match self.screen(&route, &target, body, now) {
+        let body = &match self.screen(&route, &target, &json, now) {
             Ok(body) => body,
             Err(error) => return self.fail(id, error, "no"),
         };
@@ -205,7 +207,8 @@ impl Link {
             (None, ..) => None,
             (Some(_), None, _) => return self.refuse(id, Reason::NotLoggedIn),
             (Some(chosen @ [_, ..]), Some(user), Some(repeat)) => {
-                Some(repeat.request(user, route.method.0, chosen, body))
+                // The JSON of a protobuf map has no fixed order.
+                Some(repeat.request(user, route.method.0, chosen, sent.binary().unwrap_or(body.as_bytes())))
             }
             (Some(_), ..) => {
                 let why =
@@ -227,6 +230,7 @@ impl Link {
                     request,
                     deadline,
                     has_strange_key,
+                    is_binary: sent.binary().is_some(),
                     named: None,
                     deferred: None,
                 });

@@ -2,9 +2,10 @@
 //!
 //! - `admission`: its stage, which decides C1.
 //! - `session`: handshake, login, tokens, and the orders of the user's grain.
-//! - `calls`: the client's calls, in order for each grain.
+//! - `data`: where a data packet goes. `calls`: the client's calls, in order for each grain.
 //! - `screen`: their rates and middleware. `answers`: what the client is told. `later`: replies after the turn.
 //! - `places`: the streams that it hears, and where it stands in each. `streams`: what it is sent from them.
+//! - `events`: which of those messages are for it. `forms`: binary bodies, compression, the route dictionary.
 //! - `watches`: the views that it watches.
 //! - `extras`: its device class, values and ban. `carrier`: a game server's channels.
 //! - `policy`: what all connections of a gateway share. `storm`: how many may log in.
@@ -13,7 +14,10 @@ mod admission;
 mod answers;
 mod calls;
 mod carrier;
+mod data;
+mod events;
 mod extras;
+mod forms;
 mod later;
 mod places;
 mod policy;
@@ -34,6 +38,7 @@ pub use self::{
 };
 use self::{
     calls::Calls,
+    forms::Forms,
     places::Streams,
     policy::Rate,
     session::{Pending, Renewal},
@@ -95,6 +100,9 @@ pub(crate) struct Link {
     repeats: bool,
     /// It fetches confirmed pushes, and this gateway offers them.
     confirms: bool,
+    forms: Forms,
+    /// The one that its handshake was answered with.
+    dictionary: Option<Arc<wire::Dictionary>>,
     admission: Admission,
     /// The user whom its login names, and the session's number once that is answered.
     user: Option<Arc<str>>,
@@ -157,6 +165,8 @@ impl Link {
             takes_pieces: false,
             repeats: false,
             confirms: false,
+            forms: Forms::default(),
+            dictionary: None,
             admission: Admission::default(),
             user: None,
             session: None,
@@ -401,32 +411,6 @@ impl Link {
             (Handshake::Done, false) => self.next_beat = self.next_beat.min(self.last_beat.after(REPEAT)),
             _ => {}
         }
-    }
-
-    fn data(&mut self, packet: &[u8], now: Now) -> Result<(), Reason> {
-        let (chosen, packet) = if self.is_ours { wire::take_request_id(packet)? } else { (None, packet) };
-        let (id, route, body) = match Data::read(packet)? {
-            (Data::Request(id, route), body) => (Some(id), route, body),
-            (Data::Notify(route), body) => (None, route, body),
-            (Data::Response(_) | Data::Failure(_) | Data::Push(_), _) => return Err(Reason::BadPacket),
-        };
-        let route = wire::read_text(route).ok_or(Reason::BadPacket)?;
-        match (&*route, wire::read_text(body)) {
-            (_, None) => self.refuse(id, Reason::BadPacket),
-            (carrier::OPEN, Some(body)) if self.is_ours => self.open_channels(id, &body, now),
-            _ if self.channel_limit().is_some() => self.refuse(id, Reason::UnknownRoute),
-            ("millet.login", Some(body)) => self.login_by_request(id, &body, now),
-            ("millet.renew", Some(body)) => self.renew(id, &body, now),
-            ("millet.watch", Some(body)) if self.is_ours => self.watch(id, &body, true),
-            ("millet.unwatch", Some(body)) if self.is_ours => self.watch(id, &body, false),
-            ("millet.logout", Some(_)) => {
-                self.logout = Some(Logout(id));
-                // The calls before it are still made.
-                self.input_ended(Reason::Closed, now);
-            }
-            (route, Some(body)) => self.request(id, chosen, route, &body, now),
-        }
-        Ok(())
     }
 
     fn say_farewell(&mut self, now: Now) {

@@ -146,6 +146,7 @@ struct Strangers {
     failures: Rate,
     /// Each chosen key may activate a grain.
     keys: Rate,
+    dictionaries: Rate,
 }
 
 pub(crate) struct Policy {
@@ -250,6 +251,15 @@ impl Policy {
         requests.allows(now).inspect_err(|_| rate.take(cost * *connections, now.after(limits::BURST)))?;
         requests.take(cost, now);
         Ok(())
+    }
+
+    /// Counts the bytes of a route dictionary before a login: a KiB is as much as a request (E32).
+    pub(super) fn may_draw(&self, address: IpAddr, bytes: usize, now: BootTime) -> bool {
+        let cost = SECOND / self.settings.pending_per_address.max(1)
+            * u32::try_from(bytes).unwrap_or(u32::MAX)
+            / 1024;
+        let rate = &mut self.strangers(address).dictionaries;
+        rate.allows(now).map(|()| rate.take(cost, now)).is_ok()
     }
 
     /// Whether the address may choose the key of another call before a login.

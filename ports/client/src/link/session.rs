@@ -10,7 +10,11 @@ use millet_core::BootTime;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Handshake, Link, Now, Token, places::Shown};
+use super::{
+    Handshake, Link, Now, Token,
+    forms::{Forms, ResultBody},
+    places::Shown,
+};
 use crate::{
     Farewell, Reason,
     bans::Refusal,
@@ -47,7 +51,7 @@ enum Asked {
     Handshake,
     Request(Option<Id>),
     /// The answer of an open method.
-    Method(Option<Id>, String),
+    Method(Option<Id>, ResultBody),
 }
 
 /// The body of `millet.login` and `millet.renew`.
@@ -150,7 +154,7 @@ impl Link {
                 if self.is_ours {
                     self.push("millet.session", &session);
                 }
-                self.answer(id, &result);
+                self.put_result(id, &result);
             }
         }
     }
@@ -176,6 +180,7 @@ impl Link {
             text.and_then(|text| serde_json::from_str(&text).ok()).ok_or(Reason::BadHandshake)?;
         self.is_ours = hello["sys"]["millet"].is_object();
         self.takes_pieces = hello["sys"]["millet"]["pieces"] == true;
+        self.forms = Forms::offered(&hello["sys"]["millet"]);
         self.repeats = hello["sys"]["millet"]["repeats"] == true;
         self.confirms = hello["sys"]["millet"]["confirmed"] == true && self.policy.routes.has_outbox();
         if let Err(text) = self.policy.rules().check_version(hello["user"]["version"].as_str()) {
@@ -212,12 +217,12 @@ impl Link {
         id: Option<Id>,
         user: Arc<str>,
         device: Option<Arc<str>>,
-        result: String,
+        result: ResultBody,
         now: Now,
     ) {
         let begun = match &self.user {
             Some(same) if *same == user && self.device() == device.as_ref() && self.pending.is_none() => {
-                return self.answer(id, &result);
+                return self.put_result(id, &result);
             }
             Some(_) => Err(Reason::OtherUser),
             None => self.begin(Asked::Method(id, result), user, device, None, None, now),
@@ -367,6 +372,7 @@ impl Link {
         if self.is_ours {
             sys["millet"] = json!({ "version": 1, "secret": self.secret() });
         }
+        self.tell_forms(&mut sys, now);
         let answer = json!({ "code": 200, "sys": sys, "user": user }).to_string();
         wire::put_packet(&mut self.out, Kind::Handshake, &[wire::escape(&answer).as_bytes()]);
         (self.handshake, self.heard) = (Handshake::Answered, now.boot);

@@ -11,8 +11,8 @@ use crate::{
     hub::{Gap, Place},
     limits,
     protocol::StreamName,
-    stream::{Position, Tail},
-    wire::{self, Data, Kind},
+    stream::{Blocks, Position, Tail},
+    wire::{self, Kind},
 };
 
 impl Link {
@@ -48,7 +48,7 @@ impl Link {
     }
 
     /// Adds to the next write what follows the connection's place in a stream. True if the copy has no more for it.
-    pub(crate) fn pull(&mut self, index: usize, copy: &Tail, now: Now) -> bool {
+    pub(crate) fn pull(&mut self, index: usize, copy: &Tail, blocks: &mut Blocks, now: Now) -> bool {
         let hears = self.hears(now);
         let Some(heard) = self.streams.list.get_mut(index).filter(|heard| !heard.is_over()) else {
             return true;
@@ -62,10 +62,13 @@ impl Link {
         }
         // A client that shows a position in a room gets its last messages, also if it was away at the leave.
         let has_no_position = matches!(heard.place, Place::Before(..));
+        // After a leave, the newer values may not be the member's.
+        if heard.until().is_none() && heard.place.skip_replaced(copy) {
+            self.streams.cursor = None;
+        }
         let Some((at, gap)) = heard.place.seek(copy) else { return true };
         let (head, is_first) = (copy.head(), heard.missed.is_none());
         heard.missed = if gap.is_some() && !is_first { Some(0) } else { heard.missed.or(Some(head.offset)) };
-        let missed = heard.missed.unwrap_or_default();
         let last = heard.until().map_or(head, |until| until.min(head)).max(at).offset;
         if gap.is_some() || has_no_position {
             self.tell_position(index, at, gap.is_some());
@@ -74,25 +77,9 @@ impl Link {
             self.close(Reason::TooSlow.into());
             return true;
         }
-        let mut count = 0;
-        for (offset, message) in (at.offset..last).zip(copy.after(at.offset)) {
-            // A resume draws no more than the client's rate allows (E32).
-            let is_missed = offset < missed;
-            if self.out.len() >= limits::WRITE_BYTES || is_missed && self.rate.free_at() > now.boot {
-                break;
-            }
-            if is_missed {
-                self.charge(message.name().len() + message.json().len(), now);
-            }
-            if self.streams.cursor != Some(index) {
-                self.tell_position(index, at, false);
-            }
-            self.put(Data::Push(message.name().as_bytes()), message.json());
-            count += 1;
-        }
-        self.streams.list[index].place.advance(count);
-        self.policy.figures.messages.fetch_add(count, Relaxed);
-        at.offset + count == last
+        let reached = self.put_events(index, (copy, blocks), at, last, now);
+        self.streams.list[index].place.advance(reached - at.offset);
+        reached == last
     }
 
     /// As [`Link::close`], but the farewell of a kick follows the streams' messages up to `last`, or a gap (C2).
@@ -142,7 +129,7 @@ impl Link {
         }
     }
 
-    fn tell_position(&mut self, index: usize, at: Position, is_gap: bool) {
+    pub(super) fn tell_position(&mut self, index: usize, at: Position, is_gap: bool) {
         self.streams.cursor = Some(index);
         let name = self.streams.list[index].name.clone();
         self.put_position(name.for_client(), at, is_gap);

@@ -271,7 +271,7 @@ impl Connection {
             if let (0, Some(watching)) = (index, &mut self.watching) {
                 watching.pull(&mut self.link, now);
             }
-            self.subscriptions[index].read(|copy| self.link.pull(index, copy, now));
+            self.subscriptions[index].read(|copy, blocks| self.link.pull(index, copy, blocks, now));
         }
         self.link.welcome(now);
     }

@@ -15,7 +15,7 @@ use crate::{
     budget::Share,
     limits,
     protocol::{Attach, StreamName, ToStream},
-    stream::{Appended, Replica, Tail},
+    stream::{Appended, Blocks, Replica, Tail},
 };
 
 /// Attaches that are under way at a time.
@@ -42,6 +42,7 @@ struct Feed {
 
 struct State {
     replica: Replica,
+    blocks: Blocks,
     share: Share,
     members: HashMap<u64, Arc<Inbox>>,
     /// So many of them have left, and only take their last messages.
@@ -149,6 +150,7 @@ impl Feed {
         let grain = name.grain();
         let state = State {
             replica: Replica::default(),
+            blocks: Blocks::default(),
             share,
             members: HashMap::default(),
             leaving: 0,
@@ -182,8 +184,9 @@ impl Feed {
 impl State {
     fn trim(&mut self, now: BootTime) {
         if let Some(tail) = &mut self.replica.tail {
-            tail.trim(now, self.share.hold(tail.bytes()));
-            self.share.hold(tail.bytes());
+            tail.trim(now, self.share.hold(tail.bytes() + self.blocks.bytes()));
+            self.blocks.trim(tail);
+            self.share.hold(tail.bytes() + self.blocks.bytes());
         }
     }
 }
@@ -205,9 +208,13 @@ impl Subscription {
     }
 
     /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now.
-    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail) -> bool) {
+    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) {
         let version = self.feed.version.load(Ordering::SeqCst);
-        if version != self.seen && self.feed.state.lock().replica.tail.as_ref().is_none_or(pull) {
+        if version == self.seen {
+            return;
+        }
+        let State { replica, blocks, .. } = &mut *self.feed.state.lock();
+        if replica.tail.as_ref().is_none_or(|copy| pull(copy, blocks)) {
             self.seen = version;
         }
     }

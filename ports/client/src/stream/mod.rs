@@ -3,7 +3,12 @@
 //! The [`Owner`] treats gateways as a Raft leader treats its followers: it sends each what follows the offset that it has
 //! confirmed. A gateway's [`Replica`] begins with all that the owner has kept, so a client that resumes is answered
 //! from the copy alone.
+//!
+//! `marks` has a message's recipients, key and binary body. `newest` finds replaced values, and `blocks` compresses.
 
+mod blocks;
+mod marks;
+mod newest;
 mod owner;
 mod replica;
 mod tail;
@@ -13,7 +18,13 @@ use std::sync::Arc;
 use millet_core::{Epoch, ErrorKind, Grant};
 use serde::{Deserialize, Serialize};
 
+use self::marks::Marks;
+pub(crate) use self::{
+    blocks::{Blocks, put_event},
+    marks::bytes_as_json,
+};
 pub use self::{
+    marks::Recipients,
     owner::{Image, Owner},
     replica::Replica,
     tail::Tail,
@@ -41,7 +52,11 @@ impl Position {
 
 /// An event as clients get it: its name and its JSON. Clones share the bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-pub struct Message(Arc<str>, Arc<str>);
+pub struct Message(
+    Arc<str>,
+    Arc<str>,
+    #[serde(default, skip_serializing_if = "Option::is_none")] Option<Arc<Marks>>,
+);
 
 impl Message {
     /// The event `name` with a body that the caller knows to be JSON.
@@ -58,7 +73,7 @@ impl Message {
             let what = format!("the event {name} of {} bytes (an emoji takes 12)", json.len());
             return Err(ErrorKind::TooLarge { what, limit: limits::EVENT_BYTES });
         }
-        Ok(Self(name.into(), json.into()))
+        Ok(Self(name.into(), json.into(), None))
     }
 
     /// As [`Message::new`], for any text.
@@ -84,7 +99,7 @@ impl Message {
     /// The memory that it takes in a tail.
     fn bytes(&self) -> usize {
         const OVERHEAD: usize = 96;
-        self.0.len() + self.1.len() + OVERHEAD
+        self.0.len() + self.1.len() + OVERHEAD + self.2.as_deref().map_or(0, Marks::bytes)
     }
 }
 

@@ -31,6 +31,9 @@ pub struct Image {
     base: Position,
     messages: Vec<Message>,
     followers: Vec<(SessionId, Option<u64>)>,
+    /// The messages before `base`, up to the last one with marks. A build that knows no marks passes over them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier: Vec<Message>,
 }
 
 impl Owner {
@@ -39,13 +42,14 @@ impl Owner {
     pub fn new(epoch: Epoch, stored: &mut Option<Image>, now: BootTime) -> Self {
         let image = stored.take();
         sabotage!(E11, stored.clone_from(&image));
-        let Some(Image { base, messages, followers }) = image else {
+        let Some(Image { base, messages, followers, earlier }) = image else {
             let stream = epoch;
             sabotage!(E10, let stream = Epoch::default());
             return Self { epoch, tail: Tail::new(Position { stream, offset: 0 }), followers: Vec::new() };
         };
-        let mut tail = Tail::new(base);
-        messages.into_iter().for_each(|message| tail.push(message, now));
+        let mut tail =
+            Tail::new(Position { offset: base.offset.saturating_sub(earlier.len() as u64), ..base });
+        earlier.into_iter().chain(messages).for_each(|message| tail.push(message, now));
         let follower =
             |(gateway, confirmed)| Follower { gateway, confirmed, is_busy: false, is_asking: true };
         Self { epoch, tail, followers: followers.into_iter().map(follower).collect() }
@@ -54,7 +58,11 @@ impl Owner {
     /// What the next activation needs to continue the stream. Nothing may be published afterwards.
     pub fn image(&self) -> Image {
         let followers = self.followers.iter().map(|f| (f.gateway, f.confirmed)).collect();
-        Image { base: self.tail.base(), messages: self.tail.after(0).cloned().collect(), followers }
+        let (mut base, mut earlier) = (self.tail.base(), Vec::from_iter(self.tail.after(0).cloned()));
+        let messages =
+            earlier.split_off(earlier.iter().rposition(Message::is_marked).map_or(0, |last| last + 1));
+        base.offset += earlier.len() as u64;
+        Image { base, messages, followers, earlier }
     }
 
     /// Gives a message the next offset.

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use millet_core::BootTime;
 
-use super::{Message, Position};
+use super::{Message, Position, newest::Newest};
 use crate::{budget::Pressure, limits};
 
 /// The newest messages of a stream, each with the time at which this node got it.
@@ -13,13 +13,14 @@ pub struct Tail {
     base: Position,
     kept: VecDeque<(BootTime, Message)>,
     bytes: usize,
+    newest: Option<Box<Newest>>,
     /// So many messages stay whatever their age, for members that come late.
     pub history: u32,
 }
 
 impl Tail {
     pub(super) fn new(base: Position) -> Self {
-        Self { base, kept: VecDeque::new(), bytes: 0, history: 0 }
+        Self { base, kept: VecDeque::new(), bytes: 0, newest: None, history: 0 }
     }
 
     /// The position before the oldest message that is kept.
@@ -43,7 +44,26 @@ impl Tail {
         self.kept.range(skipped.min(self.kept.len())..).map(|(_, message)| message)
     }
 
+    /// Whether the message that follows `offset` is kept, and a newer value of its key comes before `end`.
+    pub fn is_replaced_before(&self, offset: u64, end: u64) -> bool {
+        let is_kept = (self.base.offset..self.head().offset).contains(&offset);
+        is_kept && self.newest.as_ref().is_some_and(|newest| newest.is_replaced_before(offset, end))
+    }
+
+    /// Each message after this position is kept, or has a newer value that is kept.
+    pub(crate) fn complete_from(&self) -> Position {
+        self.newest
+            .as_ref()
+            .map_or(self.base, |newest| Position { offset: newest.complete_from, ..self.base })
+    }
+
     pub(super) fn push(&mut self, message: Message, now: BootTime) {
+        let series = message.series();
+        if series.is_some() || self.newest.is_some() {
+            self.newest
+                .get_or_insert_with(|| Box::new(Newest::new(self.base.offset, self.kept.len())))
+                .push(series);
+        }
         self.bytes += message.bytes();
         self.kept.push_back((now, message));
     }
@@ -77,6 +97,8 @@ impl Tail {
         if let Some((_, message)) = self.kept.pop_front() {
             self.bytes -= message.bytes();
             self.base.offset += 1;
+            self.newest.iter_mut().for_each(|newest| newest.drop_oldest(message.series()));
+            self.newest.take_if(|newest| newest.is_empty());
             debug_assert!(!self.kept.is_empty() || self.bytes == 0, "an empty tail counts no bytes");
         }
     }

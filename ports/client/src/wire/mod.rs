@@ -1,12 +1,14 @@
 //! pomelo's packets and messages (docs/clients/protocol.md). Pure. [`Framing`] finds them in a socket's bytes.
 
+pub(crate) mod block;
+mod dictionary;
 mod framing;
 mod text;
 mod upgrade;
 
 use bytes::{Buf as _, BytesMut};
 
-pub(crate) use self::upgrade::Upgrade;
+pub(crate) use self::{dictionary::Dictionary, upgrade::Upgrade};
 pub use self::{
     framing::Framing,
     text::{as_object, escape, read_text},
@@ -51,11 +53,14 @@ pub fn put_packet(out: &mut Vec<u8>, kind: Kind, parts: &[&[u8]]) {
 /// Takes the first packet, if it is whole.
 ///
 /// # Errors
-/// Its type is unknown, or its body has more than `limit` bytes. The head is enough to tell.
+/// Its type is unknown or that of a compressed block, or its body has more than `limit` bytes. The head is enough to tell.
 pub fn take_packet(bytes: &mut BytesMut, limit: usize) -> Result<Option<(Kind, BytesMut)>, Reason> {
     const KINDS: [Kind; 6] =
         [Kind::Handshake, Kind::Ack, Kind::Heartbeat, Kind::Data, Kind::Kick, Kind::Position];
     let Some(&first) = bytes.first() else { return Ok(None) };
+    if first == block::TYPE {
+        return Err(Reason::Compressed);
+    }
     let kind = KINDS.into_iter().find(|kind| *kind as u8 == first).ok_or(Reason::BadPacket)?;
     match body_length(bytes) {
         Some(length) if length > limit => Err(Reason::PacketTooLarge),
@@ -108,8 +113,12 @@ pub enum Data<'a> {
     Push(&'a [u8]),
 }
 
+/// The bit for a route that is a code of the dictionary.
+const CODED: u8 = 0x01;
 /// The bits for a compressed route and a compressed body.
-const COMPRESSED: u8 = 0x11;
+const COMPRESSED: u8 = 0x10 | CODED;
+/// The bit for a body that is bytes, not JSON.
+const BINARY: u8 = 0x80;
 /// The flag of a request id. The id follows in the form of a route, and then the call's own flag.
 const REQUEST_ID: u8 = 0x40;
 
@@ -119,7 +128,17 @@ impl<'a> Data<'a> {
     /// # Errors
     /// It is cut short, of an unknown type, or compressed (E32).
     pub fn read(packet: &'a [u8]) -> Result<(Self, &'a [u8]), Reason> {
-        let (&flag, mut rest) = packet.split_first().ok_or(Reason::BadPacket)?;
+        let (&flag, rest) = packet.split_first().ok_or(Reason::BadPacket)?;
+        Self::read_after(flag, rest)
+    }
+
+    /// As [`Data::read`], for a packet with a binary body. `None` for others.
+    pub(crate) fn read_binary(packet: &'a [u8]) -> Option<Result<(Self, &'a [u8]), Reason>> {
+        let (&flag, rest) = packet.split_first()?;
+        (flag & BINARY != 0).then(|| Self::read_after(flag & !BINARY, rest))
+    }
+
+    fn read_after(flag: u8, mut rest: &'a [u8]) -> Result<(Self, &'a [u8]), Reason> {
         let data = match flag {
             _ if flag & COMPRESSED != 0 => return Err(Reason::Compressed),
             0x00 => take_id(&mut rest).and_then(|id| Some(Self::Request(id, take_route(&mut rest)?))),
@@ -134,6 +153,15 @@ impl<'a> Data<'a> {
 
     /// Adds a data packet. A route has at most [`ROUTE_BYTES`].
     pub fn put(self, out: &mut Vec<u8>, body: &str) {
+        self.put_with(0, out, body.as_bytes());
+    }
+
+    /// As [`Data::put`], with a binary body.
+    pub(crate) fn put_binary(self, out: &mut Vec<u8>, body: &[u8]) {
+        self.put_with(BINARY, out, body);
+    }
+
+    fn put_with(self, bits: u8, out: &mut Vec<u8>, body: &[u8]) {
         let (flag, id, route) = match self {
             Self::Request(id, route) => (0x00, Some(id), Some(route)),
             Self::Notify(route) => (0x02, None, Some(route)),
@@ -146,7 +174,7 @@ impl<'a> Data<'a> {
         put_packet(
             out,
             Kind::Data,
-            &[&[flag], id, length.as_slice(), route.unwrap_or_default(), body.as_bytes()],
+            &[&[flag | bits], id, length.as_slice(), route.unwrap_or_default(), body],
         );
     }
 }

@@ -1,0 +1,81 @@
+//! Writes a stream's messages for one connection: those that are for its user, in the form that its client reads.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{Link, Now};
+use crate::{
+    limits,
+    stream::{Blocks, Message, Position, Tail, put_event},
+    wire::{self, Data},
+};
+
+impl Link {
+    /// Adds the messages after `at` and up to `last` to the next write, as far as they fit. Returns the offset reached.
+    pub(super) fn put_events(
+        &mut self,
+        index: usize,
+        (copy, blocks): (&Tail, &mut Blocks),
+        mut at: Position,
+        last: u64,
+        now: Now,
+    ) -> u64 {
+        let (first, missed) = (at.offset, self.streams.list[index].missed.unwrap_or_default());
+        let mut next_block = if self.forms.takes_lz4 { first } else { u64::MAX };
+        let (mut messages, mut sent) = (copy.after(first), 0);
+        while let Some(message) = messages.next().filter(|_| at.offset < last) {
+            if !message.is_for_all() && (copy.is_replaced_before(at.offset, last) || !self.may_hear(message))
+            {
+                (at.offset, self.streams.cursor) = (at.offset + 1, None);
+                continue;
+            }
+            // A resume draws no more than the client's rate allows (E32).
+            let is_missed = at.offset < missed;
+            if self.out.len() >= limits::WRITE_BYTES || is_missed && self.rate.free_at() > now.boot {
+                break;
+            }
+            if self.streams.cursor != Some(index) {
+                self.tell_position(index, at, false);
+            }
+            let mut block = None;
+            if at.offset >= next_block {
+                let (count, packet) = blocks.after(copy, at, self.forms.takes_binary);
+                next_block = at.offset + count;
+                block = packet.filter(|_| next_block <= last);
+            }
+            let count = if let Some(packet) = block {
+                self.out.extend_from_slice(packet);
+                messages = copy.after(next_block);
+                next_block - at.offset
+            } else {
+                self.put_event(message);
+                1
+            };
+            if is_missed {
+                let sizes = (0..count).zip(copy.after(at.offset)).map(|(_, message)| message.size());
+                self.charge(sizes.sum(), now);
+            }
+            (at.offset, sent) = (at.offset + count, sent + count);
+        }
+        if at.offset > first && self.streams.cursor != Some(index) {
+            // A resume from before the skipped messages would be a gap once they are dropped (C2).
+            self.tell_position(index, at, false);
+        }
+        self.policy.figures.messages.fetch_add(sent, Relaxed);
+        at.offset
+    }
+
+    fn may_hear(&self, message: &Message) -> bool {
+        self.user.as_deref().is_some_and(|user| message.is_for(user))
+    }
+
+    fn put_event(&mut self, message: &Message) {
+        if self.is_ours {
+            return put_event(&mut self.out, message, self.forms.takes_binary);
+        }
+        let (name, json) = (message.name(), message.as_json());
+        match &self.dictionary {
+            Some(dictionary) => dictionary.put_push(&mut self.out, name, &wire::as_object(&json)),
+            None => self.put(Data::Push(name.as_bytes()), &json),
+        }
+    }
+}
