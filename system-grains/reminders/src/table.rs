@@ -312,6 +312,8 @@ impl Table {
         self.series += 1;
         let series = u64::from(level(key)) << 48 | self.series;
         self.rows.retain(|row| row.id != id);
+        // The table is a fresh clone, whose room `push` would double.
+        self.rows.reserve_exact(1);
         self.rows.push(Row { id, call, timing, series, by });
         Changed::Done
     }

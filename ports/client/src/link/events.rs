@@ -9,6 +9,11 @@ use crate::{
     wire::{self, Data},
 };
 
+/// The heads of a push and of its WebSocket frame.
+const HEADS_BYTES: usize = 10;
+/// The most that is reserved on a guess. Room that stays unused counts against the gateway's buffers too.
+const RESERVED_BYTES: usize = 4096;
+
 impl Link {
     /// Adds the messages after `at` and up to `last` to the next write, as far as they fit. Returns the offset reached.
     pub(super) fn put_events(
@@ -32,6 +37,9 @@ impl Link {
             let is_missed = at.offset < missed;
             if self.out.len() >= limits::WRITE_BYTES || is_missed && self.rate.free_at() > now.boot {
                 break;
+            }
+            if sent == 0 {
+                self.reserve_for(last - at.offset, message);
             }
             if self.streams.cursor != Some(index) {
                 self.tell_position(index, at, false);
@@ -62,6 +70,12 @@ impl Link {
         }
         self.policy.figures.messages.fetch_add(sent, Relaxed);
         at.offset
+    }
+
+    /// Makes room for so many messages like this one. A buffer that grows step by step holds the copy's lock longer.
+    fn reserve_for(&mut self, count: u64, message: &Message) {
+        let bytes = usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(message.size() + HEADS_BYTES);
+        self.out.reserve(bytes.min(RESERVED_BYTES));
     }
 
     fn may_hear(&self, message: &Message) -> bool {

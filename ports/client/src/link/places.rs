@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use serde_json::{Value, json};
@@ -22,6 +22,8 @@ use crate::{
 const FIXED: usize = 2;
 /// Rooms that were left and are not heard to their ends. Beyond this, the oldest is a gap.
 const ENDING: usize = 2 * limits::DEPARTURES;
+/// All sessions share the bytes of this name.
+static EVERYBODY_STREAM: LazyLock<StreamName> = LazyLock::new(|| StreamName::Room(EVERYBODY.into()));
 
 /// One membership.
 pub(super) struct Heard {
@@ -113,7 +115,7 @@ impl Streams {
     pub(super) fn begin(&mut self, user: Arc<str>, admit: Admit, shown: Option<Shown>) {
         self.list = vec![
             Heard::new(StreamName::User(user), 0, Place::At(admit.since)),
-            Heard::new(StreamName::Room(EVERYBODY.into()), 0, Place::Newest(Position::default())),
+            Heard::new(EVERYBODY_STREAM.clone(), 0, Place::Newest(Position::default())),
         ];
         let early = self.early.take().filter(|early| early.version > admit.rooms.version);
         let mut rooms = early.map_or(admit.rooms, |early| *early);

@@ -82,6 +82,13 @@ impl Link {
         reached == last
     }
 
+    /// The bytes for the next write, if the connection only listens: no login, call or end is under way.
+    pub(crate) fn output_while_listening(&self) -> Option<usize> {
+        let is_open = self.session.is_some() && self.pending.is_none() && !self.admission.is_closing();
+        let has_calls = self.calls.has_waiting() || self.calls.may_start_turns() || self.parked.is_some();
+        (is_open && !has_calls && !self.is_input_over).then_some(self.out.len() + self.control.len())
+    }
+
     /// As [`Link::close`], but the farewell of a kick follows the streams' messages up to `last`, or a gap (C2).
     pub(super) fn close_after(&mut self, farewell: Farewell, last: Vec<(StreamName, Position)>, now: Now) {
         let is_open = self.session.is_some() && self.pending.is_none() && !self.admission.is_closing();

@@ -30,6 +30,7 @@ use crate::{
     bans::Refusal,
     budget::Share,
     connection_id::Stage,
+    limits::WRITE_BYTES,
     link::{Link, Now},
     protocol::{Closed, Order, StreamName},
 };
@@ -118,6 +119,7 @@ impl Connection {
                 return Poll::Ready(());
             }
             let now = self.hub.now();
+            let was_quiet = !self.port.is_writing() && self.link.output_while_listening() == Some(0);
             self.take_orders(now);
             let mut is_busy = !self.hub.awaits_bans.load(Ordering::SeqCst)
                 && self.port.read(cx, &mut self.link, &self.hub, now);
@@ -128,7 +130,7 @@ impl Connection {
             self.pull(now);
             is_busy |= self.link.has_finished_rooms();
             let due = self.link.tick(now).min(self.link.snapshots_due(now));
-            is_busy |= self.port.write(cx, &mut self.link, &self.hub, now);
+            is_busy |= self.write(cx, was_quiet, now);
             self.count_memory(now);
             if self.link.stage() == Stage::Ended {
                 is_busy |= self.finish(cx);
@@ -143,6 +145,15 @@ impl Connection {
         }
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// True if something may have waited for this write. Nothing has if a listening connection began the round without
+    /// output and did not fill the write. So a room's message costs each member one round.
+    fn write(&mut self, cx: &mut Context<'_>, was_quiet: bool, now: Now) -> bool {
+        let has_room = self.link.output_while_listening().is_some_and(|bytes| bytes < WRITE_BYTES);
+        let is_all = was_quiet && has_room && self.channels.is_none();
+        self.port.write(cx, &mut self.link, &self.hub, now)
+            && (!is_all || self.port.is_writing() || self.port.is_closed())
     }
 
     /// Sets the timer. False if it has fired. A timer that is too early is left as it is: that is cheaper than moving it.
@@ -200,6 +211,10 @@ impl Connection {
         self.calls.retain_mut(|(number, call)| {
             call.poll_unpin(cx).map(|end| self.link.answered(*number, end, now)).is_pending()
         });
+        if self.calls.is_empty() {
+            // An idle connection keeps no buffers.
+            self.calls = Vec::new();
+        }
         self.calls.len() < before
     }
 

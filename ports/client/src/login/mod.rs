@@ -209,6 +209,8 @@ impl Session {
             return false;
         }
         rooms.version += 1;
+        // Most sessions have one room, and `push` would make room for four.
+        rooms.list.reserve_exact(1);
         rooms.list.push(Membership { joined: rooms.version, ..membership });
         self.is_unsaved = true;
         true
@@ -429,6 +431,7 @@ impl Session {
                     // The calls under way lack it. They are given up, and made again.
                     (self.announcing, self.is_unsure) = (Announcing::Reminder, true);
                 }
+                record.hooks.reserve_exact(1);
                 record.hooks.push(hook);
             }
         }

@@ -74,9 +74,12 @@ impl Owner {
     pub fn attach(&mut self, gateway: SessionId) {
         match self.find(gateway) {
             Ok(at) => self.followers[at].is_asking = true,
-            Err(at) => self
-                .followers
-                .insert(at, Follower { gateway, confirmed: None, is_busy: false, is_asking: true }),
+            Err(at) => {
+                // Most streams are a user's, with one follower.
+                self.followers.reserve_exact(1);
+                self.followers
+                    .insert(at, Follower { gateway, confirmed: None, is_busy: false, is_asking: true });
+            }
         }
     }
 

@@ -14,7 +14,8 @@ pub(crate) enum Part {
 
 pub(crate) fn put(out: &mut Vec<u8>, id: u16, part: Part, payload: &[u8]) {
     let ([.., high, middle, low], [id_high, id_low]) = ((3 + payload.len()).to_be_bytes(), id.to_be_bytes());
-    out.reserve(7 + payload.len());
+    // With room for the head of a WebSocket frame.
+    out.reserve(4 + 7 + payload.len());
     out.extend([TYPE, high, middle, low, id_high, id_low, part as u8]);
     out.extend_from_slice(payload);
 }

@@ -106,6 +106,9 @@ impl Framing {
     /// shows it that the connection lives.
     pub(crate) fn wrap_in_pieces(&mut self, packets: Vec<u8>) -> Vec<u8> {
         let Mode::WebSocket { .. } = self.mode else { return self.wrap(packets, true) };
+        if self.reply.is_empty() && (1..=PIECE_BYTES).contains(&packets.len()) {
+            return into_frame(packets);
+        }
         let mut out = self.take_reply();
         if packets.len() > PIECE_BYTES {
             out.reserve_exact(packets.len() + 4 * packets.len().div_ceil(PIECE_BYTES));
@@ -255,6 +258,16 @@ impl Framing {
 
 fn unmasked(payload: &[u8], mask: [u8; 4]) -> impl Iterator<Item = u8> {
     payload.iter().enumerate().map(move |(at, byte)| byte ^ mask[at % 4])
+}
+
+/// Makes a binary frame in its payload's own buffer.
+fn into_frame(mut payload: Vec<u8>) -> Vec<u8> {
+    let header = FrameHeader { opcode: OpCode::Data(Data::Binary), ..FrameHeader::default() };
+    let length = payload.len() as u64;
+    payload.reserve_exact(header.len(length));
+    header.format(length, &mut payload).expect("writing to memory does not fail");
+    payload.rotate_right(header.len(length));
+    payload
 }
 
 fn put_frame(out: &mut Vec<u8>, opcode: OpCode, payload: &[u8]) {
