@@ -30,9 +30,13 @@ impl Child {
     /// Starts this program with these words.
     pub fn spawn(words: &[&str]) -> Result<Self> {
         let program = std::env::current_exe().context("finding this program's own file")?;
-        let mut command = Command::new(program);
-        command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped());
-        Ok(Self { process: Process::start(&mut command)?, said: Vec::new() })
+        Self::of(Command::new(program).args(words))
+    }
+
+    /// Starts any program.
+    pub fn of(command: &mut Command) -> Result<Self> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        Ok(Self { process: Process::start(command)?, said: Vec::new() })
     }
 
     /// Waits until it is ready or has ended.

@@ -6,6 +6,7 @@
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
 //! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
+//! `edge`: servers for WebSocket clients, and their load.
 
 mod bare;
 mod child;
@@ -13,6 +14,7 @@ mod counter;
 mod counts;
 mod drive;
 mod echo;
+mod edge;
 mod floors;
 mod host;
 mod memory;
@@ -91,6 +93,7 @@ fn act(words: &[&str]) -> Result<()> {
             drop(child::end_with_parent());
             drive::in_pool(floors::net::serve(|grpc, tcp| child::say_ready(&format!("{grpc} {tcp}"))))?;
         }
+        ["child", "edge", task] => edge::run(task)?,
         ["child", words @ ..] => host::run(words)?,
         _ => bail!("{USAGE}"),
     }

@@ -25,7 +25,8 @@ pub fn shortage(needed: u64) -> Result<Option<String>> {
     Ok((!fits).then(|| format!("needs {} MiB, {} MiB are available", mib(needed), mib(available))))
 }
 
-fn kibibytes(text: &str) -> Result<u64> {
+/// The bytes in a figure such as `12 kB`.
+pub fn kibibytes(text: &str) -> Result<u64> {
     let kib: u64 = text.trim().trim_end_matches("kB").trim().parse().context("it is not a number of kB")?;
     Ok(kib * 1024)
 }

@@ -48,6 +48,11 @@ impl Size {
         self.seconds.map_or(Duration::from_millis(self.of(3_000, 100)), Duration::from_secs)
     }
 
+    /// The seconds of a row that has its own default.
+    pub fn seconds(self, default: u64) -> u64 {
+        self.seconds.unwrap_or(default)
+    }
+
     /// So much in full, so much in the small form.
     pub fn of(self, full: u64, small: u64) -> u64 {
         if self.smoke { small } else { full }
@@ -81,12 +86,20 @@ pub struct Side {
     pub run: fn(Size) -> Result<Figures>,
     /// A program that must be installed.
     needs: Option<&'static str>,
+    /// `--no-peers` and `--smoke` leave it out.
+    is_peer: bool,
 }
 
 impl Side {
     /// One that needs nothing else.
     pub const fn new(name: &'static str, run: fn(Size) -> Result<Figures>) -> Self {
-        Self { name, run, needs: None }
+        Self { name, run, needs: None, is_peer: false }
+    }
+
+    /// A peer that runs as a server, and needs this program or file.
+    pub const fn peer(mut self, program: &'static str) -> Self {
+        self.is_peer = true;
+        self.needs(program)
     }
 
     /// One that starts this program.

@@ -4,6 +4,7 @@ mod activate;
 mod ask_key;
 mod ask_one;
 pub mod commit;
+mod edge;
 mod failover;
 mod idle_bytes;
 mod idle_cluster;
@@ -43,4 +44,12 @@ pub const ROWS: &[Row] = &[
     commit::send::ROW,
     commit::hot::ROW,
     commit::topic::ROW,
+    edge::idle::PLAIN,
+    edge::idle::TLS,
+    edge::idle::MANY,
+    edge::idle::MANY_TLS,
+    edge::room::FANOUT,
+    edge::room::FLOOD,
+    edge::view::ROW,
+    edge::slow::ROW,
 ];

@@ -45,7 +45,7 @@ pub const USAGE: &str =
   --no-peers neither builds nor runs benches/peers
   --save     overwrites the results in benches/results and the tables of the manual; with FILTER only those
   --binary   runs this build of millet-benches, and builds none
-  --callers, --seconds  of the rows commit-*, which run for a time (by row; 3)
+  --callers, --seconds  of the rows commit-* and edge-*, which run for a time (by row)
   --smoke    every row and the smallest points of every sweep once in small form: shows that they run,
              measures nothing; and the counts";
 
@@ -124,6 +124,9 @@ impl Chosen {
             counts: rows::read(binary, "counts")?,
         };
         chosen.rows.retain(|row| options.takes(Kind::Rows) && options.wants(&row.name));
+        if options.no_peers || options.smoke {
+            chosen.rows.iter_mut().for_each(|row| row.sides.retain(|side| !side.is_peer));
+        }
         chosen.sweeps.retain(|sweep| options.takes(Kind::Sweeps) && options.wants(&sweep.name));
         chosen.counts.retain(|count| options.takes(Kind::Counts) && options.wants(&count.name));
         let Self { rows, sweeps, counts } = &chosen;

@@ -119,7 +119,7 @@ impl<'a> RowReport<'a> {
                 name,
                 kind: match n {
                     0 => SideKind::Ours,
-                    _ if n < row.sides.len() => SideKind::Other,
+                    _ if row.sides.get(n).is_some_and(|side| !side.is_peer) => SideKind::Other,
                     _ => SideKind::Peer,
                 },
                 figures: theirs.spreads(),

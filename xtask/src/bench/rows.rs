@@ -23,6 +23,9 @@ pub struct Side {
     pub name: String,
     /// A program that it starts.
     needs: Option<String>,
+    /// A peer that runs as a server. Older programs have none.
+    #[serde(default)]
+    pub is_peer: bool,
 }
 
 impl Side {
