@@ -36,7 +36,7 @@ const USAGE: [&str; 15] = [
        cargo xtask features
        cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank] [--json] [--keep]
-       cargo xtask torture --controls [--bank]
+       cargo xtask torture --controls [--bank | --players]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
        cargo xtask sbom",
     tables::USAGE,

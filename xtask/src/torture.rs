@@ -24,6 +24,9 @@ const BANK_CONTROLS: [(&str, &str, &str, &str); 4] = [
     ("G11", "reset_links", "5", "B8"),
     ("Gate", "isolate_worker", "30", "B9"),
 ];
+/// The same for the players, who are in every run.
+const PLAYER_CONTROLS: [(&str, &str, &str, &str); 2] =
+    [("E19", "reset_links", "5", "C3"), ("C7Lent", "reset_links", "5", "C7")];
 /// Real processes do not repeat, so a control has this many runs to show its harm.
 const TRIES: usize = 6;
 
@@ -38,6 +41,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let (controls, load) = match options {
         ["--controls"] => (&CONTROLS[..], None),
         ["--controls", "--bank"] | ["--bank", "--controls"] => (&BANK_CONTROLS[..], Some("--bank")),
+        ["--controls", "--players"] | ["--players", "--controls"] => (&PLAYER_CONTROLS[..], None),
         _ => return Ok(succeeds(command().args(options))?),
     };
     let mut all_caught = true;

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::bank::{BankLimits, Record};
 pub use crate::{
     invariant::Invariant,
-    play::{Play, PlayerLimits, Step, Turn},
+    play::{Contents, Play, PlayerLimits, Step, Turn},
     time::Micros,
 };
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What is checked. I7 (confirmed pushes) is not.
+/// What is checked.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Invariant {
@@ -49,8 +49,12 @@ pub enum Invariant {
     OneSession,
     /// C2: messages arrive in order and once, or a gap is told.
     Streams,
+    /// C3: a confirmed push arrives if and only if it is committed, and once at a client.
+    ConfirmedPushes,
     /// C4: a user's grain hears JOINED and LEFT of every session, in this order.
     Presence,
+    /// C7: a view shows only committed values, never goes back, and becomes current.
+    Views,
     /// B1: a message whose sender has committed takes effect (G9).
     SendsArrive,
     /// B2: it takes effect once, and only if its sender has committed.
@@ -73,7 +77,7 @@ pub enum Invariant {
 
 impl Invariant {
     /// All of them, in the order of the report.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 33] = [
         Self::SingleActivation,
         Self::AcceptedWrites,
         Self::GrainLeases,
@@ -95,7 +99,9 @@ impl Invariant {
         Self::IdleReturn,
         Self::OneSession,
         Self::Streams,
+        Self::ConfirmedPushes,
         Self::Presence,
+        Self::Views,
         Self::SendsArrive,
         Self::SendsOnce,
         Self::SendsInOrder,
@@ -121,7 +127,8 @@ impl Invariant {
     ];
 
     /// Those that only a run with players can judge.
-    pub const OF_PLAYERS: [Self; 3] = [Self::OneSession, Self::Streams, Self::Presence];
+    pub const OF_PLAYERS: [Self; 5] =
+        [Self::OneSession, Self::Streams, Self::ConfirmedPushes, Self::Presence, Self::Views];
 
     /// The invariant's number and name, as reports show them.
     pub fn title(self) -> &'static str {
@@ -147,7 +154,9 @@ impl Invariant {
             Self::IdleReturn => "W3  idle grains keep state",
             Self::OneSession => "C1  one session a user",
             Self::Streams => "C2  order, and no silent gap",
+            Self::ConfirmedPushes => "C3  confirmed pushes arrive",
             Self::Presence => "C4  gone means gone",
+            Self::Views => "C7  views committed and current",
             Self::SendsArrive => "B1  no send lost",
             Self::SendsOnce => "B2  no send doubled",
             Self::SendsInOrder => "B3  sends in order",

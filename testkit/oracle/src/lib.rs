@@ -6,8 +6,8 @@
 //!   `frontier` search the order of a register's operations.
 //! - `verdict`, `report`, `findings`, `timeline`, `failover`, `spread`: the judgement, and how it is shown.
 //!
-//! Invariants are those of the guarantees page, numbered I1 to I12, and its promises to players C1, C2 and C4.
-//! W1 to W3 are the workload's own, and B1 to B9 the bank's (G9 to G11). I7 (confirmed pushes) is not checked.
+//! Invariants are those of the guarantees page, numbered I1 to I12, and its promises to players C1 to C4 and C7.
+//! W1 to W3 are the workload's own, and B1 to B9 the bank's (G9 to G11). I7 (confirmed pushes) is reported as C3.
 //!
 //! The crate knows nothing of Millet itself: its types are the history's own.
 

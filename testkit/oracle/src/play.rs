@@ -1,5 +1,5 @@
 //! What players write into a history. A client is one device: it logs in once, and may resume many times.
-//! Clients, calls and messages take their numbers from one counter.
+//! Clients, calls, messages and gifts take their numbers from one counter.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,14 +13,18 @@ pub enum Play {
     Client(u64, Step),
     /// The message of this number is about to be sent to this stream.
     Send(u64, String),
-    /// This call was answered, or this message has its place in the stream.
+    /// The gift of this number is about to be given to this user. One commit stores it and its confirmed push.
+    Give(u64, u64),
+    /// This call was answered, this message has its place in the stream, or this gift is committed.
     Done(u64),
-    /// This call or message surely had no effect, for this reason.
+    /// This call, message or gift surely had no effect, for this reason.
     Failed(u64, String),
-    /// This call or message may have had its effect, as may one without an end.
+    /// This call, message or gift may have had its effect, as may one without an end.
     Unknown(u64, String),
     /// The turns of this user's grain in their order, read when the user's last session should have ended.
     Journal(u64, Vec<Turn>),
+    /// This user's stored gifts in their order, read when all clients have ended.
+    Chest(u64, Vec<u64>),
 }
 
 /// What one client did or saw.
@@ -43,8 +47,38 @@ pub enum Step {
     Gap(String),
     /// After the faults, it has waited in each stream for a message sent since this instant.
     Waited(Micros),
+    /// It got the confirmed push of this gift.
+    Got(u64),
+    /// It is about to watch the view of this user's chest.
+    Watch(u64),
+    /// That view has this value now.
+    Saw(u64, Contents),
+    /// That view has no value now, for this reason.
+    NoView(u64, String),
+    /// After the faults, it has waited for the pushes and the view of so many gifts, which its user's chest had stored.
+    Awaited(usize),
     /// It has ended, for this reason.
     Gone(String),
+}
+
+/// The view of a chest.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Contents {
+    /// How many gifts it has.
+    pub count: usize,
+    /// The last few of them.
+    pub newest: Vec<u64>,
+    /// The sums of their numbers, by last digit. A gift changes one, so a patch that is lost leaves a wrong value.
+    pub sums: [u64; 10],
+}
+
+impl Contents {
+    /// The view of a chest with these gifts.
+    pub fn of(gifts: &[u64]) -> Self {
+        let mut sums = [0; 10];
+        gifts.iter().for_each(|gift| sums[(gift % 10) as usize] += gift);
+        Self { count: gifts.len(), newest: gifts[gifts.len().saturating_sub(3)..].to_vec(), sums }
+    }
 }
 
 /// One stored turn of a user's grain.

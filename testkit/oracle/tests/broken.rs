@@ -2,6 +2,7 @@
 //! fault passes.
 
 mod bank;
+mod gifts;
 mod players;
 
 use crate::common::{History, accepted, account, by, entry, epoch, invalid, refused};

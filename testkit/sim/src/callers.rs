@@ -71,6 +71,7 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
             gateways: params.gateways(),
             seed: params.seed_of(4),
             pause: PLAYER_PAUSE,
+            received: watch::Sender::default(),
             recorder: recorder.clone(),
         };
         let (playing, shared) = (players.run(ways.clone(), stopped.clone()), shared.clone());

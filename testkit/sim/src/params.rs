@@ -197,6 +197,16 @@ impl Params {
         }
     }
 
+    /// The same run with players. Their controls aim at failovers and should be cheap, so those runs have little other load.
+    pub fn with_players(self) -> Self {
+        if self.aim != Some(Aim::Failover) {
+            return Self { players: true, ..self };
+        }
+        let clients = vec![(Workload::Counter, 1), (Workload::Register, 1)];
+        // Between two crashes, players need time to come back.
+        Self { players: true, clients, step_ms: 7, gap_ms: 3_000, pause_ms: 300, ..self }
+    }
+
     /// The same cluster and faults for the bank. Two other clients stay, for the checks that every run requires.
     pub fn with_bank(self) -> Self {
         let clients = vec![(Workload::Counter, 1), (Workload::Register, 1)];

@@ -66,7 +66,8 @@ pub struct Asked {
 pub fn seed(asked: &Asked) -> Result<Outcome> {
     let drawn = Params::of(asked.seed, asked.only, asked.aim);
     let drawn = if asked.bank { drawn.with_bank() } else { drawn };
-    let params = Arc::new(Params { without: asked.without, players: asked.players, ..drawn });
+    let drawn = if asked.players { drawn.with_players() } else { drawn };
+    let params = Arc::new(Params { without: asked.without, ..drawn });
     // Everything that asks the system for random numbers or the time gets simulated ones from here on.
     set_rng(rand::SeedableRng::seed_from_u64(asked.seed));
     let clocks = SimClocksGuard::init();

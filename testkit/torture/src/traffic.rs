@@ -135,7 +135,14 @@ impl Traffic {
             clients.spawn(async move { bank.read_back(&bank.clone().run(stop).await).await });
         }
         let (net, gateways) = (Arc::new(OsNet), cluster.links.gateways());
-        let players = Players { net, gateways, seed, pause: PLAYER_PAUSE, recorder: recorder.clone() };
+        let players = Players {
+            net,
+            gateways,
+            seed,
+            pause: PLAYER_PAUSE,
+            recorder: recorder.clone(),
+            received: watch::Sender::default(),
+        };
         clients.spawn(players.run(ways.clone(), stopped));
         Ok(Self { ways, stores, recorder, stop, clients, file })
     }

@@ -130,6 +130,7 @@ const LONG: &[Step] = &[
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
     step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
+    step("torture-player-controls", "cargo xtask torture --controls --players"),
     step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
     step("torture-bank-controls", "cargo xtask torture --controls --bank"),
     step("whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),

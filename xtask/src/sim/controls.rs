@@ -101,6 +101,8 @@ const CONTROLS: &[Control] = &[
     Control::rule("G8", Show::Only("node_crash"), "I1 ", "a turn's states saved one by one"),
     Control::rule("E3", Show::Players("failover"), "C1 ", "the current connection in memory only"),
     Control::rule("E10", Show::Players("failover"), "C2 ", "a stream that keeps its id over a crash"),
+    Control::rule("E19", Show::Players("failover"), "C3 ", "an acknowledgement that removes nothing"),
+    Control::rule("C7Lent", Show::Players("failover"), "C7 ", "a view that misses transactions"),
     Control::rule("T11", Show::Bank("failover"), "B1 ", "no sweep: a wake is lost with its node"),
     Control::rule("T9", Show::Bank("failover"), "B5 ", "an abort that restores nothing"),
     Control::rule("G11", Show::Bank("lease"), "B8 ", "a repeated request runs again"),

@@ -12,7 +12,7 @@ use millet_oracle::{
 
 use crate::common::{History, accepted, invalid, refused};
 
-const TURNS: [Turn; 4] = [Joined(1), Call(11), Call(12), Left(1)];
+pub(super) const TURNS: [Turn; 4] = [Joined(1), Call(11), Call(12), Left(1)];
 const LATE: [Turn; 4] = [Joined(1), Call(12), Call(11), Left(1)];
 
 fn heard(client: u64, message: u64) -> Play {
@@ -20,7 +20,7 @@ fn heard(client: u64, message: u64) -> Play {
 }
 
 /// Client 2 takes over from client 1, and hears three messages. The records at the milliseconds `without` are left out.
-fn history(turns: &[Turn], without: &[u64], with: &[(u64, Play)]) -> History {
+pub(super) fn history(turns: &[Turn], without: &[u64], with: &[(u64, Play)]) -> History {
     let mut plays = vec![
         (10, Client(1, Step::Login(7))),
         (20, Client(1, Step::Online(1))),
@@ -37,6 +37,7 @@ fn history(turns: &[Turn], without: &[u64], with: &[(u64, Play)]) -> History {
     for n in [100, 200, 300] {
         plays.extend([(n, Send(n, "hall".into())), (n + 10, Done(n)), (n + 20, heard(2, n))]);
     }
+    plays.extend(super::gifts::plays());
     plays.retain(|(ms, _)| !without.contains(ms));
     plays.extend_from_slice(with);
     plays.sort_by_key(|(ms, _)| *ms);
@@ -54,7 +55,7 @@ fn each_check_of_players_says_how_much_it_judged_and_does_not_pass_empty() {
     let good = history(&TURNS, &[], &[]);
     let mut empty = History::new();
     empty.header.limits.players.count = 1;
-    for (invariant, count) in Invariant::OF_PLAYERS.into_iter().zip([1, 3, 1]) {
+    for (invariant, count) in Invariant::OF_PLAYERS.into_iter().zip([1, 3, 2, 1, 3]) {
         accepted(&good, invariant);
         assert_eq!(good.verdict().invariants[&invariant].checked, count);
         invalid(&empty, invariant, "");

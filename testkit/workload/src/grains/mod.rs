@@ -1,8 +1,9 @@
 //! The workload's grains. Each answers with its token and its life beside what was asked, so that the
-//! oracle can tell activations apart. `lobby` and `player` do not; they are for [`Players`](crate::Players).
+//! oracle can tell activations apart. `chest`, `lobby` and `player` do not; they are for [`Players`](crate::Players).
 
 pub mod account;
 pub mod alarm;
+pub mod chest;
 pub mod counter;
 pub mod diary;
 pub mod issuer;

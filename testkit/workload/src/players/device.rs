@@ -1,18 +1,19 @@
-//! One client of a player: logs in once, enters the hall, calls its user's grain, and records all that it hears.
+//! One client of a player: logs in once, enters the hall, calls its user's grain, watches chests, and records
+//! all that it hears.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use millet::edge::{
     Socket,
-    bot::{Bot, Dial, Heard, Options},
+    bot::{Bot, Dial, Failure, Heard, Options},
 };
-use millet_oracle::history::{Play, Step};
-use serde_json::json;
+use millet_oracle::history::{Contents, Play, Step};
+use serde_json::{Value, json};
 use tokio::{
     io::{copy_bidirectional, duplex},
     sync::watch,
     task::JoinSet,
-    time::{Instant, timeout, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use super::{Players, own_stream, pick};
@@ -20,6 +21,8 @@ use crate::grains::{lobby::failure, player::HALL};
 
 /// A connection that is cut lives this long at most.
 const CUT_MS: u64 = 4_000;
+/// The user whose chest all others watch too.
+const PUBLIC_CHEST: u64 = 1;
 
 /// A client at work. Dropping it closes its connection without a logout.
 pub(super) struct Device {
@@ -42,6 +45,8 @@ struct State {
     has_ended: bool,
     /// The last message of each stream.
     last: BTreeMap<String, u64>,
+    /// How many gifts the view of its user's chest shows.
+    shown: Option<usize>,
 }
 
 impl Device {
@@ -60,6 +65,10 @@ impl Device {
         let mut tasks = JoinSet::new();
         tasks.spawn(connections);
         tasks.spawn(client.clone().act(bot.clone(), is_busy));
+        tasks.spawn(client.clone().watch(bot.clone(), user, "own"));
+        if user != PUBLIC_CHEST {
+            tasks.spawn(client.clone().watch(bot.clone(), PUBLIC_CHEST, "public"));
+        }
         Self { client, bot, _tasks: tasks }
     }
 
@@ -88,6 +97,21 @@ impl Device {
             }
         }
         false
+    }
+
+    /// Waits until some client has had the push of each gift, and its own view shows them. False if it ends first.
+    pub(super) async fn collects(&self, gifts: &[u64]) -> bool {
+        let mut received = self.client.players.received.subscribe();
+        tokio::select! {
+            biased;
+            () = self.ended() => return false,
+            _ = received.wait_for(|received| gifts.iter().all(|gift| received.contains(gift))) => {}
+        }
+        self.reaches(|state| state.shown >= Some(gifts.len())).await
+    }
+
+    pub(super) fn record_awaited(&self, gift_count: usize) {
+        self.client.record(Step::Awaited(gift_count));
     }
 
     pub(super) async fn log_out(self) {
@@ -130,6 +154,29 @@ impl Client {
         }
     }
 
+    async fn watch(self: Arc<Self>, bot: Bot, chest: u64, view: &'static str) {
+        drop(self.state.subscribe().wait_for(|state| state.is_online).await);
+        self.record(Step::Watch(chest));
+        let name = format!("proof.Chest/{chest}.{view}");
+        while !self.state.borrow().has_ended {
+            let client = self.clone();
+            if bot.watch(&name, move |value| client.see(chest, value)).await.is_ok() {
+                return;
+            }
+            sleep(self.players.pause).await;
+        }
+    }
+
+    fn see(&self, chest: u64, value: Result<Value, Failure>) {
+        let parse = |value| serde_json::from_value::<Contents>(value).map_err(|error| error.to_string());
+        let value = value.map_err(|why| why.error).and_then(parse);
+        let shown = value.as_ref().ok().map(|value| value.count);
+        self.record(value.map_or_else(|why| Step::NoView(chest, why), |value| Step::Saw(chest, value)));
+        if chest == self.user {
+            self.state.send_modify(|state| state.shown = shown);
+        }
+    }
+
     fn hear(&self, heard: Heard) {
         let named = |stream: String| if stream.is_empty() { own_stream(self.user) } else { stream };
         match heard {
@@ -140,6 +187,12 @@ impl Client {
             }
             Heard::Online { session, resumed: true } => self.record(Step::Resumed(session)),
             Heard::Lost => {}
+            Heard::Event { name, body, .. } if name != "news" => {
+                // Nothing expires and no outbox fills, so `millet.missed` counts as a gift that nobody gave.
+                let gift = body["gift"].as_u64().unwrap_or(0);
+                self.record(Step::Got(gift));
+                self.players.received.send_if_modified(|received| received.insert(gift));
+            }
             Heard::Event { stream, body, .. } => {
                 // No message has the number 0, and the oracle says so.
                 let message = body["message"].as_u64().unwrap_or(0);

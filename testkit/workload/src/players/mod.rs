@@ -1,12 +1,15 @@
 //! A few players at the gateways, and the messages that are sent to them. One stays connected and listens. The others
 //! take their own sessions over, lose connections, log out and vanish. `device` is one client.
+//! `gifts` makes confirmed pushes and changes views.
 //!
-//! When the load stops, each waits for a new message in both its streams, is taken over, and vanishes. Then the
-//! journals of their grains are read. So every run has something for C1, C2 and C4 to judge.
+//! When the load stops, each waits for a new message in both its streams and for its gifts, is taken over, and vanishes.
+//! Then their grains are read. So every run has something for C1 to C4 and C7 to judge.
 
 mod device;
+mod gifts;
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -18,6 +21,7 @@ use millet::{NodeBuilder, config::Config, edge::limits::CALL_DEADLINE, world::Ne
 use millet_core::{Key, Method, Ran};
 use millet_oracle::history::{Observed, Play, PlayerLimits, Turn};
 use tokio::{
+    sync::watch,
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
@@ -26,6 +30,7 @@ use self::device::Device;
 use crate::{
     Dice, Recorder, Stop, Way,
     grains::{
+        chest::Chest,
         lobby::{
             Lobby, failure,
             lobby::{Announce, AnnounceArgs},
@@ -41,11 +46,13 @@ use crate::{
 const COUNT: u64 = 3;
 /// After so many scenes a player becomes a new user, so that no journal grows without end.
 const SCENES: u64 = 16;
+/// Earlier users of one player who come back for their gifts at the same time.
+const RETURNING: usize = 8;
 /// Some failovers take longer and some do not.
 const GRACE_MS: u64 = 4_000;
 /// Of calls that come through no gateway.
 const DEADLINE: Duration = Duration::from_secs(2);
-/// For the last scene, and again for LEFT. Far below the five minutes after which gateways and reminders repair all.
+/// For a step of the last scene, and again for LEFT. Far below the five minutes after which gateways and reminders repair all.
 const PATIENCE: Duration = Duration::from_secs(25);
 
 /// The players of one run.
@@ -60,13 +67,15 @@ pub struct Players {
     pub pause: Duration,
     /// Takes their records.
     pub recorder: Arc<Recorder>,
+    /// The gifts whose pushes have arrived. Empty at the start.
+    pub received: watch::Sender<BTreeSet<u64>>,
 }
 
 impl Players {
     /// Gives a node the players' grains.
     #[must_use]
     pub fn install(node: NodeBuilder) -> NodeBuilder {
-        node.grain::<Player>().grain::<Lobby>()
+        node.grain::<Player>().grain::<Lobby>().grain::<Chest>().confirmed_pushes()
     }
 
     /// Makes a node a gateway that listens at this address.
@@ -84,7 +93,7 @@ impl Players {
         PlayerLimits { count: COUNT as usize, call_us, mild_kinds }
     }
 
-    /// Plays until `stop`, which must come after the last fault, and ends within a minute of it.
+    /// Plays until `stop`, which must come after the last fault. Every wait after it has a limit.
     ///
     /// Cancel safety: dropping it closes all connections; the oracle then misses the journals.
     pub async fn run<W: Way>(self, ways: Arc<[W]>, stop: Stop) {
@@ -93,10 +102,15 @@ impl Players {
         for seat in 0..COUNT {
             seats.spawn(this.clone().play(seat, ways.clone(), stop.clone()));
         }
-        seats.join_all().await;
+        for user in seats.join_all().await.concat() {
+            if let Some(gifts) = this.read_chest(&ways, user).await {
+                this.record(Play::Chest(user, gifts));
+            }
+        }
     }
 
-    async fn play<W: Way>(self: Arc<Self>, seat: u64, ways: Arc<[W]>, mut stop: Stop) {
+    /// Returns the users that the player has been.
+    async fn play<W: Way>(self: Arc<Self>, seat: u64, ways: Arc<[W]>, mut stop: Stop) -> Vec<u64> {
         let (user, mut pushes) = (Arc::new(AtomicU64::new(seat)), JoinSet::new());
         pushes.spawn(self.clone().announce(ways.clone(), Some(user.clone())));
         let (mut devices, mut dice) = (Vec::new(), self.dice(self.recorder.number()));
@@ -113,18 +127,38 @@ impl Players {
             biased;
             _ = stop.wait_for(|stop| *stop) => {}
             () = scenes => {}
+            () = self.keep_giving(&ways, &user) => {}
         }
         let last = user.load(Ordering::Relaxed);
-        let _oracle_tells = timeout(PATIENCE, self.last_scene(last, devices)).await;
-        drop(pushes);
-        let until = Instant::now() + PATIENCE;
-        // The node that kept an earlier user may have died in the grace period. No run waits for the reminder.
-        let read = |user| self.clone().read_journal(ways.clone(), user, user != last, until);
-        (seat..=last).step_by(COUNT as usize).map(read).collect::<JoinSet<_>>().join_all().await;
+        let ending = async {
+            self.last_scene(&ways, last, devices).await;
+            drop(pushes);
+            self.read_journal(&ways, last, false).await;
+        };
+        let earlier: Vec<_> = (seat..last).step_by(COUNT as usize).collect();
+        let returns = async {
+            for users in earlier.chunks(RETURNING) {
+                let all: JoinSet<_> =
+                    users.iter().map(|user| self.clone().come_back(ways.clone(), *user)).collect();
+                all.join_all().await;
+            }
+        };
+        tokio::join!(biased; ending, returns);
+        (seat..=last).step_by(COUNT as usize).collect()
+    }
+
+    /// A user who left during the faults gets the gifts that have waited since.
+    async fn come_back<W: Way>(self: Arc<Self>, ways: Arc<[W]>, user: u64) {
+        // The node that kept the user may have died in the grace period. No run waits for the reminder.
+        // A login before LEFT would hide that LEFT is missing.
+        if self.read_journal(&ways, user, true).await {
+            self.collect_gifts(&ways, user, &mut Device::start(&self, user, false)).await;
+            self.read_journal(&ways, user, false).await;
+        }
     }
 
     async fn scene(self: &Arc<Self>, user: u64, devices: &mut Vec<Device>, dice: &mut Dice) {
-        if user.is_multiple_of(COUNT) {
+        if is_listener(user) {
             *devices = vec![Device::start(self, user, false)];
             devices[0].ended().await;
             return self.rest(dice).await;
@@ -149,18 +183,25 @@ impl Players {
         }
     }
 
-    async fn last_scene(self: &Arc<Self>, user: u64, mut devices: Vec<Device>) {
+    async fn last_scene(self: &Arc<Self>, ways: &[impl Way], user: u64, mut devices: Vec<Device>) {
         let until = Instant::now() + PATIENCE * 3 / 4;
-        let _older = loop {
-            let device = devices.pop().unwrap_or_else(|| Device::start(self, user, false));
-            if device.wait_for_news(until).await {
-                break device;
+        let news = async {
+            loop {
+                let device = devices.pop().unwrap_or_else(|| Device::start(self, user, false));
+                if device.wait_for_news(until).await {
+                    break device;
+                }
+                sleep(self.pause).await;
             }
-            sleep(self.pause).await;
         };
-        while !Device::start(self, user, false).listens().await {
-            sleep(self.pause).await;
-        }
+        let Ok(mut older) = timeout(PATIENCE, news).await else { return };
+        self.collect_gifts(ways, user, &mut older).await;
+        let takeover = async {
+            while !Device::start(self, user, false).listens().await {
+                sleep(self.pause).await;
+            }
+        };
+        let _oracle_tells = timeout(PATIENCE, takeover).await;
     }
 
     /// Sends one message after the other: to whichever user a player is, or to the hall.
@@ -176,19 +217,21 @@ impl Players {
         }
     }
 
-    /// Records a journal when it shows that the user has left, or as it is at `until`.
-    async fn read_journal<W: Way>(self: Arc<Self>, ways: Arc<[W]>, user: u64, wakes: bool, until: Instant) {
+    /// Records a journal when it shows that the user has left, or as it is after [`PATIENCE`]. True if the user has left.
+    async fn read_journal(&self, ways: &[impl Way], user: u64, wakes: bool) -> bool {
+        let until = Instant::now() + PATIENCE;
         let (mut dice, mut journal) = (self.dice(self.recorder.number()), None);
         let is_here = |turns: &Vec<Turn>| {
             matches!(turns.iter().rfind(|turn| !matches!(turn, Turn::Call(_))), Some(Turn::Joined(_)))
         };
         while journal.as_ref().is_none_or(is_here) && Instant::now() < until {
             self.rest(&mut dice).await;
-            journal = call::<Read>(pick(&ways, &mut dice), user, ReadArgs { wakes }).await.ok().or(journal);
+            journal = call::<Read>(pick(ways, &mut dice), user, ReadArgs { wakes }).await.ok().or(journal);
         }
-        if let Some(turns) = journal {
-            self.record(Play::Journal(user, turns));
-        }
+        let Some(turns) = journal else { return false };
+        let has_left = !is_here(&turns);
+        self.record(Play::Journal(user, turns));
+        has_left
     }
 
     async fn rest(&self, dice: &mut Dice) {
@@ -202,6 +245,10 @@ impl Players {
     fn record(&self, play: Play) {
         self.recorder.observe(Observed::Player { play });
     }
+}
+
+fn is_listener(user: u64) -> bool {
+    user.is_multiple_of(COUNT)
 }
 
 /// What the history calls a user's own stream.
