@@ -77,5 +77,6 @@ async fn open(tcp: TcpStream, tls: Option<&TlsAcceptor>) -> Result<Box<dyn Strea
     };
     socket::http_head(&mut stream, &mut bytes::BytesMut::new()).await?;
     stream.write_all(b"HTTP/1.1 101 Switching Protocols\r\n\r\n").await?;
+    stream.flush().await?;
     Ok(stream)
 }

@@ -34,6 +34,7 @@ impl Socket {
              Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\r\n"
         );
         stream.write_all(request.as_bytes()).await?;
+        stream.flush().await?;
         let mut input = BytesMut::new();
         let head = http_head(&mut stream, &mut input).await?;
         ensure!(head.starts_with(b"HTTP/1.1 101"), "the server answers {head:?}");

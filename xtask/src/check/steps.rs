@@ -77,6 +77,10 @@ const DEMO: &[Step] = &[
 const CLIENTS: &[Step] = &[
     BUILD,
     step("sdk-lint", "cd sdk/typescript && npm ci --no-audit --no-fund --loglevel=error && npm run lint"),
+    step(
+        "peers-lint",
+        "cd benches/peers && sdk=../../sdk/typescript && $sdk/node_modules/.bin/eslint -c $sdk/eslint.config.js --max-warnings 0 edge restate",
+    ),
     step("sdk", "cd sdk/typescript && npm test"),
     step("pomelo", "sdk/foreign/run"),
     step("players", r#""$BUILT/realm" players --clients 20 --no-time-limits --json"#),
