@@ -42,6 +42,11 @@ impl Account {
         ctx.client().set_value("zone", Some(&zone)).await
     }
 
+    #[client(open)]
+    async fn knock(&mut self, _: &Ctx<Self>) {
+        self.seen.push("knock".into());
+    }
+
     #[client(left)]
     async fn left(&mut self, ctx: &Ctx<Self>) {
         self.seen.extend(
@@ -156,4 +161,42 @@ async fn a_carrier_has_no_session_and_no_more_channels_than_its_token_allows() {
     }
     alone.has_refused("full", 1).await;
     assert_eq!(on(&alone.node, "pc").await.0.call("millet.channels", shown).await["error"], "no_channels");
+}
+
+#[tokio::test]
+async fn a_call_that_a_carrier_sends_just_before_it_closes_is_made() {
+    use millet::edge::wire::{Kind, put_packet};
+
+    let town = Town::new();
+    let node = town.node_with(config("worker gateway"), |node| node.grain::<Account>()).await;
+    let mut raw = Raw::ours(&node).await;
+    let shown = json!({ "token": signed(KEY, "server", json!({ "millet_channels": 1 })) });
+    assert_eq!(raw.call("millet.channels", shown).await["channels"], 1);
+    let mut part = b"\x02\x0emillet.channel\0\0\0\x01".to_vec();
+    put_packet(&mut part, Kind::Handshake, &[]);
+    put_packet(&mut part, Kind::Ack, &[]);
+    put_packet(&mut part, Kind::Data, &[b"\x02\x16test.Account/ada.knock{}"]);
+    raw.packet(Kind::Data, &part).await;
+    drop(raw);
+    let seen = async || enter(&node, "pc").await.call("test.Account.seen", json!({})).await;
+    until_async("the call is made", async || seen().await[0] == "knock", LIMIT).await;
+}
+
+#[tokio::test]
+async fn a_carrier_renews_its_token_while_its_address_may_not_log_in() {
+    let alone = Alone::start(|config| config.node.client_failures_per_second = 1).await;
+    let (mut server, mut player) = (Raw::ours(&alone.node).await, Raw::ours(&alone.node).await);
+    let shown = json!({ "token": signed(KEY, "server", json!({ "millet_channels": 2 })) });
+    let guess_until_refused = async |raw: &mut Raw| {
+        for _ in 0..100 {
+            if raw.call("millet.channels", json!({ "token": "guess" })).await["error"] != "bad_token" {
+                return true;
+            }
+        }
+        false
+    };
+    assert_eq!(server.call("millet.channels", shown.clone()).await["channels"], 2);
+    assert!(guess_until_refused(&mut player).await);
+    assert_eq!(server.call("millet.channels", shown).await["channels"], 2);
+    assert!(guess_until_refused(&mut server).await);
 }

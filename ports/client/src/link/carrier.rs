@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Link, Now};
+use super::{Link, Now, policy::Rate};
 use crate::{
     Reason, limits,
     wire::{self, Id, Kind},
@@ -22,6 +22,10 @@ pub(super) struct Carrier {
     limit: usize,
     /// The parts that one read has brought, by channel.
     parts: Vec<(u32, Vec<u8>)>,
+    /// Its input is over, and some channels have yet to finish theirs.
+    is_draining: bool,
+    /// Bad renewals. The connection's own rate would not bound them: each part resets it.
+    guesses: Rate,
 }
 
 impl Link {
@@ -33,6 +37,19 @@ impl Link {
     /// What has come for the channels. An empty part closes its channel.
     pub(crate) fn take_parts(&mut self) -> Vec<(u32, Vec<u8>)> {
         self.carrier().map(|carrier| std::mem::take(&mut carrier.parts)).unwrap_or_default()
+    }
+
+    /// After an orderly end of the input, the carrier stays while `drain` returns true, up to a call's deadline.
+    pub(crate) fn drain_channels(&mut self, drain: impl FnOnce() -> bool) {
+        if self.is_input_over
+            && let Some(carrier) = self.carrier()
+        {
+            carrier.is_draining = drain();
+        }
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.extras.as_ref().and_then(|extras| extras.carrier.as_ref()).is_some_and(|it| it.is_draining)
     }
 
     /// Whether the next write has room for another part.
@@ -64,7 +81,13 @@ impl Link {
         }
         let body: Value = serde_json::from_str(body).unwrap_or_default();
         let token = body["token"].as_str().unwrap_or_default();
-        match self.policy.may_try(self.address, now.boot).and_then(|()| self.policy.claims(token)) {
+        // Its players' failures count against its address, and must not keep it from renewing.
+        let allowed = match self.carrier().map(|carrier| carrier.guesses.free_at()) {
+            Some(free_at) if free_at > now.boot => Err(Reason::Flood),
+            Some(_) => Ok(()),
+            None => self.policy.may_try(self.address, now.boot),
+        };
+        match allowed.and_then(|()| self.policy.claims(token)) {
             Ok((_, claims)) if claims.channels == 0 => self.close(Reason::NoChannels.into()),
             Ok((token, claims)) => {
                 let limit = claims.channels.min(limits::CHANNELS);
@@ -76,6 +99,9 @@ impl Link {
             Err(reason) => {
                 if matches!(reason, Reason::BadToken | Reason::Busy) {
                     self.policy.failed(self.address, now.boot);
+                    if let Some(carrier) = self.carrier() {
+                        carrier.guesses.take(limits::BAD_RENEWAL, now.boot);
+                    }
                 }
                 self.refuse(id, reason);
             }

@@ -350,7 +350,7 @@ impl Link {
             Handshake::Answered | Handshake::Done => self.heard.after(2 * heartbeat + REPEAT),
         };
         let (end, reason) = self.deadline.min((silent, Reason::Heartbeat));
-        if self.is_input_over && !self.calls.has_waiting() {
+        if self.is_input_over && !self.calls.has_waiting() && !self.is_draining() {
             self.close(if self.is_logging_out() { Reason::LoggedOut } else { Reason::Closed }.into());
         } else if now.boot >= end {
             self.close(reason.into());

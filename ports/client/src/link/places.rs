@@ -132,7 +132,8 @@ impl Streams {
         self.list.iter_mut().for_each(resume);
         self.version = version.unwrap_or_default().max(admit.inherited);
         self.retired = version.map_or(u64::MAX, |_| self.version);
-        // Each join and each leave makes one version.
+        // Each join and each leave makes one version. A join that replaces an inherited room looks like a leave, which
+        // only tells a gap to a client that shows a room it was never in.
         let has_left_any = rooms.version > rooms.list.len() as u64;
         self.follow(rooms, |membership| {
             let mut heard = Heard::of(membership, admit.inherited);

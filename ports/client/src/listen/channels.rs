@@ -38,6 +38,7 @@ struct Table {
     output: VecDeque<(u32, Vec<u8>)>,
     /// Of all input and output that waits.
     bytes: usize,
+    is_input_over: bool,
 }
 
 #[derive(Default)]
@@ -102,6 +103,18 @@ impl Channels {
                 pipe.wake();
             }
         }
+    }
+
+    /// Ends each channel's input after what it has been given. True while a channel is left.
+    pub(super) fn drain(&self) -> bool {
+        let mut table = self.0.lock();
+        if !mem::replace(&mut table.is_input_over, true) {
+            for pipe in table.pipes.values_mut() {
+                pipe.is_input_over = true;
+                pipe.wake();
+            }
+        }
+        !table.pipes.is_empty()
     }
 
     pub(super) fn bytes(&self) -> usize {

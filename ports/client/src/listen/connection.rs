@@ -152,8 +152,12 @@ impl Connection {
     fn write(&mut self, cx: &mut Context<'_>, was_quiet: bool, now: Now) -> bool {
         let has_room = self.link.output_while_listening().is_some_and(|bytes| bytes < WRITE_BYTES);
         let is_all = was_quiet && has_room && self.channels.is_none();
-        self.port.write(cx, &mut self.link, &self.hub, now)
-            && (!is_all || self.port.is_writing() || self.port.is_closed())
+        let has_written = self.port.write(cx, &mut self.link, &self.hub, now);
+        if self.channels.is_some() && has_written && !self.port.is_writing() && !self.port.is_closed() {
+            // A busy carrier always holds some channel's bytes. Only one that stalls is to get old.
+            self.forget_age();
+        }
+        has_written && (!is_all || self.port.is_writing() || self.port.is_closed())
     }
 
     /// Sets the timer. False if it has fired. A timer that is too early is left as it is: that is cheaper than moving it.
@@ -200,6 +204,7 @@ impl Connection {
         if !self.port.is_writing() {
             channels.send(&mut self.link);
         }
+        self.link.drain_channels(|| channels.drain());
     }
 
     /// True if a call has ended.
@@ -303,8 +308,14 @@ impl Connection {
             for inbox in self.hub.holders.hold((since, number), bytes, self.inbox.clone()) {
                 inbox.shed();
             }
-        } else if let Some(since) = self.holds_since.take() {
-            self.hub.holders.forget((since, number));
+        } else {
+            self.forget_age();
+        }
+    }
+
+    fn forget_age(&mut self) {
+        if let Some(since) = self.holds_since.take() {
+            self.hub.holders.forget((since, self.link.id.number));
         }
     }
 
@@ -334,7 +345,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.holds_since.iter().for_each(|since| self.hub.holders.forget((*since, self.link.id.number)));
+        self.forget_age();
         self.hub.unlist(self.link.id);
     }
 }

@@ -132,12 +132,14 @@ impl Devices {
 
     /// As [`Session::done`]. A session that begins is in the rooms that the user's other sessions are in.
     pub fn done(&mut self, index: usize, job: &Job, done: Done) {
-        if self.session(index).record.presence == Presence::Out {
-            self.session_mut(index).record.rooms = self.rooms_to_inherit();
-        }
+        // The answer to LEFT can end one session and begin the next.
+        let rooms = (self.session(index).record.presence != Presence::Here).then(|| self.rooms_to_inherit());
         let session = self.session_mut(index);
         session.done(job, done);
-        if session.record.presence == Presence::Out {
+        if let (Some(rooms), Some(current)) = (rooms, &mut session.record.current) {
+            (current.inherited, current.is_heir) = (rooms.version, !rooms.list.is_empty());
+            session.record.rooms = rooms;
+        } else if session.record.presence == Presence::Out {
             session.record.rooms = Rooms::default();
             let name = self.name(index).to_owned();
             self.more.iter_mut().for_each(|more| drop(more.values.remove(&name)));
@@ -246,7 +248,77 @@ mod tests {
     use millet_core::SessionId;
 
     use super::*;
-    use crate::{connection_id::ConnectionId, login::SecretHash};
+    use crate::{
+        connection_id::{ConnectionId, Stage},
+        login::SecretHash,
+    };
+
+    /// Brings a login as far as its gateway's word that it still waits.
+    fn arrive(devices: &mut Devices, class: Option<&str>, number: u32, resumes: Option<u32>) -> ConnectionId {
+        let connection = ConnectionId { gateway: SessionId(1), number: number.into() };
+        let resumes = Vec::from_iter(resumes.map(|old| SecretHash([old; 4])));
+        let login =
+            Login { connection, secret: SecretHash([number; 4]), resumes, token_ms: None, hooks: vec![] };
+        assert_eq!(devices.login(login, class, Position::default(), 0), None);
+        let index = devices.index(class).expect("the class has a place");
+        devices.done(index, &Job::Ask(connection), Done::Stage(Stage::Waiting));
+        connection
+    }
+
+    fn lobby(offset: u64) -> Membership {
+        Membership {
+            room: "lobby".into(),
+            since: Position { offset, ..Position::default() },
+            history: 0,
+            joined: 0,
+        }
+    }
+
+    /// Session 0 is in the lobby, and session 1 waits for JOINED on the returned connection.
+    fn second_device() -> (Devices, ConnectionId) {
+        let mut devices = Devices::new(&Records::default());
+        arrive(&mut devices, None, 1, None);
+        assert!(devices.session_mut(0).join(lobby(3)));
+        let pc = arrive(&mut devices, Some("pc"), 2, None);
+        (devices, pc)
+    }
+
+    fn announce(devices: &mut Devices) {
+        let session = devices.session(1).record.session;
+        devices.done(1, &Job::Remind(session), Done::Yes);
+        devices.done(1, &Job::Joined(session), Done::Yes);
+    }
+
+    /// Where each room of session 1 was joined, and whether it is inherited.
+    fn rooms(devices: &Devices) -> Vec<(u64, bool)> {
+        let admit = devices.session(1).admit().expect("it has a connection");
+        admit.rooms.list.iter().map(|it| (it.since.offset, it.joined <= admit.inherited)).collect()
+    }
+
+    #[test]
+    fn c2_a_join_replaces_an_inherited_room_only_before_a_client_has_heard_it() {
+        let [(mut new, _), (mut announced, _), (mut resumed, old)] = [(); 3].map(|()| second_device());
+        announce(&mut announced);
+        resumed.session_mut(1).closed(old, false);
+        arrive(&mut resumed, Some("pc"), 3, Some(2));
+        for devices in [&mut new, &mut announced, &mut resumed] {
+            assert!(devices.session_mut(1).join(lobby(7)) && devices.session_mut(1).join(lobby(9)));
+        }
+        assert_eq!([&new, &announced, &resumed].map(rooms), [[(7, false)], [(3, true)], [(3, true)]]);
+    }
+
+    #[test]
+    fn a_session_that_begins_with_the_answer_to_left_inherits_rooms() {
+        let (mut devices, old) = second_device();
+        announce(&mut devices);
+        arrive(&mut devices, Some("pc"), 3, None);
+        devices.session_mut(1).kick("bye".into(), 0);
+        devices.session_mut(1).closed(old, false);
+        let left = Job::Left(devices.session(1).record.session);
+        assert!(devices.session(1).jobs().contains(&left));
+        devices.done(1, &left, Done::Yes);
+        assert_eq!(rooms(&devices), [(3, true)]);
+    }
 
     #[test]
     fn a_plain_user_is_stored_as_the_released_builds_store_it() {

@@ -201,6 +201,11 @@ impl Session {
     /// Adds a room to the session, if there is one. False if it has as many as it may, or their names are too long together.
     pub fn join(&mut self, membership: Membership) -> bool {
         let rooms = &mut self.record.rooms;
+        let is_unheard = !self.record.is_announced && self.stage == Some(Stage::Waiting);
+        if let Some(heir) = self.record.current.filter(|current| current.is_heir && is_unheard) {
+            // An inherited room is heard only from the login's answer on, which is after what JOINED publishes.
+            rooms.list.retain(|other| other.room != membership.room || other.joined > heir.inherited);
+        }
         if self.record.current.is_none() || rooms.list.iter().any(|other| other.room == membership.room) {
             return true;
         }
@@ -413,7 +418,9 @@ impl Session {
         let has_token = token_ms.is_some();
         let token_ms = token_ms.max(record.current.map(|old| old.token_ms)).unwrap_or_default();
         record.current = Some(match record.current {
-            Some(old) if !resumes.is_empty() => Current { connection, secret, token_ms, ..old },
+            Some(old) if !resumes.is_empty() => {
+                Current { connection, secret, token_ms, is_heir: false, ..old }
+            }
             Some(_) | None => Current {
                 connection,
                 secret,
@@ -421,6 +428,7 @@ impl Session {
                 token_ms,
                 since: head,
                 inherited: record.rooms.version,
+                is_heir: record.current.is_some_and(|old| old.is_heir),
             },
         });
         // In a deploy, gateways name different methods. Each that has heard JOINED is owed its LEFT, and the reverse.

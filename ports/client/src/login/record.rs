@@ -100,6 +100,9 @@ pub struct Current {
     pub(super) token_ms: u64,
     pub(super) since: Position,
     pub(super) inherited: u64,
+    /// The session began with another device's rooms, and no client has resumed it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_heir: bool,
 }
 
 /// The rooms of a session.
