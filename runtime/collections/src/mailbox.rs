@@ -42,7 +42,7 @@ impl<T> Mailbox<T> {
         self.newest.push(message);
     }
 
-    /// Writes to the places of the next messages, once in [`AHEAD`] messages. A reader that keeps up on another core
+    /// Writes to the places of the next messages, once in `AHEAD` messages. A reader that keeps up on another core
     /// has their cache lines. Fetched together they cost one wait, and otherwise one for each message.
     #[inline]
     pub fn claim_ahead(&mut self) {
