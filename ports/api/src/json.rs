@@ -37,10 +37,7 @@ impl Method {
         };
         match &self.types {
             _ if self.streams => Err(bad(&"a method that answers with a stream takes only JSON")),
-            Types::Protobuf { input, .. } => {
-                let message = DynamicMessage::decode(input.clone(), args).map_err(|e| bad(&e))?;
-                millet_json::write(&message, Form::Sent).map_err(|e| bad(&e))
-            }
+            Types::Protobuf { input, .. } => set_fields_to_json(input, args).map_err(|e| bad(&e)),
             Types::Named(_) => {
                 let read = millet_json::named::reading(args, || {
                     millet_json::write(&Copy::new(&mut rmp_serde::Deserializer::new(&mut args)), Form::Sent)
@@ -49,6 +46,14 @@ impl Method {
                 if args.is_empty() { Ok(json) } else { Err(bad(&"bytes follow the MessagePack map")) }
             }
         }
+    }
+
+    /// Protobuf arguments as [`Method::args_to_json`] spells them.
+    pub(crate) fn respell(&self, json: &str) -> Result<Option<String>, ErrorKind> {
+        let Types::Protobuf { input, .. } = &self.types else { return Ok(None) };
+        set_fields_to_json(input, &self.args_from_json(json)?)
+            .map(Some)
+            .map_err(|why| ErrorKind::BadArgument { why })
     }
 
     /// A result as JSON.
@@ -131,6 +136,11 @@ pub(crate) fn message_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<St
     millet_json::write(&Whole(message), Form::Sent).map_err(|e| e.to_string())
 }
 
+fn set_fields_to_json(ty: &MessageDescriptor, bytes: &[u8]) -> Result<String, String> {
+    let message = DynamicMessage::decode(ty.clone(), bytes).map_err(|e| e.to_string())?;
+    millet_json::write(&message, Form::Sent).map_err(|e| e.to_string())
+}
+
 fn named_to_json(bytes: &[u8]) -> Result<String, String> {
     let from = &mut rmp_serde::Deserializer::from_read_ref(bytes);
     millet_json::write(&Copy::new(from), Form::Sent).map_err(|e| e.to_string())
@@ -173,6 +183,13 @@ pub(crate) mod tests {
         assert_eq!(method.args_from_json(&method.args_to_json(&bytes).unwrap()).unwrap(), bytes);
         assert!(method.args_to_json(&bytes[..bytes.len() - 1]).is_err());
         assert!(Method { streams: true, ..method }.args_to_json(&bytes).is_err());
+    }
+
+    #[test]
+    fn middleware_sees_one_spelling_of_protobuf() {
+        for sent in [r#"{"force":7,"path":[]}"#, r#"{"force":"7"}"#] {
+            assert_eq!(echo().respell(sent).unwrap().unwrap(), r#"{"force":"7"}"#);
+        }
     }
 
     pub(crate) fn strike_bytes() -> Vec<u8> {

@@ -37,6 +37,14 @@ impl JsonMethod {
         self.0.args_to_json(arguments)
     }
 
+    /// Protobuf's JSON, which has several spellings, as [`JsonMethod::arguments_to_json`] spells it. `None` for other methods.
+    ///
+    /// # Errors
+    /// `BadArgument` that names the field.
+    pub fn respell(&self, json: &str) -> Result<Option<String>, ErrorKind> {
+        self.0.respell(json)
+    }
+
     /// An encoded result as JSON.
     ///
     /// # Errors

@@ -34,6 +34,14 @@ pub trait Codec: Send + Sync {
         Err(ErrorKind::BadArgument { why: "this method takes only JSON".into() })
     }
 
+    /// The arguments in the one spelling that middleware sees. `None` if the method knows no other.
+    ///
+    /// # Errors
+    /// `BadArgument`: they cannot be read.
+    fn respell(&self, _json: &str) -> Result<Option<String>, ErrorKind> {
+        Ok(None)
+    }
+
     /// A result as JSON.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ const UNKNOWN_TRIES = 8;
 const LATE_MS = 4000;
 const PASSING = ["Unavailable", "DeadlineExceeded", "Moved", "Fenced", "busy"];
 /** The application should feel these at once, unless that would leave it with "unknown". */
-const PRESSURE = ["Overloaded", "ActivateFailed", "Quarantined"];
+const PRESSURE = ["Overloaded", "ActivateFailed", "Quarantined", "rate_limit"];
 /** The cost of a repeat in answers, a full budget, and the time between repeats while it is spent. */
 const COST = 10;
 const FULL = 64 * COST;

@@ -120,5 +120,6 @@ describe("repeats", { concurrency: 6 }, () => {
     const errors = ["Unavailable", "Overloaded", "Aborted", "BadKey"];
     const passing = (doubts, ms) => errors.filter((error) => isPassing({ error, ran: "no" }, doubts, ms));
     deepEqual([passing(0, 1), passing(1, 1), passing(1, 5000)], [1, 2, 3].map((count) => errors.slice(0, count)));
+    deepEqual([0, 1].map((doubts) => isPassing({ error: "rate_limit", ran: "no" }, doubts, 1)), [false, true]);
   });
 });

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use millet::edge::{
+    Socket,
+    bot::{Bot, Dial, Options},
+};
 use millet::{DataFile, prelude::*};
 use millet_testkit::{until_async, until_some};
 use serde_json::{Value, json};
@@ -103,6 +107,25 @@ async fn a_data_file_is_replaced_whole_and_a_bad_one_keeps_the_old() {
     std::fs::write(&prices, r#"{"axe": 7}"#).unwrap();
     until_async("it is taken", async || loaded.problem().is_none(), LIMIT).await;
     assert_eq!([price("axe").await, price("bow").await], [Some(7), None]);
+}
+
+#[tokio::test]
+async fn a_bot_names_its_version_and_stops_if_that_is_too_old() {
+    let rules = file("min_version = '2'");
+    let alone = ruled(&rules).await;
+    let address = alone.node.client_address().unwrap();
+    for (version, error) in [("1", Some("offline")), ("2", None)] {
+        let dial: Dial = Box::new(move || {
+            Box::pin(async move {
+                Ok(Box::new(tokio::net::TcpStream::connect(address).await?) as Box<dyn Socket>)
+            })
+        });
+        let options = Options { dial, token: Some(token("ada")), patience: LIMIT, seed: 1 };
+        let (bot, run) = Bot::with_version(options, version, drop);
+        tokio::spawn(run);
+        let answer = bot.call("test.Player.echo", json!({ "text": "" })).await;
+        assert_eq!(answer.err().map(|failure| failure.error).as_deref(), error);
+    }
 }
 
 #[tokio::test]

@@ -18,7 +18,7 @@ use tokio::{
 use super::{
     Failure, Heard, IN_FLIGHT, Options,
     confirmed::Confirmed,
-    line::{Line, Said},
+    line::{Hello, Line, Said},
     views::Views,
 };
 use crate::{
@@ -57,7 +57,7 @@ enum End {
 
 pub(super) struct Driver {
     options: Arc<Options>,
-    offers_lz4: bool,
+    hello: Hello,
     heard: Box<dyn FnMut(Heard) + Send>,
     calls: mpsc::Receiver<Call>,
     /// Calls that have not run and go out first, and those that wait for answers.
@@ -83,14 +83,14 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn new(
         options: Options,
-        offers_lz4: bool,
+        hello: Hello,
         calls: mpsc::Receiver<Call>,
         heard: Box<dyn FnMut(Heard) + Send>,
     ) -> Self {
         Self {
             dice: options.seed,
             options: Arc::new(options),
-            offers_lz4,
+            hello,
             heard,
             calls,
             again: VecDeque::new(),
@@ -116,6 +116,9 @@ impl Driver {
                 next = self.dial().await;
                 continue;
             };
+            if line.is_too_old {
+                return self.end(Reason::OldClient.name());
+            }
             match self.serve(&mut line).await {
                 End::Dropped => return,
                 End::Move(new) => {
@@ -163,8 +166,8 @@ impl Driver {
         let limit = self.tries.checked_sub(2).map_or(Duration::ZERO, |n| BACKOFF.after(n));
         let (wait, options) = (limit * u32::from(self.dice.to_be_bytes()[0]) / 255, self.options.clone());
         self.tries = self.tries.saturating_add(1);
-        let offers_lz4 = self.offers_lz4;
-        sleep(wait).then(move |()| Line::open(options, offers_lz4)).boxed()
+        let hello = self.hello.clone();
+        sleep(wait).then(move |()| Line::open(options, hello)).boxed()
     }
 
     async fn serve(&mut self, line: &mut Line) -> End {

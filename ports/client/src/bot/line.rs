@@ -13,7 +13,7 @@ use tokio_tungstenite::{
 
 use super::Options;
 use crate::{
-    Socket,
+    Reason, Socket,
     stream::bytes_as_json,
     view::packet,
     wire::{self, Data, Id, Kind, block},
@@ -36,9 +36,18 @@ pub(super) enum Said {
     Broken,
 }
 
+/// What a bot says of itself in each handshake.
+#[derive(Clone, Default)]
+pub(super) struct Hello {
+    pub(super) offers_lz4: bool,
+    pub(super) version: Option<Arc<str>>,
+}
+
 pub(super) struct Line {
     socket: WebSocketStream<Box<dyn Socket>>,
     pub(super) secret: Value,
+    /// The gateway has refused the bot's version.
+    pub(super) is_too_old: bool,
     takes_binary: bool,
     input: BytesMut,
     output: Vec<u8>,
@@ -52,7 +61,7 @@ pub(super) struct Line {
 
 impl Line {
     /// A connection whose handshake is done.
-    pub(super) async fn open(options: Arc<Options>, offers_lz4: bool) -> Option<Self> {
+    pub(super) async fn open(options: Arc<Options>, Hello { offers_lz4, version }: Hello) -> Option<Self> {
         let patience = options.patience;
         let opening = async {
             let config = WebSocketConfig::default().read_buffer_size(READ_BYTES);
@@ -62,6 +71,7 @@ impl Line {
             let mut line = Self {
                 socket,
                 secret: Value::Null,
+                is_too_old: false,
                 takes_binary: false,
                 input,
                 output,
@@ -71,9 +81,13 @@ impl Line {
                 patience,
             };
             let offers = json!({ "version": 1, "confirmed": true, "binary": true, "lz4": offers_lz4 });
-            let hello = json!({ "sys": { "millet": offers } }).to_string();
+            let hello =
+                json!({ "sys": { "millet": offers }, "user": { "version": version.as_deref() } }).to_string();
             wire::put_packet(&mut line.output, Kind::Handshake, &[hello.as_bytes()]);
             let Said::Handshake(answer) = line.next().await else { return None };
+            if answer["error"] == Reason::OldClient.name() {
+                return Some(Self { is_too_old: true, ..line });
+            }
             line.takes_binary = answer["sys"]["millet"]["binary"] == true;
             line.secret = answer.pointer("/sys/millet/secret")?.clone();
             wire::put_packet(&mut line.output, Kind::Ack, &[]);

@@ -15,7 +15,10 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use self::driver::{Call, Driver, Payload};
+use self::{
+    driver::{Call, Driver, Payload},
+    line::Hello,
+};
 use crate::{Socket, wire::ROUTE_BYTES};
 
 /// A call ends after this time at the latest.
@@ -102,7 +105,7 @@ impl Bot {
         options: Options,
         heard: impl FnMut(Heard) + Send + 'static,
     ) -> (Self, BoxFuture<'static, ()>) {
-        Self::start(options, false, Box::new(heard))
+        Self::start(options, Hello::default(), Box::new(heard))
     }
 
     /// As [`Bot::new`], for a bot that offers to read compressed packets.
@@ -110,16 +113,25 @@ impl Bot {
         options: Options,
         heard: impl FnMut(Heard) + Send + 'static,
     ) -> (Self, BoxFuture<'static, ()>) {
-        Self::start(options, true, Box::new(heard))
+        Self::start(options, Hello { offers_lz4: true, version: None }, Box::new(heard))
+    }
+
+    /// As [`Bot::new`], for a bot that names a client's version, which a gateway with `min_version` needs.
+    pub fn with_version(
+        options: Options,
+        version: &str,
+        heard: impl FnMut(Heard) + Send + 'static,
+    ) -> (Self, BoxFuture<'static, ()>) {
+        Self::start(options, Hello { offers_lz4: false, version: Some(version.into()) }, Box::new(heard))
     }
 
     fn start(
         options: Options,
-        offers_lz4: bool,
+        hello: Hello,
         heard: Box<dyn FnMut(Heard) + Send>,
     ) -> (Self, BoxFuture<'static, ()>) {
         let (bot, calls) = mpsc::channel(IN_FLIGHT);
-        let driver = Driver::new(options, offers_lz4, calls, heard);
+        let driver = Driver::new(options, hello, calls, heard);
         (Self(bot, driver.views.clone()), Box::pin(driver.run()))
     }
 

@@ -189,13 +189,19 @@ impl Link {
             Err(reason) => return self.refuse(id, reason),
         };
         if self.user.is_none() && self.policy.storm.lock().is_crowded(now.boot) {
+            if !self.calls.are_answered() || self.parked.is_some() {
+                // A farewell would undo a login that is under way.
+                return self.refuse(id, Reason::Crowded);
+            }
             // It may be a login, which cannot be refused once it has run. Our clients send it again.
             if !self.is_ours || id.is_none() {
                 self.fail(id, Reason::Crowded.json(), "no");
             }
             return self.close(Reason::Crowded.into());
         }
-        let (target, json) = match route.grain(key).and_then(|target| Ok((target, sent.to_json(&route)?))) {
+        let is_screened = self.policy.routes.middleware.covers(&route.name);
+        let read = route.grain(key).and_then(|target| Ok((target, sent.to_json(&route, is_screened)?)));
+        let (target, json) = match read {
             Ok(read) => read,
             Err(kind) => return self.fail_with(id, &kind),
         };
@@ -208,7 +214,7 @@ impl Link {
             (Some(_), None, _) => return self.refuse(id, Reason::NotLoggedIn),
             (Some(chosen @ [_, ..]), Some(user), Some(repeat)) => {
                 // The JSON of a protobuf map has no fixed order.
-                Some(repeat.request(user, route.method.0, chosen, sent.binary().unwrap_or(body.as_bytes())))
+                Some(repeat.request(user, route.method.0, chosen, sent.bytes()))
             }
             (Some(_), ..) => {
                 let why =
@@ -230,7 +236,7 @@ impl Link {
                     request,
                     deadline,
                     has_strange_key,
-                    is_binary: sent.binary().is_some(),
+                    is_binary: matches!(sent, SentArguments::Binary(_)),
                     named: None,
                     deferred: None,
                 });

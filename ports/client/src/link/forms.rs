@@ -34,15 +34,19 @@ pub(super) enum SentArguments<'a> {
 
 impl<'a> SentArguments<'a> {
     /// Both forms pass the same checks and middleware, and the grain gets only what those have seen.
-    pub(super) fn to_json(self, route: &Route) -> Result<Cow<'a, str>, ErrorKind> {
+    pub(super) fn to_json(self, route: &Route, is_screened: bool) -> Result<Cow<'a, str>, ErrorKind> {
         match self {
+            Self::Json(json) if is_screened => Ok(route.codec.respell(json)?.map_or(json.into(), Cow::from)),
             Self::Json(json) => Ok(json.into()),
             Self::Binary(bytes) => route.codec.binary_to_json(bytes).map(Cow::from),
         }
     }
 
-    pub(super) fn binary(self) -> Option<&'a [u8]> {
-        if let Self::Binary(bytes) = self { Some(bytes) } else { None }
+    pub(super) fn bytes(self) -> &'a [u8] {
+        match self {
+            Self::Json(json) => json.as_bytes(),
+            Self::Binary(bytes) => bytes,
+        }
     }
 }
 

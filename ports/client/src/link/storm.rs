@@ -72,7 +72,8 @@ impl Storm {
             return 1;
         }
         self.logins += 1;
-        self.paced_until = self.paced_until.max(now).after(self.pace);
+        // Logins by slow methods pass the check together. They must not shut the gateway for minutes.
+        self.paced_until = self.paced_until.max(now).after(self.pace).min(now.after(LONGEST_WAIT));
         self.places()
     }
 
@@ -123,6 +124,17 @@ mod tests {
         {
             assert!(admitted(held_ms, resumes).0.abs_diff(wanted) <= 1, "{held_ms} ms, {resumes} resumes");
         }
+    }
+
+    #[test]
+    fn a_burst_over_the_ceiling_holds_others_up_for_five_seconds_at_most() {
+        let mut storm = Storm::new();
+        storm.set_ceiling(NonZeroU32::new(10));
+        for _ in 0..2000 {
+            storm.enter(false, NOW);
+            storm.leave(false, None);
+        }
+        assert_eq!([SECOND, LONGEST_WAIT].map(|later| storm.is_crowded(NOW.after(later))), [true, false]);
     }
 
     #[test]

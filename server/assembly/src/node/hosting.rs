@@ -178,6 +178,10 @@ impl Codec for Json {
         self.0.arguments(json)
     }
 
+    fn respell(&self, json: &str) -> Result<Option<String>, ErrorKind> {
+        self.0.respell(json)
+    }
+
     fn binary_to_json(&self, arguments: &[u8]) -> Result<String, ErrorKind> {
         self.0.arguments_to_json(arguments)
     }
