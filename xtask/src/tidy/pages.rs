@@ -30,6 +30,10 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/placement.md", "samples/guide/src"),
     ("docs/migration.md", "samples/guide/src"),
     ("docs/hooks.md", "runtime/hooks/tests"),
+    ("docs/kit/README.md", "kit/tests"),
+    ("docs/kit/rank.md", "kit/tests"),
+    ("docs/kit/gm.md", "kit/tests"),
+    ("docs/kit/matchmaking.md", "kit/tests"),
 ];
 
 /// Checks every page.

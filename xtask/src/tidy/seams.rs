@@ -17,6 +17,7 @@ const INSIDE: &[&str] = &[
     "stub-gen",
     "ports",
     "system-grains",
+    "kit",
     "sdk",
     "server",
     "stores",

@@ -1,0 +1,91 @@
+//! Hashes passwords with PBKDF2-HMAC-SHA256 (RFC 8018), off the grains' threads.
+//! The workers are a small pool, so a flood of logins takes only so many cores, and the rest gets `Overloaded`.
+
+use std::num::NonZeroU32;
+
+use aws_lc_rs::pbkdf2::{self, PBKDF2_HMAC_SHA256};
+use futures::channel::oneshot;
+use millet::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use crate::{KitError, error::check_size};
+
+/// Hashes that one node computes at a time.
+const WORKERS: u16 = 2;
+/// Passwords that wait for one worker. More would miss a client's deadline.
+const WAITING: usize = 32;
+pub(super) const PASSWORD_BYTES: usize = 256;
+
+/// The resource with the cost of new hashes.
+#[derive(Clone, Copy)]
+pub(crate) struct Rounds(pub NonZeroU32);
+
+impl Default for Rounds {
+    fn default() -> Self {
+        Self(NonZeroU32::new(600_000).expect("it is not 0"))
+    }
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct PasswordHash {
+    rounds: NonZeroU32,
+    salt: [u8; 16],
+    hash: [u8; 32],
+}
+
+pub struct Hasher;
+
+impl Grain for Hasher {
+    type Service = HasherService;
+    fn options() -> GrainOptions {
+        GrainOptions::pool(WORKERS).mailbox(WAITING)
+    }
+    fn create(_: &mut Create<'_, Self>) -> Self {
+        Self
+    }
+}
+
+// Both take `&mut self`, so that a worker computes one hash at a time.
+#[millet::grain(name = "kit.Hasher", key = int)]
+impl Hasher {
+    async fn derive(
+        &mut self,
+        ctx: &Ctx<Self>,
+        password: String,
+    ) -> Result<PasswordHash, CallError<KitError>> {
+        check_size("the bytes of a password", password.len(), 8..=PASSWORD_BYTES)?;
+        let mut new = PasswordHash { rounds: ctx.resource::<Rounds>()?.0, salt: [0; 16], hash: [0; 32] };
+        aws_lc_rs::rand::fill(&mut new.salt).map_err(|_| unavailable("the system gives no random bytes"))?;
+        let derive = move || {
+            pbkdf2::derive(PBKDF2_HMAC_SHA256, new.rounds, &new.salt, password.as_bytes(), &mut new.hash);
+            new
+        };
+        Ok(compute(ctx, derive).await?)
+    }
+
+    async fn verify(
+        &mut self,
+        ctx: &Ctx<Self>,
+        password: String,
+        stored: PasswordHash,
+    ) -> Result<bool, CallError<KitError>> {
+        let PasswordHash { rounds, salt, hash } = stored;
+        let verify =
+            move || pbkdf2::verify(PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &hash).is_ok();
+        Ok(compute(ctx, verify).await?)
+    }
+}
+
+/// Awaits blocking work within the turn.
+async fn compute<T: Send + 'static>(
+    ctx: &Ctx<Hasher>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, PlatformError> {
+    let (done, result) = oneshot::channel();
+    ctx.spawn_blocking(move || drop(done.send(work())), |_, _, ()| {});
+    result.await.map_err(|_| unavailable("the password's worker has ended"))
+}
+
+fn unavailable(what: &str) -> PlatformError {
+    ErrorKind::Unavailable { what: what.into() }.into()
+}

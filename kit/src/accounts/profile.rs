@@ -1,0 +1,178 @@
+//! A user's names and credentials. It keeps the index of users' names current, in which GMs search.
+
+use std::{collections::BTreeSet, mem::take, time::Duration};
+
+use millet::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    credentials::{CredentialRef, CredentialService, name_key},
+    passwords::PasswordHash,
+};
+use crate::{
+    Code, KitError, Named,
+    clock::now_ms,
+    keys::{sharded, text_key},
+    names::{NamesService, USERS, folded},
+};
+
+/// Closing an account releases all its devices in one transaction.
+const MAX_DEVICES: usize = 16;
+/// Every user can activate any account by asking for its name.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// The grain `kit.Account/USER`.
+pub struct Account {
+    profile: Persistent<Profile>,
+    /// The keys of their credentials.
+    devices: Persistent<BTreeSet<String>>,
+}
+
+/// What a user and the GMs know of an account.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Profile {
+    /// The name that other users see. It need not be unique.
+    pub display_name: Option<String>,
+    /// The unique name that goes with the password.
+    pub login_name: Option<String>,
+    /// When the first session began, in milliseconds since 1970.
+    pub first_login_ms: Option<u64>,
+    /// When the latest one began.
+    pub last_login_ms: Option<u64>,
+}
+
+/// A way to log in.
+#[derive(Serialize, Deserialize)]
+pub enum Proof {
+    Device { key: String },
+    Password { name: String, hash: PasswordHash },
+}
+
+impl Grain for Account {
+    type Service = AccountService;
+    fn options() -> GrainOptions {
+        sharded().idle_after(IDLE)
+    }
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { profile: c.state("profile"), devices: c.state("devices") }
+    }
+    millet::states!(profile, devices);
+}
+
+#[millet::grain(name = "kit.Account", key = text)]
+impl Account {
+    /// The user's own profile.
+    #[client]
+    async fn profile(&self, _: &Ctx<Self>) -> Profile {
+        self.profile.clone()
+    }
+
+    /// The name that other users see.
+    #[client(any)]
+    async fn display_name(&self, _: &Ctx<Self>) -> Option<String> {
+        self.profile.display_name.clone()
+    }
+
+    /// Sets that name.
+    #[client]
+    #[idempotent]
+    async fn rename(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+        folded(&name)?;
+        Ok(self.set_profile(ctx, Profile { display_name: Some(name), ..self.profile.clone() })?)
+    }
+
+    /// Ends the logins of all devices, as when one is lost. The account must have a password.
+    #[client]
+    #[transaction]
+    async fn unlink_devices(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        Code::Conflict.unless(self.profile.login_name.is_some(), "link a password first")?;
+        self.release_devices(ctx).await
+    }
+
+    /// Releases all credentials and names. The user's other data stays.
+    #[transaction]
+    async fn close(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        self.release_devices(ctx).await?;
+        if let Some(name) = &self.profile.login_name {
+            credential(ctx, &name_key(name)?)?.release().await?;
+        }
+        Ok(self.set_profile(ctx, Profile::default())?)
+    }
+
+    /// Millet calls this when a session begins.
+    #[client(joined)]
+    async fn joined(&mut self, ctx: &Ctx<Self>) {
+        self.profile.first_login_ms.get_or_insert(now_ms(ctx));
+        self.profile.last_login_ms = Some(now_ms(ctx));
+    }
+
+    /// For `kit.Login`: adds a credential. An issuer's user gets none, because it would outlive the issuer's refusal.
+    #[transaction]
+    async fn link(
+        &mut self,
+        ctx: &Ctx<Self>,
+        proof: Proof,
+        is_new_user: bool,
+    ) -> Result<(), CallError<KitError>> {
+        let has_credential = self.profile.login_name.is_some() || !self.devices.is_empty();
+        Code::Forbidden
+            .unless(is_new_user || has_credential, "this account does not log in by device or password")?;
+        let user = ctx.text_key().to_owned();
+        match proof {
+            Proof::Device { key } => {
+                self.devices.insert(key.clone());
+                Code::Limit
+                    .unless(self.devices.len() <= MAX_DEVICES, "too many devices; unlink them first")?;
+                credential(ctx, &key)?.bind(user, None).await
+            }
+            Proof::Password { name, hash } => {
+                Code::Conflict
+                    .unless(self.profile.login_name.is_none(), "this account has a password already")?;
+                credential(ctx, &name_key(&name)?)?.bind(user, Some(hash)).await?;
+                Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
+            }
+        }
+    }
+
+    /// For `kit.Login`: replaces the password.
+    #[transaction]
+    async fn set_password(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> Result<(), CallError<KitError>> {
+        let key = name_key(self.profile.require_login_name()?)?;
+        credential(ctx, &key)?.bind(ctx.text_key().to_owned(), Some(hash)).await
+    }
+}
+
+impl Account {
+    fn set_profile(&mut self, ctx: &Ctx<Self>, profile: Profile) -> Result<(), PlatformError> {
+        let (old, new, index) = (self.profile.names(), profile.names(), ctx.send::<NamesService>(USERS));
+        let named = |name: &String| Named { name: name.clone(), id: ctx.text_key().to_owned() };
+        old.difference(&new).try_for_each(|name| index.remove(named(name)))?;
+        new.difference(&old).try_for_each(|name| index.insert(named(name)))?;
+        *self.profile = profile;
+        Ok(())
+    }
+
+    async fn release_devices(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        for key in take(&mut *self.devices) {
+            credential(ctx, &key)?.release().await?;
+        }
+        Ok(())
+    }
+}
+
+impl Profile {
+    pub(super) fn require_login_name(&self) -> Result<&str, KitError> {
+        self.login_name
+            .as_deref()
+            .ok_or_else(|| Code::NotFound.error("this account has no password; link one"))
+    }
+
+    fn names(&self) -> BTreeSet<String> {
+        self.display_name.iter().chain(&self.login_name).cloned().collect()
+    }
+}
+
+pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, KitError> {
+    Ok(ctx.get::<CredentialService>(text_key(key)?))
+}

@@ -1,0 +1,60 @@
+//! How the kit's methods refuse. Errors of the platform pass through them as `CallError::Platform`.
+
+use std::ops::RangeInclusive;
+
+use millet::CallError;
+use serde::{Deserialize, Serialize};
+
+/// A refusal. A client finds it in the `details` of the error `refused`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+#[non_exhaustive]
+pub struct KitError {
+    /// For programs.
+    pub code: Code,
+    /// For people.
+    pub message: String,
+}
+
+/// The kind of a refusal.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Code {
+    /// An argument is malformed or too large.
+    Invalid,
+    /// What the call names does not exist.
+    NotFound,
+    /// The caller lacks the right, or the password is wrong.
+    Forbidden,
+    /// It is taken, or was done already.
+    Conflict,
+    /// A limit is reached.
+    Limit,
+    /// There are too few goods.
+    Insufficient,
+}
+
+impl Code {
+    pub(crate) fn error(self, message: impl Into<String>) -> KitError {
+        KitError { code: self, message: message.into() }
+    }
+
+    /// Refuses with this code unless `holds`.
+    pub(crate) fn unless(self, holds: bool, message: &str) -> Result<(), KitError> {
+        if holds { Ok(()) } else { Err(self.error(message)) }
+    }
+}
+
+impl From<KitError> for CallError<KitError> {
+    fn from(error: KitError) -> Self {
+        Self::App(error)
+    }
+}
+
+pub(crate) fn check_size(what: &str, size: usize, allowed: RangeInclusive<usize>) -> Result<(), KitError> {
+    if allowed.contains(&size) {
+        return Ok(());
+    }
+    Err(Code::Invalid.error(format!("{what} must be {} to {}, not {size}", allowed.start(), allowed.end())))
+}

@@ -1,0 +1,256 @@
+//! Tools for game masters, on the `api` port. No client can call them.
+//!
+//! No act takes effect without its record in the audit log. Goods and mail change in one transaction with the record.
+//! Bans and erasures cannot, so the record's commit holds a send that carries them out.
+
+mod audit;
+mod user_data;
+
+use std::time::Duration;
+
+pub use audit::{Act, By, Record};
+use millet::{PagedTable, prelude::*};
+pub use user_data::Report;
+pub(crate) use user_data::{UserData, erase};
+
+use crate::{
+    Code, Goods, KitError, Named,
+    clock::now_ms,
+    error::check_size,
+    keys::user_key,
+    mail::{BULLETIN, BulletinService, Letter, MailboxService},
+    names::{NamesService, USERS},
+    wallet::WalletService,
+};
+
+/// The key of the one grain. Any other would be a second audit log, and is refused.
+pub const GM: u64 = 0;
+/// Records in one answer.
+const PAGE_RECORDS: usize = 50;
+/// The platform's limit for what a banned client is told.
+const MESSAGE_BYTES: usize = 256;
+
+/// The grain `kit.Gm/0`.
+pub struct Gm {
+    log: PagedTable<u64, Record>,
+    ids_by_user: PagedTable<(String, u64), ()>,
+}
+
+impl Grain for Gm {
+    type Service = GmService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { log: c.paged_table("log"), ids_by_user: c.paged_table("ids_by_user") }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        if ctx.int_key() == GM { Ok(()) } else { Err(format!("call kit.Gm with the key {GM}")) }
+    }
+    millet::states!(log, ids_by_user);
+}
+
+#[millet::grain(name = "kit.Gm", key = int)]
+impl Gm {
+    /// Up to 50 users whose login or display name begins with `prefix`. For more, pass the last result as `after`.
+    #[outside]
+    async fn find(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        prefix: String,
+        after: Option<Named>,
+    ) -> Result<Vec<Named>, CallError<KitError>> {
+        Code::NotFound
+            .unless(ctx.resource::<UserData>()?.has_accounts, "users have no names; install Kit::accounts")?;
+        let found = ctx.get::<NamesService>(USERS).search(prefix.clone(), after).await?;
+        self.record(ctx, by, None, Act::Find { prefix }).await?;
+        Ok(found)
+    }
+
+    /// Shows a user's data.
+    #[outside]
+    async fn inspect(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: String,
+    ) -> Result<Report, CallError<KitError>> {
+        let report = ctx.resource::<UserData>()?.report(ctx, &user_key(&user)?).await?;
+        self.record(ctx, by, Some(user), Act::Inspect).await?;
+        Ok(report)
+    }
+
+    /// Adds goods to a user's wallet.
+    #[outside]
+    #[once]
+    #[transaction]
+    async fn grant(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: String,
+        goods: Goods,
+    ) -> Result<Record, CallError<KitError>> {
+        ctx.get::<WalletService>(user_key(&user)?).credit(goods.clone()).await?;
+        self.record(ctx, by, Some(user), Act::Grant { goods }).await
+    }
+
+    /// Takes goods from a user's wallet.
+    #[outside]
+    #[once]
+    #[transaction]
+    async fn revoke(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: String,
+        goods: Goods,
+    ) -> Result<Record, CallError<KitError>> {
+        ctx.get::<WalletService>(user_key(&user)?).debit(goods.clone()).await?;
+        self.record(ctx, by, Some(user), Act::Revoke { goods }).await
+    }
+
+    /// Mails a letter to one user.
+    #[outside]
+    #[once]
+    #[transaction]
+    async fn mail(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: String,
+        letter: Letter,
+    ) -> Result<Record, CallError<KitError>> {
+        ctx.get::<MailboxService>(user_key(&user)?).deliver(letter.clone()).await?;
+        self.record(ctx, by, Some(user), Act::Mail { letter }).await
+    }
+
+    /// Mails a letter to all users. The record has the `number` for `recall`.
+    #[outside]
+    #[once]
+    #[transaction]
+    async fn mail_all(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        letter: Letter,
+    ) -> Result<Record, CallError<KitError>> {
+        let number = ctx.get::<BulletinService>(BULLETIN).post(letter.clone()).await?;
+        self.record(ctx, by, None, Act::MailAll { letter, number }).await
+    }
+
+    /// Stops a letter to all. Users who have fetched it keep it.
+    #[outside]
+    #[once]
+    #[transaction]
+    async fn recall(&mut self, ctx: &Ctx<Self>, by: By, number: u64) -> Result<Record, CallError<KitError>> {
+        ctx.get::<BulletinService>(BULLETIN).recall(number).await?;
+        self.record(ctx, by, None, Act::Recall { number }).await
+    }
+
+    /// Kicks a user and refuses logins for so many seconds, shortly after the answer. The client is told `message`.
+    #[outside]
+    #[once]
+    async fn ban(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: String,
+        seconds: u64,
+        message: String,
+    ) -> Result<Record, CallError<KitError>> {
+        check_size("the bytes of the message", message.len(), 0..=MESSAGE_BYTES)?;
+        Code::Invalid.unless(seconds > 0, "a ban must last at least a second")?;
+        self.record(ctx, by, Some(user), Act::Ban { seconds, message }).await
+    }
+
+    /// Lifts a ban, shortly after the answer.
+    #[outside]
+    #[once]
+    async fn unban(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
+        self.record(ctx, by, Some(user), Act::Unban).await
+    }
+
+    /// Kicks a user and erases the user's data, shortly after the answer. The audit log and a ban stay.
+    #[outside]
+    #[once]
+    async fn erase(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
+        self.record(ctx, by, Some(user), Act::Erase).await
+    }
+
+    /// Up to 50 records, about one user or all, newest first. For more, pass the last id as `before`.
+    #[outside]
+    async fn audit(
+        &self,
+        _: &Ctx<Self>,
+        user: Option<String>,
+        before: Option<u64>,
+    ) -> Result<Vec<Record>, PlatformError> {
+        let before = before.unwrap_or(u64::MAX);
+        let Some(user) = user else {
+            return Ok(self
+                .log
+                .range_rev(..before, PAGE_RECORDS)
+                .await?
+                .into_iter()
+                .map(|(_, record)| record)
+                .collect());
+        };
+        let mut records = Vec::new();
+        for ((_, id), ()) in
+            self.ids_by_user.range_rev((user.clone(), 0)..(user, before), PAGE_RECORDS).await?
+        {
+            records.extend(self.log.get(&id).await?);
+        }
+        Ok(records)
+    }
+
+    /// Carries out a recorded act. The grain sends this to itself, for an erasure once more for each page of boards.
+    async fn carry_out(
+        &mut self,
+        ctx: &Ctx<Self>,
+        id: u64,
+        after_board: Option<String>,
+    ) -> Result<(), CallError<KitError>> {
+        let Some(record) = self.log.get(&id).await?.filter(|record| !record.is_done) else { return Ok(()) };
+        let (user, data) = (record.user.as_deref().unwrap_or_default(), ctx.resource::<UserData>()?);
+        match &record.act {
+            Act::Ban { seconds, message } => {
+                ctx.user(user).ban(Duration::from_secs(*seconds), message).await?
+            }
+            Act::Unban => _ = ctx.user(user).unban().await?,
+            Act::Erase => {
+                if after_board.is_none() {
+                    data.erase_grains(ctx, &user_key(user)?).await?;
+                }
+                if let Some(last) = data.erase_scores(ctx, user, after_board).await? {
+                    return Ok(ctx.send::<GmService>(GM).carry_out(id, Some(last))?);
+                }
+            }
+            done => debug_assert!(!done.is_deferred()),
+        }
+        self.log.insert(id, Record { is_done: true, ..record }).await?;
+        Ok(())
+    }
+}
+
+impl Gm {
+    async fn record(
+        &mut self,
+        ctx: &Ctx<Self>,
+        by: By,
+        user: Option<String>,
+        act: Act,
+    ) -> Result<Record, CallError<KitError>> {
+        by.check()?;
+        let id = self.log.len() as u64 + 1;
+        if let Some(user) = &user {
+            user_key(user)?;
+            self.ids_by_user.insert((user.clone(), id), ()).await?;
+        }
+        let record = Record { id, at_ms: now_ms(ctx), by, user, is_done: !act.is_deferred(), act };
+        self.log.insert(id, record.clone()).await?;
+        if !record.is_done {
+            ctx.send::<GmService>(GM).carry_out(id, None)?;
+        }
+        Ok(record)
+    }
+}

@@ -1,0 +1,152 @@
+//! Where a user's data is, in the installed services and in the game's own grains: to show it, and to erase it.
+
+use std::collections::BTreeMap;
+
+use futures::future::BoxFuture;
+use millet::{
+    clients::{Presence, UserStatus},
+    core::Service,
+    data::{DataCtx, DataError},
+    prelude::*,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Gm;
+use crate::{
+    Goods, KitError,
+    accounts::{AccountService, Profile},
+    mail::{Mail, MailboxService},
+    matchmaking::SeekerService,
+    org::{MemberService, Membership},
+    rank::{CALENDAR, Calendar, RankService},
+    wallet::WalletService,
+};
+
+/// What `inspect` shows of a user.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// Sessions, rooms and ban.
+    pub status: UserStatus,
+    /// If accounts are installed.
+    pub profile: Option<Profile>,
+    /// The wallet.
+    pub goods: Goods,
+    /// The mailbox.
+    pub mail: Vec<Mail>,
+    /// The user's org.
+    pub membership: Option<Membership>,
+    /// The answers of the game's own methods, by `TYPE.METHOD`; `{"error": …}` for one that has failed.
+    pub game: BTreeMap<String, Value>,
+}
+
+/// The resource that says what is installed.
+#[derive(Clone, Default)]
+pub(crate) struct UserData {
+    pub has_accounts: bool,
+    pub has_orgs: bool,
+    pub has_queues: bool,
+    pub has_boards: bool,
+    /// Grain types, each with a method.
+    pub inspected: Vec<(&'static str, &'static str)>,
+    pub erased: Vec<Erase>,
+}
+
+type Erase = for<'a> fn(&'a Ctx<Gm>, &'a Key) -> BoxFuture<'a, Result<(), PlatformError>>;
+
+impl UserData {
+    pub(super) async fn report(&self, ctx: &Ctx<Gm>, user: &Key) -> Result<Report, PlatformError> {
+        let mut report = Report {
+            status: ctx.user(user).status().await?,
+            profile: None,
+            goods: ctx.get::<WalletService>(user.clone()).goods().await?,
+            mail: ctx.get::<MailboxService>(user.clone()).contents().await?,
+            membership: None,
+            game: BTreeMap::new(),
+        };
+        if self.has_accounts {
+            report.profile = Some(ctx.get::<AccountService>(user.clone()).profile().await?);
+        }
+        if self.has_orgs {
+            report.membership = ctx.get::<MemberService>(user.clone()).membership().await?;
+        }
+        let caller = ctx.resource::<JsonCaller>()?;
+        for (service, method) in &self.inspected {
+            let shown =
+                match caller.call(service, &user.to_string(), method, "", ctx.deadline_left() / 2).await {
+                    Ok(answer) => serde_json::from_str(&answer).unwrap_or(Value::String(answer)),
+                    Err(error) => json!({ "error": error.to_string() }),
+                };
+            report.game.insert(format!("{service}.{method}"), shown);
+        }
+        Ok(report)
+    }
+
+    /// Erases the user's own grains. Every step is safe to repeat.
+    pub(super) async fn erase_grains(&self, ctx: &Ctx<Gm>, user: &Key) -> Result<(), CallError<KitError>> {
+        if self.has_accounts {
+            ctx.get::<AccountService>(user.clone()).close().await?;
+        }
+        end_sessions(ctx, user).await?;
+        if self.has_queues {
+            ctx.get::<SeekerService>(user.clone()).leave().await?;
+            erase::<SeekerService>(ctx, user).await?;
+        }
+        if self.has_orgs {
+            // An org's last member gets its treasury, which always fits into an empty wallet.
+            erase::<WalletService>(ctx, user).await?;
+            ctx.get::<MemberService>(user.clone()).leave().await?;
+            erase::<MemberService>(ctx, user).await?;
+        }
+        if self.has_accounts {
+            erase::<AccountService>(ctx, user).await?;
+        }
+        for erase in &self.erased {
+            erase(ctx, user).await?;
+        }
+        erase::<MailboxService>(ctx, user).await?;
+        Ok(erase::<WalletService>(ctx, user).await?)
+    }
+
+    /// Sends the user's removal to one page of the stored boards. Returns the last of them, or `None` at the end.
+    pub(super) async fn erase_scores(
+        &self,
+        ctx: &Ctx<Gm>,
+        user: &str,
+        after: Option<String>,
+    ) -> Result<Option<String>, PlatformError> {
+        if !self.has_boards {
+            return Ok(None);
+        }
+        let mut pages = ctx.stored::<RankService>().states::<Calendar>(CALENDAR);
+        if let Some(board) = after {
+            pages = pages.after(Key::text(&board)?);
+        }
+        let boards = pages.next_page().await.map_err(interrupted)?.unwrap_or_default();
+        for (board, _) in &boards {
+            ctx.send::<RankService>(board.clone()).remove(user.to_owned())?;
+        }
+        Ok(boards.last().map(|(board, _)| board.to_string()))
+    }
+}
+
+pub(crate) fn erase<'a, S: Service>(
+    ctx: &'a Ctx<Gm>,
+    user: &'a Key,
+) -> BoxFuture<'a, Result<(), PlatformError>> {
+    Box::pin(async move { ctx.stored::<S>().erase(user.clone()).await.map(drop).map_err(interrupted) })
+}
+
+/// Fails until the `left` methods have run, which could write to an erased grain. The message is then tried again.
+async fn end_sessions(ctx: &Ctx<Gm>, user: &Key) -> Result<(), PlatformError> {
+    ctx.user(user).kick("this account is erased").await?;
+    if ctx.user(user).status().await?.presence != Presence::Out {
+        return Err(ErrorKind::Unavailable { what: "the user's session has not ended yet".into() }.into());
+    }
+    Ok(())
+}
+
+fn interrupted(error: DataError) -> PlatformError {
+    ErrorKind::Unknown { why: format!("the erasure is not complete: {error}") }.into()
+}

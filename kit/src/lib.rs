@@ -1,0 +1,23 @@
+//! Game services, written on the public API of `millet`: [`rank`], [`org`], [`wallet`], [`mail`], [`gm`], [`accounts`]
+//! and [`matchmaking`]. [`Kit`] installs them, and docs/kit/ is their manual.
+//!
+//! Each grain's methods are documented on its reference, such as [`rank::RankRef`].
+
+pub mod accounts;
+mod clock;
+mod error;
+pub mod gm;
+mod goods;
+mod install;
+mod keys;
+pub mod mail;
+pub mod matchmaking;
+mod names;
+pub mod org;
+pub mod rank;
+pub mod wallet;
+
+pub use error::{Code, KitError};
+pub use goods::Goods;
+pub use install::Kit;
+pub use names::Named;

@@ -1,0 +1,135 @@
+//! One org's roster and treasury. Its key is its name in lower case, which makes names unique.
+//! Clients cannot call it, so it trusts the `actor` that a member's grain names.
+
+use std::{collections::BTreeMap, mem::take};
+
+use millet::{Table, prelude::*};
+use serde::{Deserialize, Serialize};
+
+use super::roster::{Changes, Request, Role, Roster, Seat};
+use crate::{
+    Goods, KitError, Named,
+    clock::now_ms,
+    keys::{sharded, user_key},
+    names::{NamesService, ORGS},
+    wallet::WalletService,
+};
+
+/// The resource that bounds an org.
+pub(crate) struct MaxMembers(pub usize);
+
+/// The grain `kit.Org/NAME`.
+pub struct Org {
+    name: Persistent<String>,
+    seats: Table<String, Seat>,
+    treasury: Persistent<Goods>,
+}
+
+/// What every user may know of an org.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// As its founder wrote it.
+    pub name: String,
+    /// The leader's id.
+    pub leader: String,
+    /// Without applicants.
+    pub member_count: usize,
+}
+
+/// What its members know.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Details {
+    /// As its founder wrote it.
+    pub name: String,
+    /// Members and applicants, by their ids.
+    pub roster: BTreeMap<String, Seat>,
+    /// The org's goods.
+    pub treasury: Goods,
+}
+
+impl Grain for Org {
+    type Service = OrgService;
+    fn options() -> GrainOptions {
+        sharded()
+    }
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { name: c.state("name"), seats: c.table("seats"), treasury: c.state("treasury") }
+    }
+    millet::states!(name, seats, treasury);
+}
+
+#[millet::grain(name = "kit.Org", key = text)]
+impl Org {
+    /// Its name, leader and size.
+    async fn summary(&self, _: &Ctx<Self>) -> Result<Summary, KitError> {
+        let roster = self.roster();
+        Ok(Summary {
+            name: self.name.clone(),
+            leader: roster.leader()?.to_owned(),
+            member_count: roster.member_count(),
+        })
+    }
+
+    /// Its roster and treasury.
+    #[outside]
+    async fn details(&self, _: &Ctx<Self>) -> Result<Details, KitError> {
+        self.roster().leader()?;
+        let roster = self.seats.iter().map(|(user, seat)| (user.clone(), seat.clone())).collect();
+        Ok(Details { name: self.name.clone(), roster, treasury: self.treasury.clone() })
+    }
+
+    /// Adds to the treasury, as for a prize.
+    #[transaction]
+    async fn credit(&mut self, _: &Ctx<Self>, goods: Goods) -> Result<(), KitError> {
+        self.roster().leader()?;
+        *self.treasury = self.treasury.plus(&goods)?;
+        Ok(())
+    }
+
+    /// Takes from the treasury, as for an upgrade that the org buys.
+    #[transaction]
+    async fn debit(&mut self, _: &Ctx<Self>, goods: Goods) -> Result<(), KitError> {
+        *self.treasury = self.treasury.minus(&goods)?;
+        Ok(())
+    }
+
+    /// Refuses unless the user has at least this role.
+    #[transaction]
+    async fn require(&self, _: &Ctx<Self>, user: String, role: Role) -> Result<(), KitError> {
+        self.roster().require(&user, role)
+    }
+
+    /// For `kit.Member`, which tells the users whose roles have changed.
+    #[transaction(join)]
+    async fn change(
+        &mut self,
+        ctx: &Ctx<Self>,
+        actor: String,
+        request: Request,
+    ) -> Result<Changes, CallError<KitError>> {
+        let changes = self.roster().decide(&actor, &request, ctx.resource::<MaxMembers>()?.0)?;
+        for (user, role) in &changes {
+            match *role {
+                Some(role) => self.seats.insert(user.clone(), Seat { role, since_ms: now_ms(ctx) }),
+                None => self.seats.remove(user),
+            };
+        }
+        let id = ctx.text_key().to_owned();
+        if let Request::Found(name) = request {
+            *self.name = name.clone();
+            ctx.send::<NamesService>(ORGS).insert(Named { name, id })?;
+        } else if self.seats.is_empty() {
+            ctx.send::<NamesService>(ORGS).remove(Named { name: take(&mut *self.name), id })?;
+            ctx.get::<WalletService>(user_key(&actor)?).credit(take(&mut *self.treasury)).await?;
+        }
+        Ok(changes)
+    }
+}
+
+impl Org {
+    fn roster(&self) -> Roster<'_> {
+        Roster(self.seats.iter().map(|(user, seat)| (user.as_str(), seat)).collect())
+    }
+}

@@ -1,0 +1,204 @@
+//! A user's side of an org. The grain's key is the actor of every method, and `#[client]` lets only that user call it.
+
+use millet::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    guild::{Details, OrgRef, OrgService, Summary},
+    roster::{Request, Role},
+};
+use crate::{
+    Code, Goods, KitError, Named,
+    keys::{sharded, text_key, user_key},
+    names::{NamesService, ORGS, folded},
+    wallet::WalletService,
+};
+
+/// The grain `kit.Member/USER`.
+pub struct Member {
+    membership: Persistent<Option<Membership>>,
+}
+
+/// The one org that a user is in, or has applied to.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Membership {
+    /// The org's key.
+    pub org: String,
+    /// The user's role in it.
+    pub role: Role,
+}
+
+impl Grain for Member {
+    type Service = MemberService;
+    fn options() -> GrainOptions {
+        sharded()
+    }
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { membership: c.state("membership") }
+    }
+    millet::states!(membership);
+}
+
+#[millet::grain(name = "kit.Member", key = text)]
+impl Member {
+    /// The user's org and role. As a view, it shows when the user is accepted, promoted or kicked.
+    #[client]
+    #[view]
+    async fn membership(&self, _: &Ctx<Self>) -> Option<Membership> {
+        self.membership.clone()
+    }
+
+    /// Up to 50 orgs whose names begin with `prefix`, in any case. For more, pass the last result as `after`.
+    #[client]
+    async fn search(
+        &self,
+        ctx: &Ctx<Self>,
+        prefix: String,
+        after: Option<Named>,
+    ) -> Result<Vec<Named>, CallError<KitError>> {
+        ctx.get::<NamesService>(ORGS).search(prefix, after).await
+    }
+
+    /// The leader and size of any org.
+    #[client]
+    async fn summary(&self, ctx: &Ctx<Self>, name: String) -> Result<Summary, CallError<KitError>> {
+        ctx.get::<OrgService>(text_key(&folded(&name)?)?).summary().await
+    }
+
+    /// The roster and treasury of the user's org.
+    #[client]
+    async fn details(&self, ctx: &Ctx<Self>) -> Result<Details, CallError<KitError>> {
+        let details = self.own_org(ctx)?.details().await?;
+        let is_member = details.roster.get(ctx.text_key()).is_some_and(|seat| seat.role >= Role::Member);
+        Code::Forbidden.unless(is_member, "only members see the details")?;
+        Ok(details)
+    }
+
+    /// Makes an org, with the user as its leader.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn found(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+        self.check_free()?;
+        self.ask(ctx, folded(&name)?, Request::Found(name)).await
+    }
+
+    /// Applies to an org.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn apply(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
+        self.check_free()?;
+        self.ask(ctx, folded(&name)?, Request::Apply).await
+    }
+
+    /// Makes an applicant a member. For officers.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn accept(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+        self.ask(ctx, self.own()?.org, Request::Accept(user)).await
+    }
+
+    /// Declines an applicant, or removes a member of a lower role. For officers.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn kick(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+        self.ask(ctx, self.own()?.org, Request::Kick(user)).await
+    }
+
+    /// Promotes or demotes a member. For the leader, who becomes an officer by naming another leader.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn set_role(
+        &mut self,
+        ctx: &Ctx<Self>,
+        user: String,
+        role: Role,
+    ) -> Result<(), CallError<KitError>> {
+        self.ask(ctx, self.own()?.org, Request::SetRole(user, role)).await
+    }
+
+    /// Leaves the org, or withdraws the application. The last member ends the org, and gets its treasury.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn leave(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        let Ok(own) = self.own() else { return Ok(()) };
+        self.ask(ctx, own.org, Request::Leave).await
+    }
+
+    /// Moves goods from the user's wallet to the treasury.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn deposit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> Result<(), CallError<KitError>> {
+        let org = self.own_org(ctx)?;
+        org.require(ctx.text_key().to_owned(), Role::Member).await?;
+        ctx.get::<WalletService>(ctx.key().clone()).debit(goods.clone()).await?;
+        org.credit(goods).await
+    }
+
+    /// Moves goods from the treasury to a member's wallet. For the leader.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn pay_out(
+        &mut self,
+        ctx: &Ctx<Self>,
+        user: String,
+        goods: Goods,
+    ) -> Result<(), CallError<KitError>> {
+        let (org, wallet) = (self.own_org(ctx)?, ctx.get::<WalletService>(user_key(&user)?));
+        org.require(ctx.text_key().to_owned(), Role::Leader).await?;
+        org.require(user, Role::Member).await?;
+        org.debit(goods.clone()).await?;
+        wallet.credit(goods).await
+    }
+
+    /// For another member's transaction.
+    #[transaction(join)]
+    async fn assign(&mut self, _: &Ctx<Self>, membership: Option<Membership>) {
+        *self.membership = membership;
+    }
+}
+
+impl Member {
+    async fn ask(
+        &mut self,
+        ctx: &Ctx<Self>,
+        org: String,
+        request: Request,
+    ) -> Result<(), CallError<KitError>> {
+        let actor = ctx.text_key();
+        user_key(actor)?;
+        for (user, role) in ctx.get::<OrgService>(text_key(&org)?).change(actor.to_owned(), request).await? {
+            let membership = role.map(|role| Membership { org: org.clone(), role });
+            if user == actor {
+                *self.membership = membership;
+            } else {
+                ctx.get::<MemberService>(user_key(&user)?)
+                    .assign(membership)
+                    .await
+                    .map_err(PlatformError::from)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn own(&self) -> Result<Membership, KitError> {
+        self.membership.clone().ok_or_else(|| Code::NotFound.error("you are in no org"))
+    }
+
+    fn own_org(&self, ctx: &Ctx<Self>) -> Result<OrgRef, KitError> {
+        Ok(ctx.get::<OrgService>(text_key(&self.own()?.org)?))
+    }
+
+    fn check_free(&self) -> Result<(), KitError> {
+        Code::Conflict
+            .unless(self.membership.is_none(), "you are in an org or have applied to one; leave it first")
+    }
+}

@@ -1,0 +1,118 @@
+//! The rules of a board, as a program declares them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use millet::prelude::*;
+
+use super::{Rank, standings::Place};
+
+/// Every kept season has its root in the activation's memory.
+const MAX_ARCHIVE: u64 = 60;
+
+/// The rules of a leaderboard. By default the highest score is first, and the board never resets.
+#[derive(Clone)]
+#[must_use]
+pub struct Board {
+    scoring: Scoring,
+    pub(super) is_lowest_first: bool,
+    pub(super) cron: Option<(String, String)>,
+    pub(super) archive: u64,
+    pub(super) rewarded_places: u64,
+    pub(super) reward: Reward,
+    pub(super) fanout: usize,
+}
+
+/// A final place that earns a reward.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Winner {
+    /// The season that has ended.
+    pub season: u64,
+    /// The user's place in it.
+    pub place: Place,
+}
+
+#[derive(Clone, Copy)]
+enum Scoring {
+    Best,
+    Last,
+    Sum,
+}
+
+type Reward = Arc<dyn Fn(&Ctx<Rank>, Winner) -> Result<(), PlatformError> + Send + Sync>;
+
+/// The resource with the declared boards.
+pub(crate) type Boards = BTreeMap<String, Board>;
+
+impl Board {
+    /// A user's best score counts.
+    pub fn best() -> Self {
+        Self {
+            scoring: Scoring::Best,
+            is_lowest_first: false,
+            cron: None,
+            archive: 1,
+            rewarded_places: 0,
+            reward: Arc::new(|_, _| Ok(())),
+            fanout: 64,
+        }
+    }
+
+    /// A user's latest score counts.
+    pub fn last() -> Self {
+        Self { scoring: Scoring::Last, ..Self::best() }
+    }
+
+    /// A user's scores add up. The sum stops at the ends of `i64`.
+    pub fn sum() -> Self {
+        Self { scoring: Scoring::Sum, ..Self::best() }
+    }
+
+    /// The lowest score is the best, as in a race. A season that has begun keeps its order.
+    pub fn lowest_first(self) -> Self {
+        Self { is_lowest_first: true, ..self }
+    }
+
+    /// Begins a new season at the times of a cron text, such as `("0 0 * * MON", "UTC")`. A board takes a changed
+    /// schedule with its next score, and refuses scores while the text is wrong.
+    pub fn resets(self, cron: &str, zone: &str) -> Self {
+        Self { cron: Some((cron.to_owned(), zone.to_owned())), ..self }
+    }
+
+    /// Keeps so many ended seasons, instead of one.
+    ///
+    /// # Panics
+    /// Above 60.
+    pub fn archive(self, seasons: u64) -> Self {
+        assert!(seasons <= MAX_ARCHIVE, "a board keeps up to {MAX_ARCHIVE} ended seasons");
+        Self { archive: seasons, ..self }
+    }
+
+    /// Calls `reward` for each of the first `places` of an ended season. It may run again after a fault, and only its
+    /// sends take effect exactly once. It can make up to 30 of them.
+    pub fn rewards(
+        self,
+        places: u64,
+        reward: impl Fn(&Ctx<Rank>, Winner) -> Result<(), PlatformError> + Send + Sync + 'static,
+    ) -> Self {
+        Self { rewarded_places: places, reward: Arc::new(reward), ..self }
+    }
+
+    /// Stores up to so many entries in one row of new seasons, instead of 64. Fewer make smaller rows and more levels.
+    ///
+    /// # Panics
+    /// Outside 8 to 64.
+    pub fn fanout(self, fanout: usize) -> Self {
+        assert!((8..=64).contains(&fanout), "a board's fanout is 8 to 64");
+        Self { fanout, ..self }
+    }
+
+    pub(super) fn combine(&self, old: i64, new: i64, is_lowest_first: bool) -> i64 {
+        match self.scoring {
+            Scoring::Best if is_lowest_first => old.min(new),
+            Scoring::Best => old.max(new),
+            Scoring::Last => new,
+            Scoring::Sum => old.saturating_add(new),
+        }
+    }
+}

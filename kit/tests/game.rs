@@ -1,0 +1,132 @@
+//! The game of the manual, and what the tests share.
+
+use std::{
+    fmt::Debug,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use millet::{NodeBuilder, prelude::*, testing::*};
+use millet_kit::{
+    Code, Goods, Kit, KitError,
+    mail::{Letter, MailboxService},
+    matchmaking::Mode,
+    rank::{Board, RankService},
+    wallet::WalletService,
+};
+
+pub fn describe(node: NodeBuilder) -> NodeBuilder {
+    let kit = Kit::new()
+        .accounts()
+        .board("weekly", weekly())
+        .board("rating", Board::last())
+        .queue("doubles", doubles())
+        .orgs(3)
+        .gm();
+    let kit = kit.inspects::<hero::Matches>().erases::<HeroService>();
+    kit.password_rounds(2).install(node).grain::<Hero>()
+}
+
+fn weekly() -> Board {
+    Board::sum().resets("0 0 * * MON", "UTC").archive(2).rewards(3, |ctx, winner| {
+        let prize = Letter::new("Your weekly prize", "").with([("gold", 600 / winner.place.rank)]);
+        ctx.send::<MailboxService>(Key::text(&winner.place.user)?).deliver(prize)
+    })
+}
+
+fn doubles() -> Mode {
+    Mode::teams(2, 2).rated_by("rating", 1000).spread(100, 50).on_match(|ctx, found| {
+        for user in found.teams.iter().flatten() {
+            ctx.send::<HeroService>(Key::text(user)?).play(found.id.clone())?;
+        }
+        Ok(())
+    })
+}
+
+pub struct Hero {
+    matches: Persistent<Vec<String>>,
+}
+
+impl Grain for Hero {
+    type Service = HeroService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { matches: c.state("matches") }
+    }
+    millet::states!(matches);
+}
+
+#[millet::grain(name = "game.Hero", key = text)]
+impl Hero {
+    /// Logs in without the kit, as an issuer's token does.
+    #[client(open)]
+    async fn enter(&self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.client().login(ctx.text_key()).await
+    }
+
+    async fn play(&mut self, _: &Ctx<Self>, id: String) {
+        self.matches.push(id);
+    }
+
+    async fn matches(&self, _: &Ctx<Self>) -> Vec<String> {
+        self.matches.clone()
+    }
+
+    async fn win(&mut self, ctx: &Ctx<Self>, points: i64) -> Result<(), PlatformError> {
+        ctx.send::<RankService>(Key::text("weekly")?).submit(ctx.text_key().to_owned(), points)
+    }
+
+    #[transaction]
+    async fn give(&mut self, ctx: &Ctx<Self>, to: String, goods: Goods) -> Result<(), CallError<KitError>> {
+        let to = Key::text(&to).map_err(PlatformError::from)?;
+        ctx.get::<WalletService>(ctx.key().clone()).debit(goods.clone()).await?;
+        ctx.get::<WalletService>(to).credit(goods).await
+    }
+}
+
+/// One host, and one node that only calls. So arguments and results are encoded.
+pub async fn start(describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static) -> Cluster {
+    // A Thursday.
+    let date = UNIX_EPOCH + 3_000 * WEEK;
+    let mut cluster = Cluster::start_at(date, 0, describe).await.unwrap();
+    cluster.add_caller().await.unwrap();
+    cluster.add().await.unwrap();
+    cluster
+}
+
+pub const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+pub async fn enter(cluster: &Cluster, user: &str) -> Player {
+    let player = cluster.player(0);
+    player.call(&format!("game.Hero/{user}.enter"), json!({})).await.unwrap();
+    player
+}
+
+pub fn key(text: &str) -> Key {
+    Key::text(text).unwrap()
+}
+
+pub fn gold(amount: u64) -> Goods {
+    Goods::from([("gold", amount)])
+}
+
+pub async fn gold_of(cluster: &Cluster, user: &str) -> u64 {
+    let wallet = cluster.get::<WalletService>(key(user));
+    eventually(async || wallet.goods().await.ok()).await.amount("gold")
+}
+
+#[track_caller]
+pub fn code(result: Result<impl Debug, CallError<KitError>>) -> Code {
+    match result {
+        Err(CallError::App(error)) => error.code,
+        other => panic!("no refusal: {other:?}"),
+    }
+}
+
+/// Repeats a call until the grain has answered it.
+pub async fn answered<T>(call: impl AsyncFn() -> Result<T, CallError<KitError>>) -> Result<T, KitError> {
+    eventually(async || match call().await {
+        Ok(value) => Some(Ok(value)),
+        Err(CallError::App(error)) => Some(Err(error)),
+        Err(CallError::Platform(_)) => None,
+    })
+    .await
+}

@@ -1,0 +1,128 @@
+//! A GM's acts, and their records.
+
+use std::time::Duration;
+
+use millet::{JsonCaller, testing::*};
+use millet_kit::{
+    Code, Kit,
+    accounts::Profile,
+    gm::{Act, By, GM, GmRef, GmService},
+    mail::{Letter, MailboxService},
+    org::MemberService,
+    rank::RankService,
+};
+
+use crate::{
+    accounts::{device, log_in},
+    game::*,
+};
+
+fn by() -> By {
+    By::new("eve", "ticket 7")
+}
+
+async fn until_done(gm: &GmRef) {
+    eventually(async || {
+        gm.audit(None, None).await.ok().filter(|log| log.iter().all(|record| record.is_done))
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_act_has_its_record_and_a_refused_one_has_no_effect() {
+    let cluster = start(describe).await;
+    let (gm, ada) = (cluster.get::<GmService>(GM), || "ada".to_owned());
+    assert!(cluster.get::<GmService>(1).grant(by(), ada(), gold(1)).await.is_err());
+    assert_eq!(code(gm.grant(By::new("eve", ""), ada(), gold(1)).await), Code::Invalid);
+    gm.grant(by(), ada(), gold(9)).await.unwrap();
+    assert_eq!(code(gm.revoke(by(), ada(), gold(10)).await), Code::Insufficient);
+    gm.revoke(by(), ada(), gold(2)).await.unwrap();
+    gm.mail_all(by(), Letter::new("Oops", "")).await.unwrap();
+    gm.mail_all(by(), Letter::new("News", "")).await.unwrap();
+    gm.recall(by(), 1).await.unwrap();
+    assert_eq!(cluster.get::<MailboxService>(key("ada")).list(None).await.unwrap().len(), 1);
+    gm.ban(by(), ada(), 600, "cheating".into()).await.unwrap();
+    until_done(&gm).await;
+    assert_eq!(cluster.player(0).call("game.Hero/ada.enter", json!({})).await.unwrap_err().error, "banned");
+    let report = gm.inspect(by(), ada()).await.unwrap();
+    assert_eq!((report.goods, report.status.ban.unwrap().reason.as_str()), (gold(7), "cheating"));
+    gm.unban(by(), ada()).await.unwrap();
+    until_done(&gm).await;
+    enter(&cluster, "ada").await;
+
+    let ids = async |user, before| {
+        Vec::from_iter(gm.audit(user, before).await.unwrap().iter().map(|record| record.id))
+    };
+    assert_eq!(ids(Some(ada()), None).await, [8, 7, 6, 2, 1]);
+    assert_eq!(ids(None, Some(5)).await, [4, 3, 2, 1]);
+    let first = gm.audit(Some(ada()), Some(2)).await.unwrap().remove(0);
+    assert_eq!((first.by, first.act), (by(), Act::Grant { goods: gold(9) }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erasure_reaches_every_service_although_its_node_crashes() {
+    let mut cluster = start(describe).await;
+    let (gm, ada) = (cluster.get::<GmService>(GM), cluster.player(0));
+    let login = json!({ "name": "Ada", "password": "open sesame" });
+    ada.call("kit.Login.register", login.clone()).await.unwrap();
+    ada.call("kit.Login/0.link_device", device("a")).await.unwrap();
+    ada.call("kit.Member.found", json!({ "name": "Owls" })).await.unwrap();
+    ada.call("kit.Seeker.find", json!({ "queue": "doubles", "party": [] })).await.unwrap();
+    let user = eventually(async || gm.find(by(), "ad".into(), None).await.unwrap().pop()).await.id;
+    gm.grant(by(), user.clone(), gold(5)).await.unwrap();
+    gm.mail(by(), user.clone(), Letter::new("Hello", "")).await.unwrap();
+    cluster.get::<HeroService>(key(&user)).play("m".into()).await.unwrap();
+    let board = cluster.get::<RankService>(key("rating:eu"));
+    board.submit(user.clone(), 1).await.unwrap();
+    board.reset(1).await.unwrap();
+    let report = gm.inspect(by(), user.clone()).await.unwrap();
+    assert_eq!((report.mail.len(), &report.game["game.Hero.matches"]), (1, &json!(["m"])));
+
+    let trap = cluster.inject(Writes::of_type::<MemberService>(), StoreFault::Crash(CrashAt::After));
+    _ = gm.erase(by(), user.clone()).await;
+    trap.hit().await;
+    pass(Duration::from_secs(1)).await;
+    assert!(!cluster.is_running(1));
+    cluster.add().await.unwrap();
+    until_done(&gm).await;
+
+    let report = gm.inspect(by(), user.clone()).await.unwrap();
+    assert!(
+        report.goods.is_empty() && report.mail.is_empty() && report.status.sessions.is_empty(),
+        "{report:?}"
+    );
+    assert_eq!((report.profile, report.membership), (Some(Profile::default()), None));
+    assert_eq!(report.game["game.Hero.matches"], json!([]));
+    eventually(async || board.page(1, 0, 1).await.ok().filter(Vec::is_empty)).await;
+    eventually(async || gm.find(by(), "ad".into(), None).await.ok().filter(Vec::is_empty)).await;
+    cluster.get::<MemberService>(key("bob")).found("Owls".into()).await.unwrap();
+    assert_ne!(log_in(&cluster, "device", device("a")).await.unwrap(), user);
+    assert_ne!(log_in(&cluster, "register", login).await.unwrap(), user);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crash_parts_a_grant_from_its_record() {
+    let scenario = async |trial: &Trial| {
+        let gm = trial.get::<GmService>(GM);
+        _ = trial.with_crash(gm.grant(by(), "ada".into(), gold(1))).await;
+        let log = eventually(async || gm.audit(None, None).await.ok()).await;
+        assert_eq!(gold_of(trial, "ada").await, log.len() as u64);
+    };
+    Crashes::new(2, |node| Kit::new().gm().install(node)).run(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_back_office_mails_and_inspects_with_json() {
+    let cluster = start(describe).await;
+    let caller = cluster.node(0).runtime().resource::<JsonCaller>().unwrap();
+    let call = async |method, args: serde_json::Value| -> serde_json::Value {
+        let answer = caller.call("kit.Gm", "0", method, &args.to_string(), Duration::from_secs(5)).await;
+        answer.unwrap().parse().unwrap()
+    };
+    let letter = json!({ "subject": "Sorry", "goods": { "gold": 5 } });
+    let record = call("mail", json!({ "by": by(), "user": "ada", "letter": letter })).await;
+    assert_eq!(record["act"]["letter"]["expires_after_s"], 30 * 24 * 60 * 60);
+    assert_eq!(call("audit", json!({ "user": null, "before": null })).await, json!([record]));
+    let report = call("inspect", json!({ "by": by(), "user": "ada" })).await;
+    assert_eq!(report["mail"][0]["letter"], record["act"]["letter"]);
+}

@@ -1,0 +1,107 @@
+//! Ratings, parties, rooms, and crashes of a queue.
+
+use std::time::Duration;
+
+use millet::testing::*;
+use millet_kit::{
+    Code, Kit,
+    matchmaking::{Match, Mode, QueueService, SeekerService, Status},
+    rank::RankService,
+};
+
+use crate::game::*;
+
+async fn find(cluster: &Cluster, user: &str, rating: i64, party: &[&str]) {
+    cluster.get::<RankService>(key("rating")).submit(user.into(), rating).await.unwrap();
+    let party = party.iter().map(ToString::to_string).collect();
+    cluster.get::<SeekerService>(key(user)).find("doubles".into(), party).await.unwrap();
+}
+
+async fn outcome(cluster: &Cluster, user: &str) -> Status {
+    let seeker = cluster.get::<SeekerService>(key(user));
+    eventually(async || seeker.status().await.ok().filter(|status| !matches!(status, Status::Waiting { .. })))
+        .await
+}
+
+async fn match_of(cluster: &Cluster, user: &str) -> Match {
+    let Status::Matched(found) = outcome(cluster, user).await else { panic!("{user} has no match") };
+    found
+}
+
+#[tokio::test(start_paused = true)]
+async fn near_ratings_meet_first_and_a_party_needs_all_its_users() {
+    let cluster = start(describe).await;
+    let queue = cluster.get::<QueueService>(key("doubles"));
+    find(&cluster, "pushy", 1_000, &["a"]).await;
+    find(&cluster, "x", 2_000, &["y"]).await;
+    find(&cluster, "y", 1_800, &["x"]).await;
+    for (user, rating) in [("v", 2_900), ("w", 2_800), ("a", 1_000), ("b", 1_010), ("c", 1_020), ("d", 1_030)]
+    {
+        find(&cluster, user, rating, &[]).await;
+    }
+    assert_eq!(match_of(&cluster, "a").await.teams, [["d", "a"], ["c", "b"]]);
+    cluster.skip(Duration::from_secs(5)).await;
+    assert_eq!(queue.waiting().await, Ok(5));
+    cluster.skip(Duration::from_secs(15)).await;
+    assert_eq!(match_of(&cluster, "x").await.teams, [["x", "y"], ["v", "w"]]);
+
+    let pushy = cluster.get::<SeekerService>(key("pushy"));
+    assert_eq!(code(pushy.find("doubles".into(), vec![]).await), Code::Conflict);
+    pushy.leave().await.unwrap();
+    assert_eq!((outcome(&cluster, "pushy").await, queue.waiting().await), (Status::Idle, Ok(0)));
+    assert_eq!(code(pushy.find("doubles".into(), vec!["a".into(), "b".into()]).await), Code::Invalid);
+    assert_eq!(code(pushy.find("typo".into(), vec![]).await), Code::NotFound);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_is_in_its_matchs_room_also_after_a_new_login() {
+    let cluster = start(describe).await;
+    let search = async || {
+        let ada = enter(&cluster, "ada").await;
+        ada.call("kit.Seeker.find", json!({ "queue": "doubles", "party": [] })).await.unwrap();
+        ada
+    };
+    let (_gone, user) = (search().await, cluster.node(0).user("ada"));
+    user.kick("").await.unwrap();
+    assert_eq!(outcome(&cluster, "ada").await, Status::Idle);
+
+    let ada = search().await;
+    for user in ["b", "c", "d"] {
+        find(&cluster, user, 1_000, &[]).await;
+    }
+    let shown =
+        ada.watch("kit.Seeker.status").await.unwrap().until(|status| status["state"] == "matched").await;
+    assert_eq!(json!(user.status().await.unwrap().rooms), json!([shown["room"]]));
+    user.kick("").await.unwrap();
+    let _back = enter(&cluster, "ada").await;
+    assert_eq!(user.status().await.unwrap().rooms, ["match:doubles-1"]);
+    let started =
+        eventually(async || cluster.get::<HeroService>(key("ada")).matches().await.unwrap().pop()).await;
+    cluster.get::<SeekerService>(key("ada")).finish(started).await.unwrap();
+    assert!(user.status().await.unwrap().rooms.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lonely_search_times_out() {
+    let mode = || Mode::teams(2, 1).timeout(Duration::from_secs(1));
+    let cluster = start(move |node| Kit::new().queue("duel", mode()).install(node)).await;
+    cluster.get::<SeekerService>(key("ada")).find("duel".into(), vec![]).await.unwrap();
+    assert_eq!(outcome(&cluster, "ada").await, Status::TimedOut);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crash_loses_a_match_or_makes_two() {
+    let scenario = async |trial: &Trial| {
+        for user in ["ada", "bob"] {
+            trial.get::<SeekerService>(key(user)).find("duel".into(), vec![]).await.unwrap();
+        }
+        // The round is due within the second that this watches.
+        trial.with_crash(async {}).await;
+        let found = match_of(trial, "ada").await;
+        assert_eq!((found.id.as_str(), &found), ("duel-1", &match_of(trial, "bob").await));
+    };
+    Crashes::new(2, |node| Kit::new().queue("duel", Mode::teams(2, 1)).install(node))
+        .sample(8)
+        .run(scenario)
+        .await;
+}

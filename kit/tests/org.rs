@@ -1,0 +1,94 @@
+//! Names, roles and the treasury.
+
+use futures::future::join_all;
+use millet::testing::*;
+use millet_kit::{
+    Code, Kit,
+    org::{MemberRef, MemberService, Role},
+    wallet::WalletService,
+};
+
+use crate::game::*;
+
+async fn role(member: &MemberRef) -> Option<Role> {
+    member.membership().await.unwrap().map(|membership| membership.role)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_has_one_owner_and_is_found_by_its_prefix() {
+    let cluster = start(describe).await;
+    let member = |n: usize| cluster.get::<MemberService>(key(&n.to_string()));
+    let rivals = ["Night Owls", "NIGHT OWLS", "night owls"].into_iter().enumerate();
+    let founded = join_all(rivals.map(async |(n, name)| member(n).found(name.into()).await)).await;
+    assert_eq!(Vec::from_iter(founded.into_iter().filter(Result::is_err).map(code)), [Code::Conflict; 2]);
+    for name in ["x", " Night Owls", "Night  Owls", "<b>", "Night\u{200b}Owls"] {
+        assert_eq!(code(member(3).found(name.into()).await), Code::Invalid, "{name}");
+    }
+    for n in 10..61 {
+        member(n).found(format!("Bears {n}")).await.unwrap();
+    }
+    let search = async |after| member(0).search("bE".into(), after).await.unwrap();
+    let rest = eventually(async || {
+        Some(search(Some(search(None).await.get(49)?.clone())).await).filter(|rest| !rest.is_empty())
+    })
+    .await;
+    assert_eq!(Vec::from_iter(rest.iter().map(|found| &found.name)), ["Bears 60"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn roles_decide_who_may_act_until_the_last_member_leaves() {
+    let cluster = start(describe).await;
+    let [ada, bob, cyd, dan] =
+        ["ada", "bob", "cyd", "dan"].map(|user| cluster.get::<MemberService>(key(user)));
+    assert_eq!(code(bob.apply("Owls".into()).await), Code::NotFound);
+    ada.found("Owls".into()).await.unwrap();
+    for applicant in [&bob, &cyd, &dan] {
+        applicant.apply("OWLS".into()).await.unwrap();
+    }
+    assert_eq!(code(bob.found("Bears".into()).await), Code::Conflict);
+    assert_eq!(code(bob.details().await), Code::Forbidden);
+    assert_eq!(code(bob.accept("bob".into()).await), Code::Forbidden);
+    ada.accept("cyd".into()).await.unwrap();
+    assert_eq!(code(cyd.kick("bob".into()).await), Code::Forbidden);
+    let client = enter(&cluster, "ada").await;
+    client.call("kit.Member.set_role", json!({ "user": "cyd", "role": "officer" })).await.unwrap();
+    cyd.accept("bob".into()).await.unwrap();
+    assert_eq!(code(cyd.accept("dan".into()).await), Code::Limit);
+    assert_eq!(code(ada.set_role("dan".into(), Role::Member).await), Code::Invalid);
+    assert_eq!(code(cyd.kick("ada".into()).await), Code::Forbidden);
+    assert_eq!(code(cyd.set_role("bob".into(), Role::Leader).await), Code::Forbidden);
+
+    cluster.get::<WalletService>(key("bob")).credit(gold(10)).await.unwrap();
+    assert_eq!(code(bob.deposit(gold(11)).await), Code::Insufficient);
+    bob.deposit(gold(10)).await.unwrap();
+    assert_eq!(code(cyd.pay_out("cyd".into(), gold(1)).await), Code::Forbidden);
+    assert_eq!(code(ada.pay_out("dan".into(), gold(1)).await), Code::Forbidden);
+    ada.pay_out("cyd".into(), gold(3)).await.unwrap();
+
+    ada.leave().await.unwrap();
+    assert_eq!(ada.summary("owls".into()).await.unwrap().leader, "cyd");
+    cyd.set_role("bob".into(), Role::Leader).await.unwrap();
+    assert_eq!(role(&cyd).await, Some(Role::Officer));
+    bob.kick("cyd".into()).await.unwrap();
+    bob.leave().await.unwrap();
+    assert_eq!(join_all([&ada, &bob, &cyd, &dan].map(role)).await, [None; 4]);
+    assert_eq!((gold_of(&cluster, "bob").await, gold_of(&cluster, "cyd").await), (7, 3));
+    eventually(async || dan.search(String::new(), None).await.ok().filter(Vec::is_empty)).await;
+    dan.found("owls".into()).await.unwrap();
+    assert!(dan.details().await.unwrap().treasury.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_crash_loses_or_doubles_a_deposit() {
+    let scenario = async |trial: &Trial| {
+        let ada = trial.get::<MemberService>(key("ada"));
+        ada.found("Owls".into()).await.unwrap();
+        eventually(async || ada.search(String::new(), None).await.unwrap().pop()).await;
+        trial.get::<WalletService>(key("ada")).credit(gold(10)).await.unwrap();
+        let heard = trial.with_crash(ada.deposit(gold(4))).await;
+        let treasury = answered(async || ada.details().await).await.unwrap().treasury.amount("gold");
+        assert_eq!(treasury + gold_of(trial, "ada").await, 10);
+        assert!(treasury == 4 || (treasury == 0 && heard.is_err()));
+    };
+    Crashes::new(2, |node| Kit::new().orgs(3).install(node)).run(scenario).await;
+}
