@@ -167,8 +167,7 @@ async fn a_carrier_has_no_session_and_no_more_channels_than_its_token_allows() {
 async fn a_call_that_a_carrier_sends_just_before_it_closes_is_made() {
     use millet::edge::wire::{Kind, put_packet};
 
-    let town = Town::new();
-    let node = town.node_with(config("worker gateway"), |node| node.grain::<Account>()).await;
+    let Alone { node, dir: _dir } = Alone::start_with(Node::builder().grain::<Account>(), |_| ()).await;
     let mut raw = Raw::ours(&node).await;
     let shown = json!({ "token": signed(KEY, "server", json!({ "millet_channels": 1 })) });
     assert_eq!(raw.call("millet.channels", shown).await["channels"], 1);

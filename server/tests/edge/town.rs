@@ -137,6 +137,10 @@ pub struct Alone {
 
 impl Alone {
     pub async fn start(change: impl FnOnce(&mut Config)) -> Self {
+        Self::start_with(Node::builder(), change).await
+    }
+
+    pub async fn start_with(builder: NodeBuilder, change: impl FnOnce(&mut Config)) -> Self {
         let (dir, mut config) = (tempfile::tempdir().expect("a folder"), config("worker gateway"));
         let path = |name| dir.path().join(name).display().to_string();
         std::fs::write(path("key"), format!("hs256:{KEY}")).expect("written");
@@ -146,7 +150,7 @@ impl Alone {
         (config.node.peer_listen, config.node.admin_listen) = ("127.0.0.1:0".into(), "127.0.0.1:0".into());
         config.node.api_listen.clear();
         change(&mut config);
-        Self { node: Node::builder().config(config).grain::<Player>().start().await.expect("it starts"), dir }
+        Self { node: builder.config(config).grain::<Player>().start().await.expect("it starts"), dir }
     }
 
     pub async fn metric(&self, name: &str) -> u64 {
