@@ -1,0 +1,24 @@
+//! The arena's game: two players race for gems, trade them, and climb a board.
+//! Accounts, matchmaking, wallets and the board come from the kit. `main.rs` runs the nodes.
+
+mod duel;
+mod market;
+mod rules;
+
+use millet::{NodeBuilder, prelude::*};
+use millet_kit::{Kit, matchmaking::Mode, rank::Board};
+
+const BOARD: &str = "points";
+
+/// Gives a node the game. Players see `number` when this node runs their match.
+pub fn describe(node: NodeBuilder, number: u8) -> NodeBuilder {
+    let kit = Kit::new().accounts().wallets().board(BOARD, Board::sum());
+    let node = kit.queue("duel", mode(2)).queue("bot", mode(1)).install(node);
+    node.resource(duel::NodeNumber(number)).grain::<duel::Duel>().grain::<market::Market>()
+}
+
+fn mode(user_count: usize) -> Mode {
+    Mode::teams(user_count, 1).on_match(|ctx, found| {
+        ctx.send::<duel::DuelService>(Key::text(&found.id)?).start(found.teams.concat())
+    })
+}

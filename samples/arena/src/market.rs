@@ -1,0 +1,104 @@
+//! Trades, as transactions over the market and the kit's wallets. An offered gem is held by the market.
+//! Each change is `#[once]`, so the SDK repeats it through a crash.
+
+use millet::prelude::*;
+use millet_kit::{
+    rank::RankService,
+    wallet::{WalletRef, WalletService},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    BOARD,
+    rules::{KINDS, Kind},
+};
+
+/// Every page shows all offers. A further one returns the oldest to its seller.
+const MAX_OFFERS: usize = 20;
+const SET_POINTS: i64 = 5;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Offer {
+    id: u64,
+    seller: String,
+    give: Kind,
+    want: Kind,
+}
+
+pub struct Market {
+    offers: Persistent<Vec<Offer>>,
+    last_id: Persistent<u64>,
+}
+
+impl Grain for Market {
+    type Service = MarketService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { offers: c.state("offers"), last_id: c.state("last_id") }
+    }
+    millet::states!(offers, last_id);
+}
+
+#[millet::grain(name = "arena.Market", key = int)]
+impl Market {
+    #[view(room = "everybody")]
+    async fn offers(&self, _: &Ctx<Self>) -> Vec<Offer> {
+        self.offers.clone()
+    }
+
+    /// Offers one gem for another.
+    #[client(any)]
+    #[once]
+    #[transaction]
+    async fn offer(&mut self, ctx: &Ctx<Self>, give: Kind, want: Kind) -> Result<(), CallError<String>> {
+        debit(ctx, caller(ctx), give).await?;
+        *self.last_id += 1;
+        self.offers.push(Offer { id: *self.last_id, seller: caller(ctx).to_owned(), give, want });
+        if self.offers.len() > MAX_OFFERS {
+            let oldest = self.offers.remove(0);
+            credit(ctx, &oldest.seller, oldest.give).await?;
+        }
+        Ok(())
+    }
+
+    /// Accepts an offer, or withdraws the caller's own. An error takes back every step.
+    #[client(any)]
+    #[once]
+    #[transaction]
+    async fn take(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), CallError<String>> {
+        let index = self.offers.iter().position(|offer| offer.id == id);
+        let offer = self.offers.remove(index.ok_or(CallError::App("this offer is gone".to_owned()))?);
+        if offer.seller != caller(ctx) {
+            debit(ctx, caller(ctx), offer.want).await?;
+            credit(ctx, &offer.seller, offer.want).await?;
+        }
+        credit(ctx, caller(ctx), offer.give).await
+    }
+
+    /// Turns one gem of each kind into points.
+    #[client(any)]
+    #[once]
+    #[transaction]
+    async fn sell_set(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<String>> {
+        for kind in KINDS {
+            debit(ctx, caller(ctx), kind).await?;
+        }
+        let board = Key::text(BOARD).map_err(PlatformError::from)?;
+        Ok(ctx.send::<RankService>(board).submit(caller(ctx).to_owned(), SET_POINTS)?)
+    }
+}
+
+fn caller(ctx: &Ctx<Market>) -> &str {
+    ctx.client().user().unwrap_or_default()
+}
+
+fn wallet(ctx: &Ctx<Market>, user: &str) -> Result<WalletRef, PlatformError> {
+    Ok(ctx.get::<WalletService>(Key::text(user)?))
+}
+
+async fn debit(ctx: &Ctx<Market>, user: &str, kind: Kind) -> Result<(), CallError<String>> {
+    wallet(ctx, user)?.debit(kind.goods()).await.map_err(|error| error.map_app(|refusal| refusal.message))
+}
+
+async fn credit(ctx: &Ctx<Market>, user: &str, kind: Kind) -> Result<(), CallError<String>> {
+    wallet(ctx, user)?.credit(kind.goods()).await.map_err(|error| error.map_app(|refusal| refusal.message))
+}
