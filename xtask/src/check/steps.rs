@@ -82,6 +82,7 @@ const CLIENTS: &[Step] = &[
         "cd benches/peers && sdk=../../sdk/typescript && $sdk/node_modules/.bin/eslint -c $sdk/eslint.config.js --max-warnings 0 edge restate",
     ),
     step("sdk", "cd sdk/typescript && npm test"),
+    step("csharp", "sdk/csharp/check"),
     step("pomelo", "sdk/foreign/run"),
     step("players", r#""$BUILT/realm" players --clients 20 --no-time-limits --json"#),
     step("logins", r#""$BUILT/realm" logins --races 100 --json"#),

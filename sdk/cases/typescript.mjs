@@ -1,0 +1,56 @@
+// The TypeScript SDK as a player, built from its sources. sdk/csharp/test/Player.cs does the same in C#.
+
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { memory, scratch } from "../typescript/test/rig.js";
+
+const require = createRequire(new URL("../typescript/", import.meta.url));
+const contents = ["index", "views", "lz4"].map((entry) => `export * from "./${entry}.ts";`).join("");
+const outfile = join(scratch, "sdk.cjs");
+require("esbuild").buildSync({ stdin: { contents, resolveDir: "../typescript/src" }, bundle: true, format: "cjs", outfile });
+const { connect, view, lz4 } = require(outfile);
+
+const plain = (body) => (body instanceof Uint8Array ? Buffer.from(body).toString("base64") : body);
+
+function open(tell) {
+  const [life, views] = [new AbortController(), {}];
+  let me, storage, hangsAt;
+  let tokensAsked = 0;
+
+  async function hear(event, stream, id) {
+    const body = event.text ?? plain(event);
+    tell("events", { stream, body, id });
+    if (body === hangsAt) await new Promise(() => {});
+    if (body === "close") await me.close();
+    if (body === "throw") throw new Error("thrown");
+  }
+
+  const orders = {
+    /** The token function gives the `tokens` in turn, repeats the last, and fails for null. */
+    async connect({ urls, tokens, saved, compression, hears, ...options }) {
+      [storage, hangsAt] = [memory(saved), options.hangsAt];
+      if (tokens) options.token = () => tokens[Math.min(tokensAsked++, tokens.length - 1)] ?? Promise.reject("down");
+      if (compression) options.lz4 = lz4;
+      const onError = (error) => tell("errors", error.error ?? error.message);
+      me = await connect(urls, { ...options, WebSocket: require("ws"), storage, signal: life.signal, onError });
+      me.on("state", (state, why) => tell("states", state === "offline" ? why.error : state));
+      me.on("gap", ({ stream }) => tell("events", { stream, body: "gap" }));
+      me.onRooms((rooms) => tell("rooms", rooms));
+      for (const event of hears) me.on(event, hear);
+    },
+    request: ({ route, args, ...options }) =>
+      me.request(route, typeof args === "string" ? Buffer.from(args, "base64") : args, options).then(plain),
+    status: () => ({ user: me.user ?? null, session: me.session, url: me.url, tokensAsked }),
+    listen: ({ event, stream }) => me.room(stream).on(event, hear),
+    watch(name) {
+      views[name] = view(me, name).subscribe((state) => tell("views", { ...state, name, error: state.error?.error }));
+    },
+    unwatch: (name) => views[name](),
+    close: () => me.close(),
+    /** Ends without a logout, and returns the saved session. */
+    quit: () => (life.abort(), storage.getItem()),
+  };
+  return async (verb, args) => orders[verb](args);
+}
+
+export const typescript = { open, stop() {} };

@@ -1,0 +1,65 @@
+#nullable enable
+using System;
+using System.Collections.Generic;
+using System.Threading.Tasks;
+
+namespace Millet
+{
+    /// <summary>The game's handlers of events. What one throws reaches neither the others nor the connection.</summary>
+    internal sealed class Handlers
+    {
+        private readonly List<Entry> entries = new();
+        private readonly Loop loop;
+
+        public Handlers(Loop loop) => this.loop = loop;
+
+        /// <summary>Without a stream, the handler hears all. It returns null if it cannot read the event.</summary>
+        public IDisposable Add(string name, string? stream, Func<Push<JsonValue>, Task?> handler)
+        {
+            entries.Add(new Entry(this, name, stream, handler));
+            return entries[^1];
+        }
+
+        /// <summary>Runs the handlers, from a callback. Returns the task of each that took the event.</summary>
+        public List<Task> Run(string name, Push<JsonValue> push)
+        {
+            var runs = new List<Task>();
+            foreach (var entry in entries.FindAll(entry => entry.Hears(name, push.Stream)))
+            {
+                try
+                {
+                    if (entry.Handler?.Invoke(push) is { } run) runs.Add(run);
+                }
+                catch (Exception error)
+                {
+                    runs.Add(Task.FromException(error));
+                }
+            }
+            runs.ForEach(loop.Observe);
+            return runs;
+        }
+
+        private sealed class Entry : IDisposable
+        {
+            private readonly Handlers owner;
+            private readonly string name;
+            private readonly string? stream;
+
+            public Entry(Handlers owner, string name, string? stream, Func<Push<JsonValue>, Task?> handler) =>
+                (this.owner, this.name, this.stream, Handler) = (owner, name, stream, handler);
+
+            public Func<Push<JsonValue>, Task?>? Handler { get; private set; }
+
+            public bool Hears(string pushName, string from) => name == pushName && (stream ?? from) == from;
+
+            public void Dispose()
+            {
+                lock (owner.loop.Gate)
+                {
+                    owner.entries.Remove(this);
+                    Handler = null;
+                }
+            }
+        }
+    }
+}

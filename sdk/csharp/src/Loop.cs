@@ -1,0 +1,101 @@
+#nullable enable
+using System;
+using System.Collections.Generic;
+using System.Diagnostics;
+using System.Threading.Tasks;
+
+namespace Millet
+{
+    /// <summary>
+    /// What the parts of a client share: the time, and the queue of callbacks. The game's code runs only from this queue,
+    /// so it never finds a part in the middle of a change.
+    /// </summary>
+    internal sealed class Loop
+    {
+        private readonly Queue<Action> callbacks = new();
+        /// <summary>The tasks of handlers that have not ended.</summary>
+        private readonly List<Task> running = new();
+        private readonly Stopwatch clock = Stopwatch.StartNew();
+        // Mono seeds from the clock, which clients that start together would share.
+        private readonly Random random = new(Guid.NewGuid().GetHashCode());
+        private readonly Action<Exception> onError;
+        private DateTime startedAt = DateTime.UtcNow;
+        private double sleptMs;
+
+        public Loop(Action<Exception> onError) => this.onError = onError;
+
+        /// <summary>Every public method that uses the client's parts holds this lock.</summary>
+        public object Gate { get; } = new();
+
+        /// <summary>Milliseconds since the start. It never goes back, and counts a device's sleep.</summary>
+        public double Now
+        {
+            get
+            {
+                var (elapsed, before) = (clock.Elapsed, startedAt);
+                startedAt = DateTime.UtcNow - elapsed;
+                // A stopwatch may stand still during a sleep, which shows as a jump of the wall clock.
+                if ((startedAt - before).TotalMilliseconds is > 1000 and var jump) sleptMs += jump;
+                return elapsed.TotalMilliseconds + sleptMs;
+            }
+        }
+
+        public static double Limit(TimeSpan timeout) =>
+            timeout == System.Threading.Timeout.InfiniteTimeSpan ? double.PositiveInfinity : timeout.TotalMilliseconds;
+
+        public double Jitter() => random.NextDouble();
+
+        public void Post(Action callback) => callbacks.Enqueue(callback);
+
+        /// <summary>Posts a call of each handler of a C# event.</summary>
+        public void Raise<T>(T? handlers, Action<T> call) where T : Delegate
+        {
+            foreach (var handler in handlers?.GetInvocationList() ?? Array.Empty<Delegate>()) Post(() => call((T)handler));
+        }
+
+        public void Report(Exception error) => Post(() =>
+        {
+            try
+            {
+                onError(error);
+            }
+            catch (Exception another)
+            {
+                Console.Error.WriteLine(another);
+            }
+        });
+
+        /// <summary>Reports the task's failure, when it has one.</summary>
+        public void Observe(Task task)
+        {
+            if (task.Status != TaskStatus.RanToCompletion) running.Add(task);
+        }
+
+        public void Poll()
+        {
+            for (var at = 0; at < running.Count; at++)
+            {
+                if (!running[at].IsCompleted) continue;
+                if (running[at].Exception is { } error) Report(error.InnerException ?? error);
+                running.RemoveAt(at--);
+            }
+            RunCallbacks();
+        }
+
+        /// <summary>Those that they post wait, so a loop of requests that fail at once cannot freeze the game.</summary>
+        public void RunCallbacks()
+        {
+            for (var left = callbacks.Count; left > 0; left--)
+            {
+                try
+                {
+                    callbacks.Dequeue()();
+                }
+                catch (Exception error)
+                {
+                    Report(error);
+                }
+            }
+        }
+    }
+}

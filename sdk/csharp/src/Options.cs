@@ -1,0 +1,55 @@
+#nullable enable
+using System;
+using System.Threading.Tasks;
+
+namespace Millet
+{
+    /// <summary>Settings of a <see cref="MilletClient"/>.</summary>
+    public sealed class ClientOptions
+    {
+        /// <summary>The user's token. Without one, and without a source of tokens, log in by an open method.</summary>
+        public string? Token { get; set; }
+
+        /// <summary>Gets a token, in place of <see cref="Token"/>. It is asked again before the token expires.</summary>
+        public Func<Task<string>>? TokenSource { get; set; }
+
+        /// <summary>The game's version. A gateway that wants a later one ends the client with <c>old_client</c>.</summary>
+        public string? Version { get; set; }
+
+        /// <summary>A result of <see cref="MilletClient.SaveSession"/>, to resume. If it is stale, it is ignored.</summary>
+        public string? SavedSession { get; set; }
+
+        /// <summary>The limit for connecting, for a request, and for the source of tokens. Default: 30 s.</summary>
+        public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(30);
+
+        /// <summary>When an answer is overdue and a ping is sent, which gets twice as long. Default: 2 s.</summary>
+        public TimeSpan Patience { get; set; } = TimeSpan.FromSeconds(2);
+
+        /// <summary>Whether requests to <c>once</c> and <c>idempotent</c> methods are repeated. Default: true.</summary>
+        public bool Repeat { get; set; } = true;
+
+        /// <summary>Lets gateways compress what they send.</summary>
+        public bool Compression { get; set; }
+
+        /// <summary>Gets failures that no task can report, such as those of handlers. Default: standard error.</summary>
+        public Action<Exception> OnError { get; set; } = error => Console.Error.WriteLine(error);
+
+        /// <summary>Begins a connection. Default: .NET's <c>ClientWebSocket</c>.</summary>
+        public Func<Uri, ITransport> Transport { get; set; } = url => new WebSocketTransport(url);
+
+        internal ClientOptions Copy() => (ClientOptions)MemberwiseClone();
+    }
+
+    /// <summary>Settings of a request.</summary>
+    public sealed class CallOptions
+    {
+        /// <summary>When it fails, the wait for a connection included. Default: the client's.</summary>
+        public TimeSpan? Timeout { get; set; }
+
+        /// <summary>Overrides <see cref="ClientOptions.Repeat"/>.</summary>
+        public bool? Repeat { get; set; }
+
+        /// <summary>Names the request, in 1 to 255 bytes. A <c>once</c> method gives the same user and id the first answer.</summary>
+        public string? Id { get; set; }
+    }
+}

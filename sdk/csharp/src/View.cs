@@ -1,0 +1,73 @@
+#nullable enable
+using System;
+
+namespace Millet
+{
+    /// <summary>A value that a grain shows. It changes during polls, until it is disposed.</summary>
+    public sealed class View<T> : IDisposable
+    {
+        private readonly Loop loop;
+        private readonly Watches watches;
+        private readonly Func<JsonValue, T> read;
+        private readonly Action<View<T>>? changed;
+        private ViewState shown;
+        private bool isDisposed;
+
+        internal View(Loop loop, Watches watches, string name, Func<JsonValue, T> read, Action<View<T>>? changed)
+        {
+            (this.loop, this.watches, Name, this.read, this.changed) = (loop, watches, name, read, changed);
+            watches.Subscribe(name, Show);
+        }
+
+        /// <summary><c>Interface.method</c> or <c>Interface/key.method</c>.</summary>
+        public string Name { get; }
+
+        /// <summary>The newest value that has come, or the type's default.</summary>
+        public T? Value { get; private set; }
+
+        /// <summary>Whether there is a value, current or not.</summary>
+        public bool HasValue { get; private set; }
+
+        /// <summary>False until the first value comes, and from the end of a connection until the next brings the value.</summary>
+        public bool IsCurrent { get; private set; }
+
+        /// <summary>Why no value comes, such as <c>not_in_room</c>.</summary>
+        public MilletException? Error { get; private set; }
+
+        /// <summary>Stops watching.</summary>
+        public void Dispose()
+        {
+            lock (loop.Gate)
+            {
+                if (!isDisposed) watches.Unsubscribe(Name, Show);
+                (isDisposed, IsCurrent) = (true, false);
+            }
+        }
+
+        private void Show(ViewState state)
+        {
+            if (isDisposed || (state.Value, state.IsCurrent, state.Error) == (shown.Value, IsCurrent, Error)) return;
+            try
+            {
+                if (state.Value != shown.Value) Value = state.Value == null ? default : read(state.Value);
+                (shown, HasValue, IsCurrent, Error) = (state, state.Value != null, state.IsCurrent, state.Error);
+            }
+            catch (Exception error)
+            {
+                (IsCurrent, Error) = (false, watches.ReportUnreadable(Name, error));
+            }
+            changed?.Invoke(this);
+        }
+    }
+
+    /// <summary>What is known of a view, before it is read into the game's type.</summary>
+    internal readonly struct ViewState
+    {
+        public ViewState(JsonValue? value, bool isCurrent = false, MilletException? error = null) =>
+            (Value, IsCurrent, Error) = (value, isCurrent, error);
+
+        public JsonValue? Value { get; }
+        public bool IsCurrent { get; }
+        public MilletException? Error { get; }
+    }
+}

@@ -1,0 +1,139 @@
+using System;
+using System.Collections.Generic;
+using System.Threading.Tasks;
+
+namespace Millet.Tests
+{
+    /// <summary>The C# side of sdk/cases/player.mjs. A callback outside of its client's poll ends the process.</summary>
+    internal sealed class Player : IDisposable
+    {
+        [ThreadStatic]
+        private static Player? polling;
+
+        private readonly Dictionary<string, View<JsonValue>> views = new();
+        private readonly MilletClient me;
+        private readonly JsonValue options;
+        private readonly long number;
+        private int tokensAsked;
+        private bool isPaused;
+
+        public Player(long number, JsonValue options)
+        {
+            (this.number, this.options) = (number, options);
+            me = new MilletClient(options["urls"].AsList(url => url.AsString()), new ClientOptions
+            {
+                Token = options["token"].Text,
+                TokenSource = options.Has("tokens") ? NextTokenAsync : null,
+                Version = options["version"].Text,
+                SavedSession = options["saved"].Text,
+                Compression = options["compression"].IsTrue,
+                Timeout = TimeSpan.FromMilliseconds(options["timeout"].AsDouble()),
+                Patience = TimeSpan.FromMilliseconds(options["patience"].AsDouble()),
+                OnError = error => Tell("errors", Program.Describe(error)["error"]),
+            });
+            me.StateChanged += (state, why) =>
+                Tell("states", state switch { ClientState.Online => "online", ClientState.Resuming => "resuming", _ => why!.Error });
+            me.Gap += stream => Tell("events", JsonValue.Object(("stream", stream), ("body", "gap")));
+            me.RoomsChanged += rooms => Tell("rooms", JsonValue.List(rooms, room => room));
+            foreach (var name in options["hears"].Values) me.On(name.AsString(), HearAsync);
+        }
+
+        public void Frame()
+        {
+            if (!isPaused) AllowCallbacks(me.Poll);
+        }
+
+        public void Dispose() => AllowCallbacks(() => me.Dispose());
+
+        public async Task<JsonValue> DoAsync(string verb, JsonValue args)
+        {
+            switch (verb)
+            {
+                case "connect":
+                    await me.ConnectAsync();
+                    break;
+                case "request":
+                    return await RequestAsync(args);
+                case "status":
+                    return JsonValue.Object(("user", me.User), ("session", me.SessionNumber), ("url", me.Address), ("tokensAsked", tokensAsked));
+                case "listen":
+                    me.On(args["event"].AsString(), HearAsync, args["stream"].Text);
+                    break;
+                case "watch":
+                    views[args.AsString()] = me.Watch(args.AsString(), view => Tell("views", JsonValue.Object(
+                        ("name", view.Name), ("value", view.Value), ("isCurrent", view.IsCurrent), ("error", view.Error?.Error))));
+                    break;
+                case "unwatch":
+                    views[args.AsString()].Dispose();
+                    break;
+                case "misread":
+                    me.On(new EventType<bool>("news", body => body.AsBool()), news => Tell("events", news.Body));
+                    _ = me.Watch("test.Till.own", value => value.AsBool(), null);
+                    return await me.RequestAsync("test.Player.log", null, result => result.AsBool());
+                case "pause":
+                    isPaused = args.AsBool();
+                    break;
+                case "close":
+                    await me.CloseAsync();
+                    break;
+                case "quit":
+                    Dispose();
+                    return me.SaveSession();
+                default:
+                    throw new ArgumentException($"no such order: {verb}");
+            }
+            return JsonValue.Null;
+        }
+
+        private async Task<JsonValue> RequestAsync(JsonValue request)
+        {
+            var (route, args) = (request["route"].AsString(), request["args"]);
+            var call = new CallOptions { Id = request["id"].Text };
+            if (request.Has("repeat")) call.Repeat = request["repeat"].AsBool();
+            if (request.Has("timeout")) call.Timeout = TimeSpan.FromMilliseconds(request["timeout"].AsDouble());
+            var result = args.Text == null
+                ? await me.RequestAsync(route, args, call)
+                : JsonValue.Bytes(await me.RequestBytesAsync(route, args.AsBytes(), call));
+            CheckInPoll();
+            return result;
+        }
+
+        private Task<string> NextTokenAsync()
+        {
+            CheckInPoll();
+            var token = options["tokens"][Math.Min(tokensAsked++, options["tokens"].Values.Count - 1)];
+            return Task.Run(() => token.AsString());
+        }
+
+        private async Task HearAsync(Push<JsonValue> push)
+        {
+            var body = push.Bytes.IsEmpty ? push.Body.Text ?? push.Body["text"].AsString() : Convert.ToBase64String(push.Bytes.Span);
+            Tell("events", JsonValue.Object(("stream", push.Stream), ("body", body), ("id", push.Id)));
+            if (body == options["hangsAt"].Text) await new TaskCompletionSource<bool>().Task;
+            if (body == "close") await me.CloseAsync();
+            if (body != "throw") return;
+            await Task.Yield();
+            throw new InvalidOperationException("thrown");
+        }
+
+        private void AllowCallbacks(Action during)
+        {
+            polling = this;
+            during();
+            polling = null;
+        }
+
+        private void CheckInPoll()
+        {
+            if (polling == this) return;
+            Console.Error.WriteLine($"a callback outside of Poll:\n{Environment.StackTrace}");
+            Environment.Exit(1);
+        }
+
+        private void Tell(string kind, JsonValue value)
+        {
+            CheckInPoll();
+            Program.Tell(number, kind, value);
+        }
+    }
+}
