@@ -287,7 +287,7 @@ export const cases = {
   async "confirmed pushes: come once and in order, although answers are lost"({ join, proxy }) {
     const [net, sender] = [await proxy(), await join("di's sender")];
     await give(sender, "di", numbers(140));
-    // The login's answer must not be lost with them, so the handler comes later.
+    // The handler comes later, so that no cut takes the login's answer.
     const me = await join("di", net, { hears: [] });
     await until(() => me.errors.includes("no_handler"));
     loseAnswer(net, '\\"0\\"', () => loseAnswer(net, '\\"139\\"'));

@@ -10,6 +10,8 @@ export const BUILT = "../../target/clients/csharp/bin/Player/debug";
 export function csharp(runtime) {
   // No proxy of the environment is used.
   const env = { PATH: process.env.PATH, HOME: scratch, TMPDIR: scratch, DOTNET_SYSTEM_GLOBALIZATION_INVARIANT: "1" };
+  // Idle threads that spin would take a busy machine's time from the nodes.
+  env.DOTNET_ThreadPool_UnfairSemaphoreSpinLimit = "0";
   const child = spawn(runtime, [`${BUILT}/Player.dll`], { env, stdio: ["pipe", "pipe", "inherit"] });
   const ended = new Promise((resolve) => child.on("close", resolve));
   /** Of players and of orders, by number. */

@@ -11,6 +11,7 @@ namespace Millet.Tests
     /// <summary>A game loop for sdk/cases. It takes orders and tells what happens, as lines of JSON.</summary>
     internal static class Program
     {
+        private const int FrameMs = 3;
         private static readonly Dictionary<long, Player> Players = new();
         private static readonly StreamWriter Output = new(Console.OpenStandardOutput()) { AutoFlush = true };
 
@@ -39,8 +40,9 @@ namespace Millet.Tests
             reader.Start();
             while (!orders.IsCompleted)
             {
-                if (orders.TryTake(out var line, 5)) _ = AnswerAsync(JsonValue.Parse(line));
+                while (orders.TryTake(out var line)) _ = AnswerAsync(JsonValue.Parse(line));
                 foreach (var player in Players.Values) player.Frame();
+                Thread.Sleep(FrameMs);
             }
             reader.Join();
         }
