@@ -17,7 +17,7 @@ let pointer = null;
 let drawn;
 let tickCount = 0;
 
-field.onpointermove = field.onpointerdown = ({ clientX, clientY }) => {
+field.onpointermove = field.onpointerdown = (/** @type {PointerEvent} */ { clientX, clientY }) => {
   const { left, top, width } = field.getBoundingClientRect();
   pointer = point(((clientX - left) * WIDTH) / width, ((clientY - top) * WIDTH) / width);
 };

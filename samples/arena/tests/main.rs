@@ -18,7 +18,7 @@ async fn start() -> (Cluster, [Player; 2], Vec<Key>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_match_shows_20_steps_a_second_and_only_its_players_steer() {
-    let (_cluster, [ada, bob], _) = start().await;
+    let (cluster, [ada, bob], _) = start().await;
     ada.call("kit.Seeker.find", json!({ "queue": "bot", "party": [] })).await.unwrap();
     let mut status = ada.watch("kit.Seeker.status").await.unwrap();
     status.until(|status| status["id"] == "bot-1").await;
@@ -35,7 +35,8 @@ async fn a_match_shows_20_steps_a_second_and_only_its_players_steer() {
     let end = scene.until(|scene| scene["round"]["is_running"] == false).await;
     assert_eq!(end["motion"]["runners"][0], json!({ "x": 40, "y": 560 }));
     assert_eq!(end["round"]["scores"], json!([0, 12]));
-    pass(Duration::from_secs(600)).await;
+    pass(Duration::from_secs(1)).await;
+    cluster.skip(Duration::from_secs(600)).await;
     status.until(|status| status["state"] == "idle").await;
 }
 

@@ -1,10 +1,10 @@
-// The package as it is shipped: size, types, and the copy in samples/chat.
+// The package as it is shipped: size, types, and the samples' copies.
 
 import { equal, ok } from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { gzipSync } from "node:zlib";
@@ -27,8 +27,10 @@ test("views add under 3 KB to a page, and every build has them", () => {
   ok(runInNewContext(script).view && require("@millet/client/views").view && require("@millet/client/react").useView);
 });
 
-test("samples/chat has the current build", () => {
-  ok(readFileSync("dist/millet.js").equals(readFileSync("../../samples/chat/page/millet.js")), "run: npm run sample");
+test("the samples have the current build", () => {
+  for (const copy of ["chat/page/millet.js", "arena/page/sdk/millet.js", "arena/page/sdk/millet-views.js"]) {
+    ok(readFileSync(`dist/${basename(copy)}`).equals(readFileSync(`../../samples/${copy}`)), "run: npm run sample");
+  }
 });
 
 test("generated types fit all three builds, and catch mistakes", () => {

@@ -81,6 +81,7 @@ const CLIENTS: &[Step] = &[
         "peers-lint",
         "cd benches/peers && sdk=../../sdk/typescript && $sdk/node_modules/.bin/eslint -c $sdk/eslint.config.js --max-warnings 0 edge restate",
     ),
+    step("arena-lint", "samples/arena/page/lint"),
     step("sdk", "cd sdk/typescript && npm test"),
     step("csharp", "sdk/csharp/check"),
     step("pomelo", "sdk/foreign/run"),
