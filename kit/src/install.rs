@@ -81,7 +81,8 @@ impl Kit {
         Self { has_mail: true, ..self.wallets() }
     }
 
-    /// Adds the GM's tools, mail and wallets. Everybody who may call the `api` port can use those tools.
+    /// Adds the GM's tools, mail and wallets. Everybody who may call the `api` port can use those tools, under any
+    /// operator's name. docs/kit/gm.md says how to restrict them.
     pub fn gm(self) -> Self {
         Self { has_gm: true, ..self.mail() }
     }

@@ -40,7 +40,9 @@ pub(crate) fn folded(name: &str) -> Result<String, KitError> {
 
 /// One character for each, so a prefix stays a prefix and a name stays valid. `str::to_lowercase` promises neither.
 fn lowercase(text: &str) -> String {
-    text.chars().filter_map(|c| c.to_lowercase().next()).collect()
+    // Some capitals have two small forms, as Σ has σ and ς.
+    let capital = |c: char| if c.to_uppercase().len() == 1 { c.to_uppercase().next() } else { Some(c) };
+    text.chars().filter_map(|c| capital(c)?.to_lowercase().next()).collect()
 }
 
 impl Named {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use millet::testing::*;
+use millet::{clients::Presence, testing::*};
+use millet_kit::accounts::{AccountService, LoginService};
 use serde_json::Value;
 
-use crate::game::*;
+use crate::{faults::*, game::*};
 
 pub fn device(letter: &str) -> Value {
     json!({ "secret": letter.repeat(32) })
@@ -86,4 +87,90 @@ async fn a_user_from_elsewhere_has_a_profile_and_cannot_link_a_device() {
         enter(&cluster, "bob").await.call("kit.Account/ada.display_name", json!({})).await,
         Ok(json!("Ada L"))
     );
+}
+
+fn ada_with(password: &str) -> Value {
+    json!({ "name": "ada", "password": password })
+}
+
+async fn register(cluster: &Cluster) -> (Player, String) {
+    let player = cluster.player(0);
+    let user = player.call("kit.Login.register", ada_with("first one")).await.unwrap();
+    pass(Duration::from_secs(1)).await;
+    (player, user.as_str().unwrap().to_owned())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_password_that_is_under_way_does_not_undo_a_reset() {
+    let cluster = start(describe).await;
+    let ((thief, user), login) = (register(&cluster).await, cluster.get::<LoginService>(0));
+    // The second write ends the check of the old password.
+    let trap = cluster.inject(Writes::any().skip(1), StoreFault::HoldAnswer);
+    let change =
+        thief.call("kit.Login/0.change_password", json!({ "old": "first one", "new": "the thief's" }));
+    let reset = async {
+        assert_eq!(trap.hit().await.grains[0].ty.as_str(), "kit.Credential");
+        let release = async {
+            pass(Duration::from_millis(200)).await;
+            trap.release().await
+        };
+        tokio::join!(login.reset_password(user.clone(), "the owner's".into()), release).0.unwrap();
+    };
+    assert!(tokio::join!(change, reset).0.is_err());
+    pass(Duration::from_secs(1)).await;
+    assert_eq!(log_in(&cluster, "password", ada_with("the owner's")).await.unwrap(), user);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reset_ends_sessions_and_devices_and_pauses_links() {
+    let cluster = start(describe).await;
+    let (thief, user) = register(&cluster).await;
+    thief.call("kit.Login/0.link_device", device("t")).await.unwrap();
+    cluster.get::<LoginService>(0).reset_password(user.clone(), "the owner's".into()).await.unwrap();
+    let handle = cluster.node(0).user(&user);
+    eventually(async || handle.status().await.ok().filter(|status| status.presence == Presence::Out)).await;
+    assert_ne!(log_in(&cluster, "device", device("t")).await.unwrap(), user);
+
+    let owner = cluster.player(0);
+    owner.call("kit.Login.password", ada_with("the owner's")).await.unwrap();
+    let link = async || owner.call("kit.Login/0.link_device", device("o")).await;
+    assert!(link().await.unwrap_err().message.contains("just reset"));
+    cluster.skip(Duration::from_secs(20)).await;
+    link().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overloaded_hasher_closes_no_name() {
+    let (cluster, outage) = start_without("verify").await;
+    let (_, user) = register(&cluster).await;
+    for _ in 0..10 {
+        log_in(&cluster, "password", ada_with("first one")).await.unwrap_err();
+    }
+    outage.end();
+    assert_eq!(log_in(&cluster, "password", ada_with("first one")).await.unwrap(), user);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_has_three_renames_in_ten_minutes() {
+    let cluster = start(describe).await;
+    let ada = enter(&cluster, "ada").await;
+    let rename = async |name| ada.call("kit.Account.rename", json!({ "name": name })).await;
+    for name in ["One", "One", "Two", "Three", "Three"] {
+        rename(name).await.unwrap();
+    }
+    assert!(rename("Four").await.unwrap_err().message.starts_with("too many"));
+    cluster.get::<AccountService>(key("ada")).rename("Moderated".into()).await.unwrap();
+    cluster.skip(Duration::from_secs(600)).await;
+    rename("Four").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_is_taken_in_every_small_form_of_its_capitals() {
+    let cluster = start(describe).await;
+    let register =
+        async |name| log_in(&cluster, "register", json!({ "name": name, "password": "first one" })).await;
+    for (capital, small) in [("ΟΔΟΣ", "οδος"), ("IŞIK", "ışık")] {
+        register(capital).await.unwrap();
+        assert_eq!(register(small).await.unwrap_err(), "this name is taken");
+    }
 }

@@ -2,18 +2,23 @@
 
 use std::time::Duration;
 
-use millet::{JsonCaller, testing::*};
+use millet::{
+    JsonCaller,
+    hooks::{Cause, Denial, Turn, TurnHook},
+    testing::*,
+};
 use millet_kit::{
     Code, Kit,
     accounts::Profile,
     gm::{Act, By, GM, GmRef, GmService},
     mail::{Letter, MailboxService},
     org::MemberService,
-    rank::RankService,
+    rank::{Board, RankService},
 };
 
 use crate::{
     accounts::{device, log_in},
+    faults::*,
     game::*,
 };
 
@@ -125,4 +130,73 @@ async fn a_back_office_mails_and_inspects_with_json() {
     assert_eq!(call("audit", json!({ "user": null, "before": null })).await, json!([record]));
     let report = call("inspect", json!({ "by": by(), "user": "ada" })).await;
     assert_eq!(report["mail"][0]["letter"], record["act"]["letter"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_unban_does_not_lift_a_newer_ban() {
+    let (cluster, outage) = start_without("carry_out").await;
+    let (gm, grain) = (cluster.get::<GmService>(GM), grain_id::<GmService>(GM));
+    gm.unban(by(), "ada".into()).await.unwrap();
+    let unban = parked(&cluster, &grain).await;
+    outage.end();
+    gm.ban(by(), "ada".into(), 600, "cheating".into()).await.unwrap();
+    retry(&cluster, &grain, unban).await;
+    until_done(&gm).await;
+    assert!(cluster.node(0).user("ada").status().await.unwrap().ban.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erased_user_gets_only_newer_letters_to_all() {
+    let cluster = start(describe).await;
+    let (gm, mailbox) = (cluster.get::<GmService>(GM), cluster.get::<MailboxService>(key("ada")));
+    gm.mail_all(by(), Letter::new("Gift", "").with(gold(5))).await.unwrap();
+    mailbox.claim(mailbox.list(None).await.unwrap()[0].id).await.unwrap();
+    gm.erase(by(), "ada".into()).await.unwrap();
+    until_done(&gm).await;
+    gm.mail_all(by(), Letter::new("News", "")).await.unwrap();
+    let letters = mailbox.list(None).await.unwrap();
+    assert_eq!(Vec::from_iter(letters.iter().map(|mail| &mail.letter.subject)), ["News"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ban_that_meets_a_full_inbox_leaves_no_record() {
+    let filler = Board::last().rewards(1, |ctx, _| {
+        (0..2_500).try_for_each(|_| ctx.send_after::<GmService>(GM, WEEK).carry_out(0, None))
+    });
+    let cluster = start(move |node| Kit::new().gm().board("b", filler.clone()).install(node)).await;
+    let (gm, board) = (cluster.get::<GmService>(GM), cluster.get::<RankService>(key("b")));
+    for season in 1..=4 {
+        board.submit("ada".into(), 1).await.unwrap();
+        board.reset(season).await.unwrap();
+    }
+    pass(Duration::from_secs(1)).await;
+    // At the second try the node knows that the inbox is full.
+    for _ in 0..2 {
+        gm.ban(by(), "ada".into(), 600, String::new()).await.unwrap_err();
+    }
+    assert_eq!(eventually(async || gm.audit(None, None).await.ok()).await, []);
+}
+
+struct OnlyBackOffice;
+
+impl TurnHook for OnlyBackOffice {
+    fn before(&self, turn: &Turn) -> Result<(), Denial> {
+        match (turn.grain.ty.as_str(), turn.cause, turn.context("back_office")) {
+            ("kit.Gm", Cause::Call, None) => Err(Denial::PermissionDenied),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_keeps_the_tools_for_the_back_office() {
+    let cluster = start(|node| describe(node).hook(OnlyBackOffice)).await;
+    let gm = cluster.get::<GmService>(GM);
+    gm.grant(by(), "ada".into(), gold(1)).await.unwrap_err();
+    gm.audit(None, None).await.unwrap_err();
+    let trusted = GmRef::from((*gm).clone().with_context("back_office", "yes"));
+    trusted.grant(by(), "ada".into(), gold(2)).await.unwrap();
+    trusted.erase(by(), "bob".into()).await.unwrap();
+    until_done(&trusted).await;
+    assert_eq!(gold_of(&cluster, "ada").await, 2);
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
 
 mod accounts;
+mod faults;
 mod game;
 mod gm;
 mod mail;

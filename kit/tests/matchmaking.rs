@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use millet::testing::*;
+use millet::{core::ErrorKind, testing::*};
 use millet_kit::{
     Code, Kit,
     matchmaking::{Match, Mode, QueueService, SeekerService, Status},
     rank::RankService,
 };
 
-use crate::game::*;
+use crate::{faults::*, game::*};
 
 async fn find(cluster: &Cluster, user: &str, rating: i64, party: &[&str]) {
     cluster.get::<RankService>(key("rating")).submit(user.into(), rating).await.unwrap();
@@ -104,4 +104,58 @@ async fn no_crash_loses_a_match_or_makes_two() {
         .sample(8)
         .run(scenario)
         .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn searches_time_out_while_on_match_fails() {
+    let mode = Mode::teams(1, 1)
+        .timeout(Duration::from_secs(50))
+        .on_match(|_, _| Err(ErrorKind::Unavailable { what: "the game".into() }.into()));
+    let cluster = start(move |node| Kit::new().queue("solo", mode.clone()).install(node)).await;
+    let [ada, bob] = ["ada", "bob"].map(|user| cluster.get::<SeekerService>(key(user)));
+    ada.find("solo".into(), vec![]).await.unwrap();
+    pass(Duration::from_secs(45)).await;
+    bob.find("solo".into(), vec![]).await.unwrap();
+    assert_eq!(outcome(&cluster, "ada").await, Status::TimedOut);
+    assert_eq!(bob.status().await, Ok(Status::Waiting { queue: "solo".into() }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_whose_ticket_was_dropped_can_leave() {
+    let (cluster, _) = start_without("enter").await;
+    find(&cluster, "ada", 1_000, &[]).await;
+    drop_first(&cluster, &grain_id::<QueueService>(key("doubles"))).await;
+    cluster.get::<SeekerService>(key("ada")).leave().await.unwrap();
+    assert_eq!(outcome(&cluster, "ada").await, Status::Idle);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_answer_to_a_withdrawal_does_not_end_the_next_search() {
+    let (cluster, outage) = start_without("withdraw").await;
+    let ada = cluster.get::<SeekerService>(key("ada"));
+    find(&cluster, "ada", 1_000, &[]).await;
+    ada.leave().await.unwrap();
+    for id in ["doubles-1", "doubles-2"] {
+        for user in ["b", "c", "d"] {
+            find(&cluster, &format!("{user} in {id}"), 1_000, &[]).await;
+        }
+        assert_eq!(match_of(&cluster, "ada").await.id, id);
+        find(&cluster, "ada", 1_000, &[]).await;
+        outage.end();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_finish_that_overtakes_its_match_still_ends_it() {
+    let mode = Mode::teams(2, 1).on_match(|ctx, found| {
+        ctx.send::<SeekerService>(key("ada")).finish(found.id.clone())?;
+        ctx.send::<SeekerService>(key("ada")).finish("earlier".into())?;
+        ctx.send::<SeekerService>(key("bob")).finish("earlier".into())
+    });
+    let cluster = start(move |node| Kit::new().queue("duel", mode.clone()).install(node)).await;
+    for user in ["ada", "bob"] {
+        cluster.get::<SeekerService>(key(user)).find("duel".into(), vec![]).await.unwrap();
+    }
+    match_of(&cluster, "bob").await;
+    assert_eq!(outcome(&cluster, "ada").await, Status::Idle);
 }

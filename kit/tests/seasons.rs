@@ -45,7 +45,7 @@ async fn a_weekly_board_mails_its_prizes_and_keeps_two_weeks() {
     assert_eq!(board.seasons().await.unwrap()[0].season, 5);
 }
 
-/// Rewards take two steps, and all go to one grain.
+/// Rewards take several steps, and all go to one grain.
 fn with_rewards(node: NodeBuilder) -> NodeBuilder {
     let board = Board::last().fanout(8).archive(0).rewards(102, |ctx, winner| {
         if winner.place.rank < 99 {
@@ -99,8 +99,8 @@ async fn a_wrong_cron_text_refuses_the_first_score() {
 #[tokio::test(start_paused = true)]
 async fn a_removal_between_two_steps_of_rewards_skips_nobody() {
     let board = Board::last().rewards(200, |ctx, winner| match winner.place.rank {
-        1 => ctx.send::<RankService>(key("b")).remove(winner.place.user),
-        2..100 => Ok(()),
+        99 => ctx.send::<RankService>(key("b")).remove(winner.place.user),
+        1..99 => Ok(()),
         rank => ctx.send::<HeroService>(key("judge")).play(format!("{} as {rank}", winner.place.user)),
     });
     let cluster = start(move |node| Kit::new().board("b", board.clone()).install(node).grain::<Hero>()).await;
@@ -109,4 +109,16 @@ async fn a_removal_between_two_steps_of_rewards_skips_nobody() {
     board.reset(1).await.unwrap();
     let rewarded = eventually(async || judge.matches().await.ok().filter(|all| all.len() >= 3)).await;
     assert_eq!(rewarded, ["100 as 100", "101 as 100", "102 as 101"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rewards_of_the_largest_size_arrive() {
+    let board = Board::last().rewards(11, |ctx, winner| {
+        ctx.send::<HeroService>(key(&winner.place.user)).play("x".repeat(400_000))
+    });
+    let cluster = start(move |node| Kit::new().board("b", board.clone()).install(node).grain::<Hero>()).await;
+    let (board, last) = (cluster.get::<RankService>(key("b")), cluster.get::<HeroService>(key("11")));
+    board.import((1..=11).map(|n| (n.to_string(), -n)).collect()).await.unwrap();
+    board.reset(1).await.unwrap();
+    eventually(async || last.matches().await.unwrap().pop()).await;
 }

@@ -84,6 +84,20 @@ impl Credential {
         Ok(())
     }
 
+    /// Takes back a try whose password could not be checked.
+    async fn refund_try(&mut self, _: &Ctx<Self>) {
+        if let Some(binding) = &mut *self.binding {
+            binding.try_count = binding.try_count.saturating_sub(1);
+        }
+    }
+
+    /// Fails if the password is no longer `checked`.
+    #[transaction(join)]
+    async fn require_password(&self, _: &Ctx<Self>, checked: PasswordHash) -> Result<(), KitError> {
+        let current = self.binding.as_ref().and_then(|binding| binding.password.as_ref());
+        Code::Forbidden.unless(current == Some(&checked), WRONG)
+    }
+
     #[transaction(join)]
     async fn bind(
         &mut self,

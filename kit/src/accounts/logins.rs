@@ -4,8 +4,8 @@
 use millet::prelude::*;
 
 use super::{
-    credentials::{WRONG, device_key, name_key},
-    passwords::{HasherService, PASSWORD_BYTES},
+    credentials::{CredentialRef, WRONG, device_key, name_key},
+    passwords::{HasherService, PASSWORD_BYTES, PasswordHash},
     profile::{AccountRef, AccountService, Proof, credential},
 };
 use crate::{
@@ -68,7 +68,8 @@ impl Login {
         name: String,
         password: String,
     ) -> Result<String, CallError<KitError>> {
-        log_in(ctx, verify(ctx, &name, password).await?).await
+        let (user, _) = verify(ctx, &name, password).await?;
+        log_in(ctx, user).await
     }
 
     /// Lets a further device log in as the calling user.
@@ -97,11 +98,13 @@ impl Login {
         new: String,
     ) -> Result<(), CallError<KitError>> {
         let profile = own_account(ctx)?.profile().await.map_err(PlatformError::from)?;
-        verify(ctx, profile.require_login_name()?, old).await?;
-        self.reset_password(ctx, calling_user(ctx)?.to_owned(), new).await
+        let (_, checked) = verify(ctx, profile.require_login_name()?, old).await?;
+        let hash = ctx.get::<HasherService>(0).derive(new).await?;
+        own_account(ctx)?.replace_password(checked, hash).await
     }
 
-    /// Sets a password without the old one, for a game's own way of recovery. Clients cannot call it.
+    /// Sets a password without the old one, for a game's own way of recovery. It also unlinks all devices and kicks the
+    /// user. Repeat it after an error of the platform. Clients cannot call it.
     async fn reset_password(
         &self,
         ctx: &Ctx<Self>,
@@ -109,7 +112,9 @@ impl Login {
         password: String,
     ) -> Result<(), CallError<KitError>> {
         let hash = ctx.get::<HasherService>(0).derive(password).await?;
-        ctx.get::<AccountService>(user_key(&user)?).set_password(hash).await
+        ctx.get::<AccountService>(user_key(&user)?).recover(hash).await?;
+        ctx.user(&user).kick("the password was reset").await?;
+        Ok(())
     }
 }
 
@@ -130,14 +135,26 @@ async fn password_proof(
     Ok(Proof::Password { name, hash: ctx.get::<HasherService>(0).derive(password).await? })
 }
 
-/// Returns the user whose name and password these are.
-async fn verify(ctx: &Ctx<Login>, name: &str, password: String) -> Result<String, CallError<KitError>> {
+/// Returns the user whose name and password these are, and the stored hash.
+async fn verify(
+    ctx: &Ctx<Login>,
+    name: &str,
+    password: String,
+) -> Result<(String, PasswordHash), CallError<KitError>> {
     Code::Forbidden.unless(password.len() <= PASSWORD_BYTES, WRONG)?;
     let credential = credential(ctx, &name_key(name)?)?;
     let (user, stored) = credential.begin_try().await?;
-    Code::Forbidden.unless(ctx.get::<HasherService>(0).verify(password, stored.clone()).await?, WRONG)?;
-    credential.pass_try(stored).await?;
-    Ok(user)
+    let is_right = ctx.get::<HasherService>(0).verify(password, stored.clone()).await;
+    if is_right.is_err() {
+        // The caller learns nothing of the password. The reference is detached because the deadline may have passed.
+        CredentialRef::from((*credential).clone().detached())
+            .refund_try()
+            .await
+            .map_err(PlatformError::from)?;
+    }
+    Code::Forbidden.unless(is_right?, WRONG)?;
+    credential.pass_try(stored.clone()).await?;
+    Ok((user, stored))
 }
 
 async fn log_in(ctx: &Ctx<Login>, user: String) -> Result<String, CallError<KitError>> {

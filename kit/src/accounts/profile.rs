@@ -20,12 +20,25 @@ use crate::{
 const MAX_DEVICES: usize = 16;
 /// Every user can activate any account by asking for its name.
 const IDLE: Duration = Duration::from_secs(60);
+/// A user's own renames within [`RENAMES_WINDOW_MS`]. Each sends to the one index of names, whose inbox can fill.
+const MAX_RENAMES: u32 = 3;
+const RENAMES_WINDOW_MS: u64 = 10 * 60 * 1000;
+/// For so long after a recovery no device is linked. It outlasts the kick, and the calls that a thief has under way.
+const LINK_PAUSE_MS: u64 = 20_000;
 
 /// The grain `kit.Account/USER`.
 pub struct Account {
     profile: Persistent<Profile>,
     /// The keys of their credentials.
     devices: Persistent<BTreeSet<String>>,
+    cooldowns: Persistent<Cooldowns>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Cooldowns {
+    rename_count: u32,
+    rename_window_end_ms: u64,
+    link_pause_end_ms: u64,
 }
 
 /// What a user and the GMs know of an account.
@@ -55,9 +68,9 @@ impl Grain for Account {
         sharded().idle_after(IDLE)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { profile: c.state("profile"), devices: c.state("devices") }
+        Self { profile: c.state("profile"), devices: c.state("devices"), cooldowns: c.state("cooldowns") }
     }
-    millet::states!(profile, devices);
+    millet::states!(profile, devices, cooldowns);
 }
 
 #[millet::grain(name = "kit.Account", key = text)]
@@ -74,11 +87,17 @@ impl Account {
         self.profile.display_name.clone()
     }
 
-    /// Sets that name.
+    /// Sets that name. The user's own client can change it three times in ten minutes.
     #[client]
     #[idempotent]
     async fn rename(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
         folded(&name)?;
+        if self.profile.display_name.as_ref() == Some(&name) {
+            return Ok(());
+        }
+        if ctx.client().user() == Some(ctx.text_key()) {
+            self.cooldowns.count_rename(now_ms(ctx))?;
+        }
         Ok(self.set_profile(ctx, Profile { display_name: Some(name), ..self.profile.clone() })?)
     }
 
@@ -118,6 +137,10 @@ impl Account {
         let has_credential = self.profile.login_name.is_some() || !self.devices.is_empty();
         Code::Forbidden
             .unless(is_new_user || has_credential, "this account does not log in by device or password")?;
+        Code::Limit.unless(
+            now_ms(ctx) >= self.cooldowns.link_pause_end_ms,
+            "the password was just reset; try again in 20 seconds",
+        )?;
         let user = ctx.text_key().to_owned();
         match proof {
             Proof::Device { key } => {
@@ -135,9 +158,24 @@ impl Account {
         }
     }
 
-    /// For `kit.Login`: replaces the password.
+    /// For `kit.Login`: replaces the password, if it is still `checked`.
     #[transaction]
-    async fn set_password(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> Result<(), CallError<KitError>> {
+    async fn replace_password(
+        &mut self,
+        ctx: &Ctx<Self>,
+        checked: PasswordHash,
+        hash: PasswordHash,
+    ) -> Result<(), CallError<KitError>> {
+        let credential = credential(ctx, &name_key(self.profile.require_login_name()?)?)?;
+        credential.require_password(checked).await?;
+        credential.bind(ctx.text_key().to_owned(), Some(hash)).await
+    }
+
+    /// For `kit.Login`: makes this password the only way to log in.
+    #[transaction]
+    async fn recover(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> Result<(), CallError<KitError>> {
+        self.cooldowns.link_pause_end_ms = now_ms(ctx) + LINK_PAUSE_MS;
+        self.release_devices(ctx).await?;
         let key = name_key(self.profile.require_login_name()?)?;
         credential(ctx, &key)?.bind(ctx.text_key().to_owned(), Some(hash)).await
     }
@@ -157,6 +195,17 @@ impl Account {
         for key in take(&mut *self.devices) {
             credential(ctx, &key)?.release().await?;
         }
+        Ok(())
+    }
+}
+
+impl Cooldowns {
+    fn count_rename(&mut self, now_ms: u64) -> Result<(), KitError> {
+        if now_ms >= self.rename_window_end_ms {
+            (self.rename_count, self.rename_window_end_ms) = (0, now_ms + RENAMES_WINDOW_MS);
+        }
+        Code::Limit.unless(self.rename_count < MAX_RENAMES, "too many renames; try again in ten minutes")?;
+        self.rename_count += 1;
         Ok(())
     }
 }

@@ -34,17 +34,23 @@ const MESSAGE_BYTES: usize = 256;
 pub struct Gm {
     log: PagedTable<u64, Record>,
     ids_by_user: PagedTable<(String, u64), ()>,
+    /// For each user, the newest ban or unban that was carried out.
+    last_ban_ids: PagedTable<String, u64>,
 }
 
 impl Grain for Gm {
     type Service = GmService;
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { log: c.paged_table("log"), ids_by_user: c.paged_table("ids_by_user") }
+        Self {
+            log: c.paged_table("log"),
+            ids_by_user: c.paged_table("ids_by_user"),
+            last_ban_ids: c.paged_table("last_ban_ids"),
+        }
     }
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         if ctx.int_key() == GM { Ok(()) } else { Err(format!("call kit.Gm with the key {GM}")) }
     }
-    millet::states!(log, ids_by_user);
+    millet::states!(log, ids_by_user, last_ban_ids);
 }
 
 #[millet::grain(name = "kit.Gm", key = int)]
@@ -213,10 +219,16 @@ impl Gm {
         let Some(record) = self.log.get(&id).await?.filter(|record| !record.is_done) else { return Ok(()) };
         let (user, data) = (record.user.as_deref().unwrap_or_default(), ctx.resource::<UserData>()?);
         match &record.act {
+            // An operator has retried it after a newer one.
+            Act::Ban { .. } | Act::Unban if self.last_ban_ids.get(user).await? > Some(id) => {}
             Act::Ban { seconds, message } => {
-                ctx.user(user).ban(Duration::from_secs(*seconds), message).await?
+                ctx.user(user).ban(Duration::from_secs(*seconds), message).await?;
+                self.last_ban_ids.insert(user.to_owned(), id).await?;
             }
-            Act::Unban => _ = ctx.user(user).unban().await?,
+            Act::Unban => {
+                ctx.user(user).unban().await?;
+                self.last_ban_ids.insert(user.to_owned(), id).await?;
+            }
             Act::Erase => {
                 if after_board.is_none() {
                     data.erase_grains(ctx, &user_key(user)?).await?;
@@ -241,16 +253,17 @@ impl Gm {
         act: Act,
     ) -> Result<Record, CallError<KitError>> {
         by.check()?;
+        user.as_deref().map(user_key).transpose()?;
         let id = self.log.len() as u64 + 1;
+        // The send comes first: a failed insert takes it back, but a failed send would keep the inserts.
+        if act.is_deferred() {
+            ctx.send::<GmService>(GM).carry_out(id, None)?;
+        }
         if let Some(user) = &user {
-            user_key(user)?;
             self.ids_by_user.insert((user.clone(), id), ()).await?;
         }
         let record = Record { id, at_ms: now_ms(ctx), by, user, is_done: !act.is_deferred(), act };
         self.log.insert(id, record.clone()).await?;
-        if !record.is_done {
-            ctx.send::<GmService>(GM).carry_out(id, None)?;
-        }
         Ok(record)
     }
 }

@@ -106,6 +106,7 @@ impl UserData {
             erase(ctx, user).await?;
         }
         erase::<MailboxService>(ctx, user).await?;
+        ctx.get::<MailboxService>(user.clone()).skip_bulletin().await?;
         Ok(erase::<WalletService>(ctx, user).await?)
     }
 

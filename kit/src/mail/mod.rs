@@ -61,6 +61,15 @@ impl Mailbox {
         Ok(older.take(PAGE_LETTERS).cloned().collect())
     }
 
+    /// For `kit.Gm`: skips the current letters to all, which the user may have claimed before an erasure.
+    async fn skip_bulletin(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        let current = ctx.get::<BulletinService>(BULLETIN).after(self.counters.last_bulletin).await;
+        if let Some(last) = current.map_err(PlatformError::from)?.last() {
+            self.counters.last_bulletin = last.id;
+        }
+        Ok(())
+    }
+
     /// All letters that are here, newest first.
     async fn contents(&self, ctx: &Ctx<Self>) -> Vec<Mail> {
         self.live(ctx).cloned().collect()

@@ -30,6 +30,10 @@ const ROUND_USERS: usize = 128;
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
 /// A round that is so late has been parked, and the next ticket plans another.
 const ROUND_LOST_MS: u64 = 60_000;
+/// A round that is so late has probably failed before.
+const ROUND_LATE_MS: u64 = 5_000;
+/// About an hour, for queues and seekers. A parked message would leave users waiting for an operator.
+const MESSAGE_TRIES: u32 = 120;
 
 /// Users who play together.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -74,6 +78,9 @@ pub struct Queue {
 
 impl Grain for Queue {
     type Service = QueueService;
+    fn options() -> GrainOptions {
+        GrainOptions::default().message_tries(MESSAGE_TRIES)
+    }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
             tickets: c.table("tickets"),
@@ -99,6 +106,10 @@ impl Queue {
         user: String,
         ticket: Ticket,
     ) -> Result<(), CallError<KitError>> {
+        // An operator has retried it after the user's next search.
+        if self.tickets.get(&user).is_some_and(|held| held.since_ms > ticket.since_ms) {
+            return Ok(ctx.send::<SeekerService>(user_key(&user)?).conclude(ticket.id, Status::Refused)?);
+        }
         if self.round_ms.is_none_or(|due_ms| due_ms + ROUND_LOST_MS < now_ms(ctx)) {
             self.plan_round(ctx, ROUND_PAUSE)?;
         }
@@ -109,9 +120,17 @@ impl Queue {
         Ok(())
     }
 
-    /// Ends a ticket, if it still waits.
-    async fn withdraw(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
-        self.conclude(ctx, &user, Status::Idle)
+    /// Ends a ticket, if it still waits. It always answers, because an operator may have dropped an earlier message.
+    async fn withdraw(
+        &mut self,
+        ctx: &Ctx<Self>,
+        user: String,
+        ticket_id: u64,
+    ) -> Result<(), CallError<KitError>> {
+        if self.tickets.get(&user).is_some_and(|held| held.id == ticket_id) {
+            self.tickets.remove(&user);
+        }
+        Ok(ctx.send::<SeekerService>(user_key(&user)?).conclude(ticket_id, Status::Idle)?)
     }
 
     /// Makes matches, and ends old tickets. The queue sends this to itself: unlike a timer, that outlives a crash.
@@ -123,6 +142,10 @@ impl Queue {
         match Mode::of(ctx, ctx.text_key()) {
             Ok(mode) => {
                 self.expire(ctx, mode.timeout, &Status::TimedOut)?;
+                // A failing `on_match` would take these timeouts back again, so they get a commit of their own.
+                if self.tickets.len() < before && due_ms + ROUND_LATE_MS < now_ms(ctx) {
+                    return Ok(self.plan_round(ctx, Duration::ZERO)?);
+                }
                 self.make_matches(ctx, &mode)?;
             }
             Err(_) => self.expire(ctx, Duration::ZERO, &Status::Refused)?,
@@ -165,8 +188,8 @@ impl Queue {
     }
 
     fn conclude(&mut self, ctx: &Ctx<Self>, user: &str, outcome: Status) -> Result<(), CallError<KitError>> {
-        if self.tickets.remove(user).is_some() {
-            ctx.send::<SeekerService>(user_key(user)?).conclude(outcome)?;
+        if let Some(ticket) = self.tickets.remove(user) {
+            ctx.send::<SeekerService>(user_key(user)?).conclude(ticket.id, outcome)?;
         }
         Ok(())
     }

@@ -14,6 +14,8 @@ const SPARE_NEIGHBOURS: usize = 16;
 /// One user's search.
 #[derive(Serialize, Deserialize)]
 pub struct Ticket {
+    /// The queue's answer names it.
+    pub id: u64,
     /// All who want to be in one team, with the user.
     pub party: BTreeSet<String>,
     pub rating: i64,

@@ -1,10 +1,11 @@
 //! One user's search. It stays `Waiting` until its queue has answered, so a user has one ticket at most.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use millet::prelude::*;
+use serde::{Deserialize, Serialize};
 
-use super::{QueueService, Status, mode::Mode, pairing::Ticket};
+use super::{MESSAGE_TRIES, QueueService, Status, mode::Mode, pairing::Ticket};
 use crate::{
     Code, KitError,
     clock::now_ms,
@@ -13,12 +14,21 @@ use crate::{
     rank::RankService,
 };
 
-/// About an hour. A parked answer of the queue would leave its user waiting for an operator.
-const MESSAGE_TRIES: u32 = 120;
+/// Finished matches that a search remembers. All but one are earlier matches of the user, and the oldest is forgotten.
+const MAX_FINISHED: usize = 16;
 
 /// The grain `kit.Seeker/USER`.
 pub struct Seeker {
     status: Persistent<Status>,
+    search: Persistent<Search>,
+}
+
+/// The latest search.
+#[derive(Default, Serialize, Deserialize)]
+struct Search {
+    ticket_id: u64,
+    /// Matches that were finished while it waited, newest first. A game's `finish` can overtake the queue's answer.
+    finished: VecDeque<String>,
 }
 
 impl Grain for Seeker {
@@ -27,9 +37,9 @@ impl Grain for Seeker {
         sharded().message_tries(MESSAGE_TRIES)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { status: c.state("status") }
+        Self { status: c.state("status"), search: c.state("search") }
     }
-    millet::states!(status);
+    millet::states!(status, search);
 }
 
 #[millet::grain(name = "kit.Seeker", key = text)]
@@ -60,11 +70,13 @@ impl Seeker {
             Some(board) => ctx.get::<RankService>(text_key(board)?).place(user.clone()).await?,
             None => None,
         };
+        let id = ctx.new_id().await?;
         self.leave(ctx).await?;
         let rating = place.map_or(mode.default_rating, |place| place.score);
         ctx.send::<QueueService>(text_key(&queue)?)
-            .enter(user, Ticket { party, rating, since_ms: now_ms(ctx) })?;
+            .enter(user, Ticket { id, party, rating, since_ms: now_ms(ctx) })?;
         *self.status = Status::Waiting { queue };
+        *self.search = Search { ticket_id: id, finished: VecDeque::new() };
         Ok(())
     }
 
@@ -80,19 +92,29 @@ impl Seeker {
         Ok(())
     }
 
-    /// Takes the user out of this match, if the user is still in it. A game sends this when the match is over.
+    /// Takes the user out of this match, also if it has not arrived yet. A game sends this when the match is over.
     async fn finish(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
         if matches!(&*self.status, Status::Matched(found) if found.id == id) {
             self.leave(ctx).await?;
+        } else if matches!(*self.status, Status::Waiting { .. }) {
+            self.search.finished.push_front(id);
+            self.search.finished.truncate(MAX_FINISHED);
         }
         Ok(())
     }
 
-    /// The queue sends this once for each ticket.
-    async fn conclude(&mut self, ctx: &Ctx<Self>, outcome: Status) -> Result<(), PlatformError> {
+    /// The queue's answer to a ticket. Only the first one counts.
+    async fn conclude(
+        &mut self,
+        ctx: &Ctx<Self>,
+        ticket_id: u64,
+        outcome: Status,
+    ) -> Result<(), PlatformError> {
         // An erased user waits for nothing.
-        if matches!(*self.status, Status::Waiting { .. }) {
-            *self.status = outcome;
+        if matches!(*self.status, Status::Waiting { .. }) && self.search.ticket_id == ticket_id {
+            let is_over =
+                matches!(&outcome, Status::Matched(found) if self.search.finished.contains(&found.id));
+            *self.status = if is_over { Status::Idle } else { outcome };
         }
         self.joined(ctx).await
     }
@@ -110,7 +132,8 @@ impl Seeker {
     #[client(left)]
     async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         if let Status::Waiting { queue } = &*self.status {
-            ctx.send::<QueueService>(text_key(queue)?).withdraw(ctx.text_key().to_owned())?;
+            ctx.send::<QueueService>(text_key(queue)?)
+                .withdraw(ctx.text_key().to_owned(), self.search.ticket_id)?;
         }
         Ok(())
     }

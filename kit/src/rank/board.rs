@@ -89,7 +89,7 @@ impl Board {
     }
 
     /// Calls `reward` for each of the first `places` of an ended season. It may run again after a fault, and only its
-    /// sends take effect exactly once. It can make up to 30 of them.
+    /// sends take effect exactly once. It can make up to 30 of them, with 400 KB in all.
     pub fn rewards(
         self,
         places: u64,

@@ -23,8 +23,10 @@ use crate::{
     keys::{calling_user, sharded, user_key},
 };
 
-/// Places in one answer, and rewards in one commit.
+/// Places in one answer.
 const PAGE_PLACES: usize = 100;
+/// Places that one step rewards. They share the 4 MiB of a turn's sends.
+const REWARD_PLACES: u64 = 10;
 /// Scores in one import: well within the 10,000 rows of a commit.
 const IMPORT_SCORES: usize = 4_000;
 /// The state that every board with a score has.
@@ -301,7 +303,7 @@ impl Rank {
             .find_map(|(number, season)| Some((*number, season.next_reward?)));
         let Some((number, next)) = owing else { return Ok(false) };
         let season = self.seasons.get_mut(&number).expect("it was just found");
-        let limit = board.rewarded_places.saturating_sub(next).min(PAGE_PLACES as u64);
+        let limit = board.rewarded_places.saturating_sub(next).min(REWARD_PLACES);
         let places = self.standings.places(season, next, limit as usize).await?;
         season.next_reward = places.last().map(|last| last.rank).filter(|rank| *rank < board.rewarded_places);
         places.into_iter().try_for_each(|place| (board.reward)(ctx, Winner { season: number, place }))?;
