@@ -1,5 +1,6 @@
 //! What needs a paused clock or a client that breaks the rules.
 //! sdk/typescript/test/arena.test.js plays the whole game in a browser.
+#![cfg(test)]
 
 use std::time::Duration;
 
