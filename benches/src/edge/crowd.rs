@@ -127,6 +127,8 @@ impl Crowd {
             tcp.set_nodelay(true)?;
             // Its port is free for the next run at once.
             tcp.set_zero_linger()?;
+            // A gateway limits the logins of one address.
+            tcp.bind(([127, 0, user.to_le_bytes()[0], 1], 0).into())?;
             let tcp = tcp.connect(self.address).await?;
             let stream: Box<dyn Stream> = match &self.tls {
                 Some(tls) => Box::new(tls.connect("localhost".try_into()?, tcp).await?),
