@@ -2,7 +2,8 @@
 
 use std::{fs, path::PathBuf};
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use millet_stub_gen::{csharp, typescript};
 use serde_json::json;
 
 use crate::{
@@ -15,22 +16,39 @@ use crate::{
 #[derive(Subcommand)]
 pub enum Command {
     /// Write the routes and events that clients may use as a TypeScript module for @millet/client
-    Typescript {
-        /// .proto files, .rs files, or folders with such files
-        #[arg(value_name = "PATH", required = true)]
-        paths: Vec<PathBuf>,
-        /// A folder in which imports of .proto files are looked up; may be repeated
-        #[arg(short = 'I', long = "include", value_name = "DIR")]
-        includes: Vec<PathBuf>,
-        /// The file to write instead of standard output
-        #[arg(long, value_name = "FILE")]
-        out: Option<PathBuf>,
+    Typescript(Files),
+    /// Write the routes, events and views that clients may use as a C# file for Millet.Client
+    Csharp {
+        #[command(flatten)]
+        files: Files,
+        /// The namespace of the generated types
+        #[arg(long, value_name = "NAME", default_value = "Millet.Generated")]
+        namespace: String,
     },
 }
 
+/// What is read and written.
+#[derive(Args)]
+pub struct Files {
+    /// .proto files, .rs files, or folders with such files
+    #[arg(value_name = "PATH", required = true)]
+    paths: Vec<PathBuf>,
+    /// A folder in which imports of .proto files are looked up; may be repeated
+    #[arg(short = 'I', long = "include", value_name = "DIR")]
+    includes: Vec<PathBuf>,
+    /// The file to write instead of standard output
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
 pub fn run(command: &Command) -> Result<Done, Trouble> {
-    let Command::Typescript { paths, includes, out } = command;
-    let module = millet_stub_gen::typescript::generate(paths, includes).map_err(|e| {
+    let (module, out) = match command {
+        Command::Typescript(files) => (typescript::generate(&files.paths, &files.includes), &files.out),
+        Command::Csharp { files, namespace } => {
+            (csharp::generate(&files.paths, &files.includes, namespace), &files.out)
+        }
+    };
+    let module = module.map_err(|e| {
         Trouble::new(
             Exit::Failed,
             e.to_string(),

@@ -32,6 +32,33 @@ export const csharpCases = {
     await rejects(me.call("Player.log"), /ObjectDisposedException/);
   },
 
+  async "types: generated routes, events and views work"({ join }) {
+    deepEqual(await (await join("typist")).do("play"), [true, "typist", "abab", "shown"]);
+  },
+
+  async "types: generated classes read and write what a gateway sends"({ sdk }) {
+    const lines = readFileSync("../../stub-gen/tests/golden/clients.values.ts", "utf8").split("\n");
+    const sent = (type) => JSON.parse(lines.find((line) => line.endsWith(` satisfies ${type};`)).match(/^\((.*)\) /)[1]);
+    const convert = (type, json) => sdk.do("convert", [type, json]);
+    const [moves, dealt] = [sent("Moves"), sent('Events["clients.Dealt"]')];
+    deepEqual(await convert("Moves", moves), moves);
+    deepEqual(await convert("Variants", moves.items), ["MoveGoAFK", "MoveUnrecognized", "MoveWait", "MoveSay", "MoveRest"]);
+    const numeric = { ...dealt, potSize: 5, limit: 9, next: { ...dealt.next, potSize: 0 } };
+    deepEqual(await convert("Dealt", { ...dealt, newer: 1 }), numeric);
+    deepEqual([await convert("Suit", "SPADES"), await convert("Suit", "CLUBS")], ["Spades", "Unrecognized"]);
+    await rejects(convert("Dealt", {}), /the member potSize is missing/);
+    const awkward = {
+      task: [255, -128, 65_535, -32_768, 2 ** 32 - 1, -(2 ** 31), "18446744073709551615", "-9223372036854775808", "-Infinity", 0.1],
+      to_string: [{ json_value: "" }, "Unrecognized"],
+      codecs: [[null, { Ok: 1 }, { Err: "no" }]],
+      "1st": [[[]]],
+      growing: { next: { next: null } },
+      json_value: "AP8=",
+    };
+    deepEqual(await convert("Task", awkward), awkward);
+    await rejects(convert("Task", { ...awkward, task: [256] }), /OverflowException/);
+  },
+
   async "types: a value that does not fit fails alone, and its confirmed push waits"({ join }) {
     const me = await join("outdated");
     await rejects(me.do("misread"), { error: "bad_answer", ran: "yes" });

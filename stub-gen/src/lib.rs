@@ -3,9 +3,12 @@
 //!
 //! Both fronts fill one description ([`ir::Interface`]), which [`emit`] turns into tokens. Generated code
 //! names one root, `::millet::rt`, and calls ordinary functions there; this crate knows nothing of what
-//! runs. [`event`] is the attribute for events, and [`typescript`] (feature `proto`) describes both fronts to clients.
+//! runs. [`event`] is the attribute for events. [`typescript`] and [`csharp`] (feature `proto`) describe both fronts
+//! to clients.
 
 mod attributes;
+#[cfg(feature = "proto")]
+pub mod csharp;
 pub mod emit;
 pub mod event;
 pub mod grain;

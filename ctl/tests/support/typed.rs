@@ -105,6 +105,14 @@ pub const VERBS: &[(&str, &[&str])] = &[
     ("room-list", &["* room list", "room list --after everybody"]),
     ("room-show", &["* room show lobby"]),
     (
+        "sdk-csharp",
+        &[
+            "* sdk csharp {root}/server/tests/cluster/player.rs --out {dir}/Api.cs",
+            "sdk csharp {root}/server/tests/cluster/player.rs --namespace Game.Api",
+            "sdk csharp {root}/server/tests/cluster/player.rs --namespace my-game",
+        ],
+    ),
+    (
         "sdk-typescript",
         &[
             "* sdk typescript {root}/server/tests/cluster/player.rs --out {dir}/routes.ts",

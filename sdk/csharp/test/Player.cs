@@ -66,6 +66,8 @@ namespace Millet.Tests
                 case "unwatch":
                     views[args.AsString()].Dispose();
                     break;
+                case "play":
+                    return await Typed.PlayAsync(me);
                 case "misread":
                     me.On(new EventType<bool>("news", body => body.AsBool()), news => Tell("events", news.Body));
                     _ = me.Watch("test.Till.own", value => value.AsBool(), null);

@@ -57,6 +57,7 @@ namespace Millet.Tests
                 {
                     "parse" => JsonValue.Parse(args.AsString()),
                     "patch" => Patch.Apply(Patch.Apply(JsonValue.Null, args[0].AsBytes(), 0), args[1].AsBytes(), 0),
+                    "convert" => Typed.Convert(args[0].AsString(), args[1]),
                     "lz4" => JsonValue.Bytes(Lz4.Decode(args.AsBytes())),
                     _ => await Players[player].DoAsync(verb, args),
                 });

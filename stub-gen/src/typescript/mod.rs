@@ -6,8 +6,8 @@
 
 mod attributes;
 mod items;
-mod model;
-mod print;
+pub(crate) mod model;
+pub(crate) mod print;
 mod protobuf;
 mod rust;
 
@@ -19,11 +19,11 @@ use std::{
 
 use crate::proto::Error;
 
-/// A generated TypeScript module.
+/// A generated TypeScript module, or C# file.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Module {
-    /// The module's TypeScript source.
+    /// The source text.
     pub code: String,
     /// How many methods clients can call.
     pub routes: usize,
@@ -35,13 +35,35 @@ pub struct Module {
     pub warnings: Vec<String>,
 }
 
+impl Module {
+    pub(crate) fn new(code: String, api: model::Api) -> Self {
+        Self {
+            code,
+            routes: api.services.values().map(|service| service.routes.len()).sum(),
+            views: api.services.values().map(|service| service.views.len()).sum(),
+            events: api.events.len(),
+            warnings: api.warnings.into_iter().collect(),
+        }
+    }
+}
+
 /// Describes the routes and events of `paths`, which are `.proto` files, `.rs` files or folders with such files.
 /// Imports are looked up in `includes`, then in the folders from the given path down to the importing file.
 ///
 /// # Errors
 /// A file cannot be read or breaks a rule of grain interfaces, or two different interfaces have one name.
 pub fn generate(paths: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Result<Module, Error> {
-    let (mut api, mut items, mut seen) = (model::Api::default(), items::Items::default(), BTreeSet::new());
+    let api = describe(paths, includes, model::Api::default())?;
+    Ok(Module::new(print::module(&api), api))
+}
+
+/// Adds to `api` what the sources declare.
+pub(crate) fn describe(
+    paths: &[impl AsRef<Path>],
+    includes: &[impl AsRef<Path>],
+    mut api: model::Api,
+) -> Result<model::Api, Error> {
+    let (mut items, mut seen) = (items::Items::default(), BTreeSet::new());
     for path in paths.iter().map(AsRef::as_ref) {
         for file in sources(path)? {
             let canonical = file.canonicalize().map_err(|e| at(&file, e))?;
@@ -59,13 +81,7 @@ pub fn generate(paths: &[impl AsRef<Path>], includes: &[impl AsRef<Path>]) -> Re
         }
     }
     rust::describe(&items, &mut api)?;
-    Ok(Module {
-        code: print::module(&api),
-        routes: api.services.values().map(|service| service.routes.len()).sum(),
-        views: api.services.values().map(|service| service.views.len()).sum(),
-        events: api.events.len(),
-        warnings: api.warnings.into_iter().collect(),
-    })
+    Ok(api)
 }
 
 /// The source files that a path stands for, in order of their names. Links to folders are not followed.

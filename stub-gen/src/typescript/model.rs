@@ -9,17 +9,25 @@ use crate::proto::Error;
 
 /// Everything that goes into the module.
 #[derive(Default)]
-pub(super) struct Api {
+pub(crate) struct Api {
     /// By the name of the grain type.
-    pub(super) services: BTreeMap<String, Service>,
-    pub(super) events: BTreeMap<String, Shape>,
-    pub(super) types: BTreeMap<(TypeId, Direction), Definition>,
-    pub(super) warnings: BTreeSet<String>,
+    pub(crate) services: BTreeMap<String, Service>,
+    pub(crate) events: BTreeMap<String, Shape>,
+    pub(crate) types: BTreeMap<(TypeId, Direction), Definition>,
+    pub(crate) warnings: BTreeSet<String>,
+    /// Numbers and bytes are keywords of their own, such as `u32`, in place of their TypeScript types.
+    pub(crate) names_scalars: bool,
 }
 
 impl Api {
+    /// The shape of `bytes`, or of the Rust number of this name.
+    pub(crate) fn scalar(&self, name: &str, typescript: Shape) -> Shape {
+        let mut names = "bytes u8 u16 u32 u64 usize i8 i16 i32 i64 isize f32 f64".split(' ');
+        names.find(|known| self.names_scalars && *known == name).map_or(typescript, Shape::Keyword)
+    }
+
     /// Adds an interface, if it has routes or views.
-    pub(super) fn service(
+    pub(crate) fn service(
         &mut self,
         file: &Path,
         name: &str,
@@ -44,38 +52,38 @@ impl Api {
     }
 
     /// Adds an event. Several types may be sent under one name.
-    pub(super) fn event(&mut self, name: &str, shape: Shape) {
+    pub(crate) fn event(&mut self, name: &str, shape: Shape) {
         let shape = Shape::union(self.events.remove(name).into_iter().chain([shape]));
         self.events.insert(name.to_owned(), shape);
     }
 
     /// Whether a type still needs its definition. It then gets an empty one, which ends recursion.
-    pub(super) fn begin(&mut self, id: &TypeId, direction: Direction) -> bool {
+    pub(crate) fn begin(&mut self, id: &TypeId, direction: Direction) -> bool {
         let key = (id.clone(), direction);
         let empty = Definition { docs: Vec::new(), parameters: Vec::new(), shape: Shape::UNKNOWN };
         !self.types.contains_key(&key) && self.types.insert(key, empty).is_none()
     }
 }
 
-pub(super) struct Service {
+pub(crate) struct Service {
     file: PathBuf,
-    pub(super) docs: Vec<String>,
-    pub(super) routes: Vec<Route>,
+    pub(crate) docs: Vec<String>,
+    pub(crate) routes: Vec<Route>,
     /// The methods whose results clients can watch.
-    pub(super) views: Vec<Route>,
+    pub(crate) views: Vec<Route>,
 }
 
 #[derive(Clone, PartialEq)]
-pub(super) struct Route {
-    pub(super) name: String,
-    pub(super) docs: Vec<String>,
-    pub(super) args: Option<Shape>,
-    pub(super) result: Shape,
+pub(crate) struct Route {
+    pub(crate) name: String,
+    pub(crate) docs: Vec<String>,
+    pub(crate) args: Option<Shape>,
+    pub(crate) result: Shape,
 }
 
 /// A type may have two forms: the gateway always writes some fields that a client may leave out.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Direction {
+pub(crate) enum Direction {
     /// What the gateway sends: results and events.
     Output,
     /// What a client sends: arguments.
@@ -84,24 +92,24 @@ pub(super) enum Direction {
 
 /// Identifies a declared type.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TypeId {
-    pub(super) name: String,
+pub(crate) struct TypeId {
+    pub(crate) name: String,
     /// Its package or module, which goes before the name where two types share one.
-    pub(super) prefix: String,
+    pub(crate) prefix: String,
     /// Where it is declared. Never printed.
-    pub(super) origin: String,
+    pub(crate) origin: String,
 }
 
 #[derive(PartialEq)]
-pub(super) struct Definition {
-    pub(super) docs: Vec<String>,
-    pub(super) parameters: Vec<String>,
-    pub(super) shape: Shape,
+pub(crate) struct Definition {
+    pub(crate) docs: Vec<String>,
+    pub(crate) parameters: Vec<String>,
+    pub(crate) shape: Shape,
 }
 
 /// A TypeScript type.
 #[derive(Clone, PartialEq)]
-pub(super) enum Shape {
+pub(crate) enum Shape {
     Keyword(&'static str),
     /// Exactly this text.
     Literal(String),
@@ -117,32 +125,32 @@ pub(super) enum Shape {
 }
 
 #[derive(Clone, PartialEq)]
-pub(super) struct Member {
-    pub(super) name: String,
-    pub(super) docs: Vec<String>,
-    pub(super) optional: bool,
-    pub(super) shape: Shape,
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) docs: Vec<String>,
+    pub(crate) optional: bool,
+    pub(crate) shape: Shape,
 }
 
 impl Shape {
-    pub(super) const BOOLEAN: Self = Self::Keyword("boolean");
-    pub(super) const NULL: Self = Self::Keyword("null");
-    pub(super) const NUMBER: Self = Self::Keyword("number");
-    pub(super) const STRING: Self = Self::Keyword("string");
-    pub(super) const UNKNOWN: Self = Self::Keyword("unknown");
+    pub(crate) const BOOLEAN: Self = Self::Keyword("boolean");
+    pub(crate) const NULL: Self = Self::Keyword("null");
+    pub(crate) const NUMBER: Self = Self::Keyword("number");
+    pub(crate) const STRING: Self = Self::Keyword("string");
+    pub(crate) const UNKNOWN: Self = Self::Keyword("unknown");
 
     /// An integer that is text where JavaScript would round it.
-    pub(super) fn big_integer() -> Self {
+    pub(crate) fn big_integer() -> Self {
         Self::Union(vec![Self::NUMBER, Self::STRING])
     }
 
     /// An object with one member.
-    pub(super) fn with(name: &str, shape: Self) -> Self {
+    pub(crate) fn with(name: &str, shape: Self) -> Self {
         Self::Object(vec![Member { name: name.to_owned(), docs: Vec::new(), optional: false, shape }])
     }
 
     /// Any one of `shapes`.
-    pub(super) fn union(shapes: impl IntoIterator<Item = Self>) -> Self {
+    pub(crate) fn union(shapes: impl IntoIterator<Item = Self>) -> Self {
         let mut all = Vec::new();
         for shape in shapes.into_iter().flat_map(|s| if let Self::Union(inner) = s { inner } else { vec![s] })
         {
@@ -158,15 +166,31 @@ impl Shape {
     }
 
     /// An object with the members of both.
-    pub(super) fn and(self, other: Self) -> Self {
+    pub(crate) fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::Object(first), Self::Object(second)) => Self::Object([first, second].concat()),
             (first, second) => Self::Intersection(vec![first, second]),
         }
     }
 
+    /// A copy in which `change` has seen every part, the inner ones first.
+    pub(crate) fn rewritten(&self, change: &impl Fn(&mut Self)) -> Self {
+        let mut copy = self.clone();
+        let rewrite = |part: &mut Self| *part = part.rewritten(change);
+        match &mut copy {
+            Self::Keyword(_) | Self::Literal(_) | Self::Parameter(_) => {}
+            Self::List(part) | Self::Map(part) => rewrite(part),
+            Self::Named(_, parts) | Self::Tuple(parts) | Self::Union(parts) | Self::Intersection(parts) => {
+                parts.iter_mut().for_each(rewrite)
+            }
+            Self::Object(members) => members.iter_mut().for_each(|member| rewrite(&mut member.shape)),
+        }
+        change(&mut copy);
+        copy
+    }
+
     /// Whether it names one of these types.
-    pub(super) fn mentions(&self, ids: &BTreeSet<&TypeId>) -> bool {
+    pub(crate) fn mentions(&self, ids: &BTreeSet<&TypeId>) -> bool {
         let any = |shapes: &[Self]| shapes.iter().any(|shape| shape.mentions(ids));
         match self {
             Self::Keyword(_) | Self::Literal(_) | Self::Parameter(_) => false,

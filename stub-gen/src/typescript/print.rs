@@ -47,10 +47,10 @@ pub(super) fn module(api: &Api) -> String {
 }
 
 /// The name of each form of each type. Two forms that are alike share one.
-struct Names(BTreeMap<(TypeId, Direction), String>);
+pub(crate) struct Names(pub(crate) BTreeMap<(TypeId, Direction), String>);
 
 impl Names {
-    fn of(api: &Api) -> Self {
+    pub(crate) fn of(api: &Api) -> Self {
         let ids: BTreeSet<&TypeId> = api.types.keys().map(|(id, _)| id).collect();
         let (mut names, mut taken) = (BTreeMap::new(), BTreeSet::new());
         for &id in &ids {
@@ -160,7 +160,7 @@ fn identifier(wanted: &str, mut is_free: impl FnMut(&str) -> bool) -> String {
     name
 }
 
-fn is_plain(name: &str) -> bool {
+pub(crate) fn is_plain(name: &str) -> bool {
     name.starts_with(|c: char| !c.is_ascii_digit())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
@@ -170,7 +170,7 @@ fn property(name: &str) -> String {
     if is_plain(name) && name != "new" { name.to_owned() } else { quoted(name) }
 }
 
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let escaped = text.chars().map(|c| match c {
         '"' | '\\' => format!("\\{c}"),
         _ if is_unprintable(c) => format!("\\u{:04x}", u32::from(c)),
@@ -180,7 +180,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Controls, line separators, and marks that turn the direction of text.
-fn is_unprintable(c: char) -> bool {
+pub(crate) fn is_unprintable(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -55,12 +55,14 @@ impl Shapes<'_> {
     fn kind(&mut self, kind: &Kind, direction: Direction) -> Shape {
         match kind {
             Kind::Bool => Shape::BOOLEAN,
-            Kind::String | Kind::Bytes => Shape::STRING,
-            Kind::Double | Kind::Float => Shape::NUMBER,
-            Kind::Int32 | Kind::Uint32 | Kind::Sint32 | Kind::Fixed32 | Kind::Sfixed32 => Shape::NUMBER,
-            Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64 => {
-                integer_64(direction)
-            }
+            Kind::String => Shape::STRING,
+            Kind::Bytes => self.api.scalar("bytes", Shape::STRING),
+            Kind::Double => self.api.scalar("f64", Shape::NUMBER),
+            Kind::Float => self.api.scalar("f32", Shape::NUMBER),
+            Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => self.api.scalar("i32", Shape::NUMBER),
+            Kind::Uint32 | Kind::Fixed32 => self.api.scalar("u32", Shape::NUMBER),
+            Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => self.api.scalar("i64", integer_64(direction)),
+            Kind::Uint64 | Kind::Fixed64 => self.api.scalar("u64", integer_64(direction)),
             Kind::Enum(e) => self.named(&e.parent_file(), e.full_name(), e.path(), direction, |_| {
                 Shape::union(e.values().map(|value| Shape::Literal(value.name().to_owned())))
             }),
@@ -78,7 +80,7 @@ impl Shapes<'_> {
         direction: Direction,
         define: impl FnOnce(&mut Self) -> Shape,
     ) -> Shape {
-        if let Some(shape) = well_known(full_name, direction) {
+        if let Some(shape) = well_known(self.api, full_name, direction) {
             return shape;
         }
         let origin = self.contract.opened.path(file.name()).and_then(|path| path.canonicalize().ok());
@@ -120,11 +122,16 @@ fn integer_64(direction: Direction) -> Shape {
 }
 
 /// The types that have a JSON form of their own.
-fn well_known(full_name: &str, direction: Direction) -> Option<Shape> {
+fn well_known(api: &Api, full_name: &str, direction: Direction) -> Option<Shape> {
     Some(match full_name.strip_prefix("google.protobuf.")? {
-        "Timestamp" | "Duration" | "FieldMask" | "StringValue" | "BytesValue" => Shape::STRING,
-        "DoubleValue" | "FloatValue" | "Int32Value" | "UInt32Value" => Shape::NUMBER,
-        "Int64Value" | "UInt64Value" => integer_64(direction),
+        "Timestamp" | "Duration" | "FieldMask" | "StringValue" => Shape::STRING,
+        "BytesValue" => api.scalar("bytes", Shape::STRING),
+        "DoubleValue" => api.scalar("f64", Shape::NUMBER),
+        "FloatValue" => api.scalar("f32", Shape::NUMBER),
+        "Int32Value" => api.scalar("i32", Shape::NUMBER),
+        "UInt32Value" => api.scalar("u32", Shape::NUMBER),
+        "Int64Value" => api.scalar("i64", integer_64(direction)),
+        "UInt64Value" => api.scalar("u64", integer_64(direction)),
         "BoolValue" => Shape::BOOLEAN,
         "NullValue" => Shape::NULL,
         "Value" => Shape::UNKNOWN,

@@ -133,17 +133,23 @@ impl<'a> Shapes<'a> {
     fn library(&mut self, module: &[String], name: &str, arguments: &[&Type]) -> Option<Shape> {
         let is_from = |krate: &str| module.iter().any(|part| part == krate);
         let is_std = is_from("std") || is_from("core");
-        let time =
-            |secs, nanos| Shape::with(secs, Shape::big_integer()).and(Shape::with(nanos, Shape::NUMBER));
+        let time = |secs, nanos| {
+            Shape::with(secs, self.api.scalar("u64", Shape::big_integer()))
+                .and(Shape::with(nanos, self.api.scalar("u32", Shape::NUMBER)))
+        };
         let integer = name.strip_prefix("NonZero").filter(|rest| !rest.is_empty()).map(str::to_lowercase);
-        Some(match (integer.as_deref().unwrap_or(name), arguments) {
+        let plain = integer.as_deref().unwrap_or(name);
+        Some(match (plain, arguments) {
             ("bool", []) => Shape::BOOLEAN,
-            ("u8" | "u16" | "u32" | "i8" | "i16" | "i32" | "f32" | "f64", []) => Shape::NUMBER,
-            ("u64" | "i64" | "usize" | "isize", []) => Shape::big_integer(),
+            ("u8" | "u16" | "u32" | "i8" | "i16" | "i32" | "f32" | "f64", []) => {
+                self.api.scalar(plain, Shape::NUMBER)
+            }
+            ("u64" | "i64" | "usize" | "isize", []) => self.api.scalar(plain, Shape::big_integer()),
             ("u128" | "i128" | "Uuid" | "IpAddr" | "Ipv4Addr" | "Ipv6Addr" | "SocketAddr", []) => {
                 self.unknown(name, "it has one form in events and another in results; send a String")
             }
-            ("String" | "str" | "char" | "PathBuf" | "Bytes" | "BytesMut" | "ByteBuf", []) => Shape::STRING,
+            ("String" | "str" | "char" | "PathBuf", []) => Shape::STRING,
+            ("Bytes" | "BytesMut" | "ByteBuf", []) => self.api.scalar("bytes", Shape::STRING),
             ("Duration", []) if is_std => time("secs", "nanos"),
             ("SystemTime", []) if is_std => time("secs_since_epoch", "nanos_since_epoch"),
             ("Value", []) if is_from("serde_json") => Shape::UNKNOWN,
@@ -303,7 +309,8 @@ impl<'a> Shapes<'a> {
 
     fn field(&mut self, field: &Field, serde: &Serde) -> Shape {
         if serde.text("with").is_some_and(|with| with == "serde_bytes") {
-            return Shape::union([Shape::STRING].into_iter().chain(option(&field.ty).map(|_| Shape::NULL)));
+            let bytes = self.api.scalar("bytes", Shape::STRING);
+            return Shape::union([bytes].into_iter().chain(option(&field.ty).map(|_| Shape::NULL)));
         }
         match serde.is_custom() {
             true => self.unknown(
