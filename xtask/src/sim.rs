@@ -32,8 +32,8 @@ pub const USAGE: &str =
   --twice    runs every seed twice; both must be the same run
   --table    writes what the sums in FILE have covered into docs/proof.md";
 
-/// A seed that takes longer than this of wall time has hung.
-const SEED_LIMIT: Duration = Duration::from_secs(120);
+/// A seed that takes longer has hung. One can take a minute without optimization, and the gate runs it at the lowest priority.
+const SEED_LIMIT: Duration = Duration::from_secs(900);
 
 /// What the command line asks for.
 #[derive(Default)]
