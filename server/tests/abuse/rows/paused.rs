@@ -58,10 +58,21 @@ async fn paused(target: &Target, key: &str, count: u32) -> Result<String, String
         return Err(format!("the call under way got no answer: {}", raw.heard().short()));
     }
     // Each adds 6. Between two reads one may be seen without its end.
-    match total(target, &given_up).await? / 6 {
+    match total_after_flood(target, &given_up).await? / 6 {
         ran if ran <= 1 + u64::from(count) / 100 => {
             Ok(format!("answered beside {count}, {ran} of which ran"))
         }
         ran => Err(format!("{ran} calls ran that were given up before they were read")),
     }
+}
+
+/// On a busy machine the flood can outlast a call's deadline.
+async fn total_after_flood(target: &Target, key: &str) -> Result<u64, String> {
+    for _ in 0..3 {
+        match total(target, key).await {
+            Err(why) if why.starts_with("DeadlineExceeded") => {}
+            read => return read,
+        }
+    }
+    total(target, key).await
 }
