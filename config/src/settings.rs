@@ -267,6 +267,8 @@ settings! {
         /// The permission of callers of `admin_listen`: `none`, `view`, `operate` or `destroy`. Each includes the
         /// previous ones. Empty: `destroy` on a loopback address, else `none`.
         admin_permission: String = "";
+        /// Whether `admin_listen` serves the console, a web page at `/console/`.
+        console: bool = true;
         /// The listen address for clients, over WebSocket or TCP. Bound only with the role `gateway`.
         client_listen: String = "127.0.0.1:7403";
         /// The URL at which clients reach this very gateway, such as `wss://g1.game.example`, for `GET /gateways`.

@@ -7940,6 +7940,8 @@ pub struct InspectGrainsRequest {
     pub token: ::prost::alloc::string::String,
     #[prost(bool, tag = "6")]
     pub count_only: bool,
+    #[prost(string, tag = "7")]
+    pub key_contains: ::prost::alloc::string::String,
 }
 impl ::prost::Name for InspectGrainsRequest {
     const NAME: &'static str = "InspectGrainsRequest";
@@ -8435,6 +8437,182 @@ impl ::prost::Name for InspectInboxRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.v1.InspectInboxRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectActivityRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    /// The end of the last step, in milliseconds since 1970.
+    #[prost(uint64, tag = "3")]
+    pub end_ms: u64,
+}
+impl ::prost::Name for InspectActivityRequest {
+    const NAME: &'static str = "InspectActivityRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectActivityRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectActivityRequest".into()
+    }
+}
+/// Steps are listed from the newest to the oldest.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InspectActivityResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub steps: ::prost::alloc::vec::Vec<inspect_activity_response::Tally>,
+    #[prost(map = "string, message", tag = "2")]
+    pub types: ::std::collections::HashMap<
+        ::prost::alloc::string::String,
+        inspect_activity_response::OfType,
+    >,
+    #[prost(message, repeated, tag = "3")]
+    pub hot: ::prost::alloc::vec::Vec<super::admin::v1::HotGrain>,
+    #[prost(message, repeated, tag = "4")]
+    pub slow: ::prost::alloc::vec::Vec<super::admin::v1::SlowGrain>,
+}
+/// Nested message and enum types in `InspectActivityResponse`.
+pub mod inspect_activity_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Tally {
+        #[prost(uint64, tag = "1")]
+        pub calls: u64,
+        #[prost(uint64, tag = "2")]
+        pub errors: u64,
+        /// The timed calls in each bucket of the latency histogram.
+        #[prost(uint64, repeated, tag = "3")]
+        pub latency: ::prost::alloc::vec::Vec<u64>,
+    }
+    impl ::prost::Name for Tally {
+        const NAME: &'static str = "Tally";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.InspectActivityResponse.Tally".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.InspectActivityResponse.Tally".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct OfType {
+        #[prost(message, optional, tag = "1")]
+        pub last_minute: ::core::option::Option<Tally>,
+        #[prost(uint64, repeated, tag = "2")]
+        pub calls: ::prost::alloc::vec::Vec<u64>,
+    }
+    impl ::prost::Name for OfType {
+        const NAME: &'static str = "OfType";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.InspectActivityResponse.OfType".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.InspectActivityResponse.OfType".into()
+        }
+    }
+}
+impl ::prost::Name for InspectActivityResponse {
+    const NAME: &'static str = "InspectActivityResponse";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectActivityResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectActivityResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectEventsRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ListEventsRequest>,
+}
+impl ::prost::Name for InspectEventsRequest {
+    const NAME: &'static str = "InspectEventsRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectEventsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectMethodsRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    /// The node that asks allows only methods that are marked for outside callers.
+    #[prost(bool, tag = "3")]
+    pub secured: bool,
+}
+impl ::prost::Name for InspectMethodsRequest {
+    const NAME: &'static str = "InspectMethodsRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectMethodsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectMethodsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectTablesRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub name: ::core::option::Option<super::admin::v1::GrainName>,
+}
+impl ::prost::Name for InspectTablesRequest {
+    const NAME: &'static str = "InspectTablesRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectTablesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectTablesRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectRowsRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ListRowsRequest>,
+}
+impl ::prost::Name for InspectRowsRequest {
+    const NAME: &'static str = "InspectRowsRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectRowsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectRowsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectCallRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::CallGrainRequest>,
+    /// As in InspectMethodsRequest.
+    #[prost(bool, tag = "3")]
+    pub secured: bool,
+}
+impl ::prost::Name for InspectCallRequest {
+    const NAME: &'static str = "InspectCallRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectCallRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectCallRequest".into()
     }
 }
 /// Generated client implementations.
@@ -9782,6 +9960,687 @@ pub mod inspect_data_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millet.v1.InspectData";
     impl<T> tonic::server::NamedService for InspectDataServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod inspect_console_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// As Inspect, for ConsoleService.
+    #[derive(Debug, Clone)]
+    pub struct InspectConsoleClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl InspectConsoleClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> InspectConsoleClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InspectConsoleClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            InspectConsoleClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn activity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectActivityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Activity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Activity"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Events",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Events"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn methods(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectMethodsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListMethodsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Methods",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Methods"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn tables(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListTablesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Tables",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Tables"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn rows(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListRowsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Rows",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Rows"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn call_grain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectCallRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::CallGrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/CallGrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "CallGrain"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod inspect_console_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with InspectConsoleServer.
+    #[async_trait]
+    pub trait InspectConsole: std::marker::Send + std::marker::Sync + 'static {
+        async fn activity(
+            &self,
+            request: tonic::Request<super::InspectActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectActivityResponse>,
+            tonic::Status,
+        >;
+        async fn events(
+            &self,
+            request: tonic::Request<super::InspectEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListEventsResponse>,
+            tonic::Status,
+        >;
+        async fn methods(
+            &self,
+            request: tonic::Request<super::InspectMethodsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListMethodsResponse>,
+            tonic::Status,
+        >;
+        async fn tables(
+            &self,
+            request: tonic::Request<super::InspectTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListTablesResponse>,
+            tonic::Status,
+        >;
+        async fn rows(
+            &self,
+            request: tonic::Request<super::InspectRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListRowsResponse>,
+            tonic::Status,
+        >;
+        async fn call_grain(
+            &self,
+            request: tonic::Request<super::InspectCallRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::CallGrainResponse>,
+            tonic::Status,
+        >;
+    }
+    /// As Inspect, for ConsoleService.
+    #[derive(Debug)]
+    pub struct InspectConsoleServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> InspectConsoleServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for InspectConsoleServer<T>
+    where
+        T: InspectConsole,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.v1.InspectConsole/Activity" => {
+                    #[allow(non_camel_case_types)]
+                    struct ActivitySvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectActivityRequest>
+                    for ActivitySvc<T> {
+                        type Response = super::InspectActivityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectActivityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::activity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ActivitySvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/Events" => {
+                    #[allow(non_camel_case_types)]
+                    struct EventsSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectEventsRequest>
+                    for EventsSvc<T> {
+                        type Response = super::super::admin::v1::ListEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EventsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/Methods" => {
+                    #[allow(non_camel_case_types)]
+                    struct MethodsSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectMethodsRequest>
+                    for MethodsSvc<T> {
+                        type Response = super::super::admin::v1::ListMethodsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectMethodsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::methods(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MethodsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/Tables" => {
+                    #[allow(non_camel_case_types)]
+                    struct TablesSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectTablesRequest>
+                    for TablesSvc<T> {
+                        type Response = super::super::admin::v1::ListTablesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectTablesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::tables(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TablesSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/Rows" => {
+                    #[allow(non_camel_case_types)]
+                    struct RowsSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectRowsRequest>
+                    for RowsSvc<T> {
+                        type Response = super::super::admin::v1::ListRowsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectRowsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::rows(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RowsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/CallGrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct CallGrainSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectCallRequest>
+                    for CallGrainSvc<T> {
+                        type Response = super::super::admin::v1::CallGrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectCallRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::call_grain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CallGrainSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for InspectConsoleServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.v1.InspectConsole";
+    impl<T> tonic::server::NamedService for InspectConsoleServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

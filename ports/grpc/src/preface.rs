@@ -30,7 +30,7 @@ pub const HTTP1_ANSWER: Duration = Duration::from_secs(10);
 /// The most bytes in the head of an HTTP/1.1 request. Probes and collectors send a few hundred.
 pub const HTTP1_HEAD: usize = 8 * 1024;
 /// The request prefixes that [`Prompt::or_get`] admits.
-const GETS: [&[u8]; 2] = [b"GET ", b"HEAD "];
+const GETS: [&[u8]; 3] = [b"GET ", b"HEAD ", b"POST /console/"];
 /// The request prefixes that [`Prompt::or_post`] admits. OPTIONS is a browser's preflight; other methods get an error
 /// that explains how to call. An empty line may precede a request (RFC 9112, section 2.2).
 const POSTS: [&[u8]; 8] = [b"POST ", b"OPTIONS ", b"GET ", b"HEAD ", b"PUT ", b"PATCH ", b"DELETE ", b"\r\n"];
@@ -84,7 +84,8 @@ impl<IO> Prompt<IO> {
         }
     }
 
-    /// Also admits one HTTP/1.1 GET or HEAD. Its head has the preface's time limit, and its response [`HTTP1_ANSWER`].
+    /// Also admits one HTTP/1.1 GET, HEAD, or POST of the console. Its head has the preface's time limit, and its
+    /// response [`HTTP1_ANSWER`].
     #[must_use]
     pub fn or_get(self) -> Self {
         Self { verbs: &GETS, ..self }

@@ -8,9 +8,10 @@ use std::{
     time::Duration,
 };
 
-use millet_core::{Distribution, GrainType, Histogram, MethodId, MethodInfo};
+use millet_core::{Distribution, GrainType, Histogram, Key, MethodId, MethodInfo};
 
 use crate::{
+    busiest::{Busiest, Recorder},
     pace::{LONG, Pace},
     stats::{Counter, RuntimeStats},
     stripe::{Apart, STRIPES, stripe},
@@ -54,6 +55,8 @@ pub struct TypeFigures {
     pub overloaded: u64,
     /// Turns that panicked.
     pub panics: u64,
+    /// Turns that ended with an error, the grain's own or the platform's. Panics are not included.
+    pub errors: u64,
     /// Turns without a caller: timers, results of spawned work.
     pub background_turns: u64,
     /// From the arrival of a message here to the start of its turn; of the turns that were timed.
@@ -102,6 +105,8 @@ pub struct Meter {
     pub overloaded: Counter,
     /// See [`TypeFigures::panics`].
     pub panics: Counter,
+    errors: Counter,
+    busiest: Recorder,
 }
 
 /// How long a timed message waited, in steps of 64 ns, plus one. Zero means not timed. Four bytes fit into `Header` and
@@ -145,6 +150,8 @@ impl Meter {
             expired: Counter::default(),
             overloaded: Counter::default(),
             panics: Counter::default(),
+            errors: Counter::default(),
+            busiest: Recorder::default(),
         }
     }
 
@@ -197,6 +204,30 @@ impl Meter {
         }
     }
 
+    /// Counts a turn that has ended, if it `has_failed`.
+    #[inline(always)]
+    pub fn note_error(&self, has_failed: bool) {
+        if has_failed {
+            self.errors.add(1);
+        }
+    }
+
+    /// Notes the grain of a call that is timed, or was long.
+    pub fn note_grain(&self, key: &Key, method: MethodId, took: Duration, is_timed: bool) {
+        let Some(mut busiest) = self.busiest.own() else { return };
+        if is_timed {
+            busiest.count(key, self.untimed_bits + 1);
+        }
+        if took > LONG {
+            busiest.time(key, self.methods.get(self.slots.of(method)).map_or("", |info| info.name), took);
+        }
+    }
+
+    /// The hot and slow grains since the last call. The first call starts their recording.
+    pub fn take_busiest(&self) -> Busiest {
+        self.busiest.take()
+    }
+
     /// Adds this type's counts to the runtime's totals.
     pub fn add_to(&self, stats: &mut RuntimeStats) {
         let turns = self.turns.iter().flat_map(|line| &line.0).map(|n| n.load(Ordering::Relaxed));
@@ -226,6 +257,7 @@ impl Meter {
             expired: self.expired.get(),
             overloaded: self.overloaded.get(),
             panics: self.panics.get(),
+            errors: self.errors.get(),
             background_turns: self.turns_of(self.methods.len()),
             waited: self.time(WAITED),
             ran: self.time(RAN),

@@ -96,6 +96,8 @@ impl<G: Grain> Ctx<G> {
         }
         if self.is_lent {
             self.stopwatch(M::INFO.id)(&self.act);
+            // An error of the platform is counted where the call was handed over.
+            self.act.host.meter.note_error(matches!(answer, Err(CallError::App(_))));
             return reply.send(answer);
         }
         if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
@@ -149,6 +151,7 @@ impl<G: Grain> Ctx<G> {
             let error =
                 stored.err().cloned().or_else(|| (!act.may_write_now()).then(|| output_dropped(&act.id())));
             let end = error.as_ref().map_or(end, End::from);
+            act.host.meter.note_error(!matches!(end, End::Done));
             run_caught(&act, "drop", || reply(error.map(|kind| PlatformError::new(kind).at(&act.id()))));
             hooked.inspect(|turn| turn.end(&end));
         }));
@@ -159,8 +162,10 @@ impl<G: Grain> Ctx<G> {
     fn stopwatch(&self, method: MethodId) -> impl FnOnce(&Activation<G>) + Send + use<G> {
         let (waited, sent) = (self.header.waited.read(), self.header.sent);
         move |act| {
+            let took = act.now().since(sent);
+            act.host.meter.note_grain(&act.key, method, took, waited.is_some());
             if let Some(waited) = waited {
-                act.host.meter.ended(method, waited, act.now().since(sent));
+                act.host.meter.ended(method, waited, took);
             }
         }
     }
@@ -203,6 +208,7 @@ impl<G: Grain> Ctx<G> {
         let answer = outcome.map(move |outcome| {
             timer(&act);
             let end = End::of(&outcome);
+            act.host.meter.note_error(matches!(outcome, Err(CallError::Platform(_))));
             match outcome {
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
                 outcome => reply(outcome.map_err(|error| error.at(&act.id()))),
@@ -215,6 +221,7 @@ impl<G: Grain> Ctx<G> {
     #[inline(always)]
     fn reply<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) -> Ending<'_> {
         if self.leaves_at_once(&reply) {
+            self.act.host.meter.note_error(answer.is_err());
             reply.send(answer);
             return Ending(None);
         }
@@ -243,6 +250,7 @@ impl<G: Grain> Ctx<G> {
     #[inline(never)]
     fn note_time(&self, method: &MethodInfo, now: BootTime) {
         let (meter, took) = (&self.act.host.meter, now.since(self.header.sent));
+        meter.note_grain(&self.act.key, method.id, took, self.header.waited.read().is_some());
         if took > LONG {
             self.act.warn_if_slow(method.name, now);
             if DEPTH.get() > 0 {
@@ -266,6 +274,7 @@ impl<G: Grain> Ctx<G> {
 
     /// Replies, and then tells the hooks: no code of theirs runs between the exit check and the reply.
     fn answer<M: Method>(&self, reply: Reply<M>, answer: Answer<M>) {
+        self.act.host.meter.note_error(answer.is_err());
         let Some(turn) = self.hooked() else { return reply.send(answer) };
         let end = End::of(&answer);
         reply.send(answer);

@@ -37,6 +37,7 @@ use crate::{
     },
     calling::{binding::Deliver as _, message::Header, wait::late},
     lifecycle::end,
+    metrics::meter::Meter,
     tasks::RunGroup,
 };
 use inspected::Inspected;
@@ -71,6 +72,7 @@ pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     fn quarantined(&self) -> usize;
     fn add_to(&self, stats: &mut RuntimeStats);
     fn figures(&self) -> TypeFigures;
+    fn meter(&self) -> &Meter;
     fn clear(&self);
 }
 
@@ -151,6 +153,9 @@ impl<G: Grain> AnyHost for Host<G> {
         stats.activations += self.len() as u64;
         stats.quarantined += self.in_quarantine() as u64;
         self.meter.add_to(stats);
+    }
+    fn meter(&self) -> &Meter {
+        &self.meter
     }
     fn figures(&self) -> TypeFigures {
         self.meter.read(&self.ty, self.len() as u64, self.in_quarantine() as u64)

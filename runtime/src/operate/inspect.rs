@@ -15,6 +15,7 @@ use crate::{
         report::{GrainFilter, GrainPhase, GrainReport, GrainRow},
     },
     hosts::AnyHost,
+    metrics::busiest::Busiest,
 };
 
 /// Activations that a list looks at before it lets other tasks of its thread go first.
@@ -62,12 +63,30 @@ impl Runtime {
         rows
     }
 
+    /// The hot and slow grains of each type since the last call, which only the admin service makes.
+    #[doc(hidden)]
+    pub fn take_busiest(&self) -> Vec<(GrainType, Busiest)> {
+        self.hosts.by_name.iter().map(|(ty, host)| (ty.clone(), host.meter().take_busiest())).collect()
+    }
+
     /// The next rows after `after` (`None`: from the beginning), at most `limit`.
     ///
     /// A grain that is active from the first page to the last is on exactly one of them; one that comes,
     /// goes or is activated again meanwhile may be on none or on one, never on two. A page may be empty and
     /// still not be the last.
     pub async fn page(&self, filter: &GrainFilter, after: Option<&GrainCursor>, limit: usize) -> GrainPage {
+        self.search(filter, "", after, limit).await
+    }
+
+    /// As [`page`](Self::page), for the grains whose key contains `text`.
+    #[doc(hidden)]
+    pub async fn search(
+        &self,
+        filter: &GrainFilter,
+        text: &str,
+        after: Option<&GrainCursor>,
+        limit: usize,
+    ) -> GrainPage {
         let mut page = GrainPage::default();
         let mut looked = Looked::default();
         for (ty, host) in self.chosen(filter) {
@@ -80,6 +99,7 @@ impl Runtime {
             while part < parts {
                 let room = limit - page.rows.len();
                 let mut rows = host.rows(part, key, filter);
+                rows.found.retain(|row| text.is_empty() || row.grain.key.to_string().contains(text));
                 looked.at(rows.looked_at).await;
                 if rows.found.len() > room {
                     rows.found.sort_unstable_by(|a, b| a.grain.key.cmp(&b.grain.key));

@@ -2,7 +2,7 @@
 //!
 //! The unsorted list is paged. Its token holds a node id and that node's cursor, so the server keeps no state.
 
-use std::cmp::Reverse;
+use std::{cmp::Reverse, time::Duration};
 
 use millet_core::model::SessionInfo;
 use millet_proto::{
@@ -23,6 +23,8 @@ const MAX_ROWS: u32 = 10_000;
 const PAGE_BYTES: usize = 2 * 1024 * 1024;
 /// Requests to nodes per page. A search with few matches then returns a token instead of continuing.
 const MAX_REQUESTS: usize = 256;
+/// A search by key returns a token after this time, too.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 type NodeAnswers = Vec<(SessionInfo, Result<InspectGrainsResponse, Status>)>;
 
@@ -39,7 +41,11 @@ pub(super) async fn list(admin: &Admin, request: ListGrainsRequest) -> Result<Li
         .map_err(|_| Status::invalid_argument(format!("{} is no order of grains", request.order)))?;
     let filter = request.filter.unwrap_or_default();
     check(admin, &filter)?;
+    if order != GrainOrder::Unspecified && !request.key_contains.is_empty() {
+        return Err(Status::invalid_argument("a search by key has no order: leave one of them out"));
+    }
     let ask = InspectGrainsRequest {
+        key_contains: request.key_contains,
         cluster: admin.cluster()?.into(),
         order: order.into(),
         limit: size,
@@ -142,24 +148,28 @@ async fn page(
     let nodes = if only.is_empty() { admin.nodes()? } else { vec![admin.node_named(only)?] };
     let mut response = ListGrainsResponse::default();
     let (mut bytes, mut asks) = (0, 0);
+    let (text, until) = (&ask.key_contains, admin.world.clock.boottime().after(SEARCH_TIME));
     for node in nodes.iter().filter(|s| s.node.id.0 >= first) {
         let mut cursor = if node.node.id.0 == first { cursor.clone() } else { String::new() };
         loop {
             let rows_left = size.saturating_sub(response.grains.len());
-            if rows_left == 0 || bytes >= PAGE_BYTES || asks >= MAX_REQUESTS {
+            let is_late = !text.is_empty() && admin.world.clock.boottime() >= until;
+            if rows_left == 0 || is_late || bytes >= PAGE_BYTES || asks >= MAX_REQUESTS {
                 response.next_token = format!("{}:{cursor}", node.node.id.0);
                 return Ok(response);
             }
             asks += 1;
             let limit = u32::try_from(rows_left).unwrap_or(MAX_ROWS);
             let ask = InspectGrainsRequest { limit, token: cursor, ..ask.clone() };
-            let answer = match admin.ask(node, |mut c| async move { c.grains(ask).await }).await {
+            let mut answer = match admin.ask(node, |mut c| async move { c.grains(ask).await }).await {
                 Ok(answer) => answer,
                 Err(_) => {
                     response.missing.push(node.node.name.clone());
                     break;
                 }
             };
+            // An older node ignores the text.
+            answer.grains.retain(|grain| grain.name.as_ref().is_some_and(|name| name.key.contains(text)));
             bytes += answer.grains.iter().map(Message::encoded_len).sum::<usize>();
             response.grains.extend(named(answer.grains, node));
             cursor = answer.next_token;

@@ -53,7 +53,8 @@ pub(super) async fn grains(
             true => None,
             false => Some(token.parse().map_err(|e| Status::invalid_argument(format!("{e}")))?),
         };
-        let page = runtime.page(&filter, after.as_ref(), limit.clamp(1, PAGE_ROWS)).await;
+        let page =
+            runtime.search(&filter, &request.key_contains, after.as_ref(), limit.clamp(1, PAGE_ROWS)).await;
         answer.grains = page.rows.iter().map(state).collect();
         answer.next_token = page.next.map_or_else(String::new, |next| next.to_string());
     }
