@@ -2,10 +2,11 @@
 
 import { deepEqual, doesNotMatch, equal, match, rejects } from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { until } from "../typescript/test/rig.js";
+import { numbers, token, until } from "../typescript/test/rig.js";
 import { BUILT } from "./csharp.mjs";
 
 const bytes = (hex) => Buffer.from(hex, "hex").toString("base64");
+const give = (by, to, texts, event = "gift") => by.call("Till.give", { to, event, texts, seconds: 3600 });
 
 export const csharpCases = {
   async "polls: events and a lost connection wait for the next one"({ join, proxy }) {
@@ -30,6 +31,52 @@ export const csharpCases = {
     await me.do("quit");
     deepEqual([await Promise.all(ends), me.states], [["unknown", "no"], ["online", "aborted"]]);
     await rejects(me.call("Player.log"), /ObjectDisposedException/);
+  },
+
+  async "threads: others use the client while it polls, also while a callback waits for them"({ join, node }) {
+    const me = await join(undefined, node, { tokens: [token("weaver")], waitsForThreads: true });
+    await me.do("watch", "test.Till.own");
+    const events = [give(me, "weaver", ["throw"]), me.call("Player.push", { user: "weaver", text: "plain" })];
+    const [answers] = await Promise.all([me.do("crowd"), ...events]);
+    await Promise.all([me.hears("plain"), me.sees("test.Till.own", null), until(() => me.errors.length)]);
+    await me.do("quit");
+    deepEqual([answers, me.errors, me.states], [Array(4).fill(numbers(10)), ["thrown"], ["online", "aborted"]]);
+  },
+
+  async "threads: a token needs no thread pool"({ sdk }) {
+    for (let n = 0; n < 10; n++) equal(await sdk.do("token"), true);
+  },
+
+  async "handlers: a confirmed push whose handler Dispose has cut short comes again"({ join, node }) {
+    const first = await join("claimer", node, { asksAt: "prize" });
+    await give(first, "claimer", ["prize", "later"]);
+    await first.hears("prize");
+    const second = await join("claimer", node, { saved: await first.do("quit") });
+    await second.hears("later");
+    deepEqual(second.heard(), ["prize", "later"]);
+  },
+
+  async "handlers: one that is canceled is reported"({ join }) {
+    const me = await join("canceler");
+    await give(me, "canceler", ["cancel", "throw"]);
+    await until(() => me.errors.includes("thrown"));
+    deepEqual(me.errors, ["canceled", "thrown"]);
+  },
+
+  async "handlers: an event whose JSON is beyond the decoder fails alone"({ join, proxy }) {
+    const [net, friend] = [await proxy(), await join("choker's friend")];
+    net.cutsAt = (passing) => {
+      for (const text of ['\\"huge\\"', '"huge"']) {
+        if (passing.includes(text)) passing.write("1e999".padEnd(text.length), passing.indexOf(text));
+      }
+    };
+    const me = await join("choker", net);
+    for (const text of ["huge", "plain"]) await friend.call("Player.push", { user: "choker", text });
+    await until(() => me.heard().length || net.dials > 1);
+    await give(friend, "choker", ["huge"]);
+    await give(friend, "choker", ["confirmed"], "note");
+    await until(() => (me.heard().length > 1 && me.errors.length > 2) || net.dials > 1);
+    deepEqual([me.heard(), me.errors], [["plain", "confirmed"], ["bad_event", "bad_event", "no_handler"]]);
   },
 
   async "types: generated routes, events and views work"({ join }) {
@@ -62,7 +109,7 @@ export const csharpCases = {
   async "types: a value that does not fit fails alone, and its confirmed push waits"({ join }) {
     const me = await join("outdated");
     await rejects(me.do("misread"), { error: "bad_answer", ran: "yes" });
-    await me.call("Till.give", { to: "outdated", event: "news", texts: ["kept"], seconds: 3600 });
+    await give(me, "outdated", ["kept"], "news");
     await until(() => ["bad_view", "bad_event", "no_handler"].every((error) => me.errors.includes(error)));
     await me.do("listen", { event: "news", stream: "" });
     await me.hears("kept");
@@ -81,6 +128,13 @@ export const csharpCases = {
     deepEqual(await sdk.do("parse", ' [ "\\ud83d\\ude00\\/\\t" , { } ]\n'), ["😀/\t", {}]);
   },
 
+  async "decoders: integers of 64 bits are not rounded"({ sdk }) {
+    for (const pair of [["-9007199254740993", "76561198000000001"], ["9223372036854775807", "18446744073709551615"]]) {
+      deepEqual(await sdk.do("integers", `[${pair}]`), [...pair, `[${pair}]`]);
+    }
+    await rejects(sdk.do("integers", "[-9223372036854775809,0]"), /OverflowException/);
+  },
+
   async "decoders: damaged input is refused"({ sdk }) {
     for (const bad of ["", "-", "+1", "1e999", "1 2", "[1,]", "[,1]", '{"a"}', '"a', '"\\u12"', '"\\x"', "nul", "[".repeat(99_999)]) {
       await rejects(sdk.do("parse", bad), /FormatException/, bad.slice(0, 20));
@@ -93,6 +147,10 @@ export const csharpCases = {
     for (const bad of ["", "1061", "106102001062", "106100001062", "1f610100ff", "10610100206263"]) {
       await rejects(sdk.do("lz4", bytes(`06000000${bad}`)), /damaged/, bad);
     }
+  },
+
+  async "a game that copies the sources imports no internal name, such as Session"({ sdk }) {
+    deepEqual((await sdk.do("internals")).filter((name) => /^Millet\.\w+$/.test(name)), []);
   },
 
   "the library names no API that makes code or looks up members at run time"() {

@@ -4,6 +4,7 @@ using System.Collections.Generic;
 using System.Globalization;
 using System.Linq;
 using System.Text;
+using Millet.Internal;
 
 namespace Millet
 {
@@ -35,12 +36,12 @@ namespace Millet
 
         private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
         private readonly double number;
-        /// <summary>The text, or the key of a missing member.</summary>
+        /// <summary>The text, the digits of a large integer, or the key of a missing member.</summary>
         private readonly string? text;
         private readonly string[] keys = Array.Empty<string>();
         private readonly JsonValue[] values = Array.Empty<JsonValue>();
 
-        private JsonValue(JsonKind kind, double number = 0, string? text = null) =>
+        internal JsonValue(JsonKind kind, double number = 0, string? text = null) =>
             (Kind, this.number, this.text) = (kind, number, text);
 
         /// <summary>An object if there are keys, else a list.</summary>
@@ -73,6 +74,9 @@ namespace Millet
         public IReadOnlyList<JsonValue> Values => values;
 
         internal double? Number => Kind == JsonKind.Number ? number : null;
+
+        /// <summary>An integer as it was parsed, if <see cref="Number"/> may have rounded it.</summary>
+        internal string? Digits => Kind == JsonKind.Number ? text : null;
 
         private IEnumerable<(string Key, JsonValue? Value)> Members => keys.Select((key, at) => (key, (JsonValue?)values[at]));
 
@@ -160,10 +164,10 @@ namespace Millet
             Text == null ? Expect(JsonKind.Number).number : double.Parse(Text, NumberStyles.Float, Invariant);
 
         /// <summary>The integer, also from text.</summary>
-        public long AsLong() => Text == null ? checked((long)Whole()) : long.Parse(Text, Invariant);
+        public long AsLong() => (Text ?? Digits) is { } digits ? long.Parse(digits, Invariant) : checked((long)Whole());
 
         /// <summary>The integer, also from text.</summary>
-        public ulong AsULong() => Text == null ? checked((ulong)Whole()) : ulong.Parse(Text, Invariant);
+        public ulong AsULong() => (Text ?? Digits) is { } digits ? ulong.Parse(digits, Invariant) : checked((ulong)Whole());
 
         /// <summary>What <paramref name="read"/> makes of each item of a list.</summary>
         public List<T> AsList<T>(Func<JsonValue, T> read) => Expect(JsonKind.List).values.Select(read).ToList();

@@ -1,6 +1,7 @@
 #nullable enable
 using System;
 using System.Collections.Generic;
+using Millet.Internal;
 
 namespace Millet
 {

@@ -1,6 +1,7 @@
 #nullable enable
 using System;
 using System.Collections.Generic;
+using Millet.Internal;
 
 namespace Millet
 {
@@ -23,28 +24,28 @@ namespace Millet
             if (!position[3].IsNull) TellGap(position[0].AsString());
         }
 
-        void ILinkListener.OnPush(Link link, string route, Push<JsonValue> push)
+        void ILinkListener.OnPush(Link link, RawPush push)
         {
-            link.IsLeaving |= route == "millet.move";
+            link.IsLeaving |= push.Name == "millet.move";
             if (link != active) return;
-            switch (route)
+            switch (push.Name)
             {
                 case "millet.session":
-                    session.Welcome(link.Welcome = push.Body, link.Secret!);
+                    session.Welcome(link.Welcome = push.Parse(), link.Secret!);
                     watches.Use(link);
                     confirmed.Use(link);
                     TellRooms();
                     break;
                 case "millet.rooms":
-                    session.SetRooms(push.Body);
+                    session.SetRooms(push.Parse());
                     TellRooms();
                     break;
                 case "millet.outbox":
                     confirmed.OnNews();
                     break;
                 default:
-                    if (!route.StartsWith("millet.", StringComparison.Ordinal)) session.Advance(push.Stream);
-                    loop.Post(() => handlers.Run(route, push));
+                    if (!push.Name.StartsWith("millet.", StringComparison.Ordinal)) session.Advance(push.Stream);
+                    loop.PostLocked(() => handlers.Run(push));
                     break;
             }
         }
@@ -90,6 +91,7 @@ namespace Millet
             if (!keepsSession) session.Forget();
             calls.Close(why);
             watches.Close(why);
+            confirmed.Close();
             Use(null);
             CloseLinks(last);
             deadline = loop.Now + Loop.Limit(settings.Timeout);

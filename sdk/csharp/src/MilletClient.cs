@@ -3,6 +3,7 @@ using System;
 using System.Collections.Generic;
 using System.Linq;
 using System.Threading.Tasks;
+using Millet.Internal;
 
 namespace Millet
 {
@@ -206,8 +207,8 @@ namespace Millet
                 Stop(new MilletException("aborted", "the client was disposed"));
                 CloseLinks();
                 steps?.Dispose();
-                Poll();
             }
+            Poll();
         }
 
         private Task<T> Request<T>(string route, byte[] args, bool isBinary, Func<byte[], T> read, CallOptions? options)
@@ -236,11 +237,11 @@ namespace Millet
             return result.Task;
         }
 
-        private Push<T>? Read<T>(EventType<T> type, Push<JsonValue> push)
+        private Push<T>? Read<T>(EventType<T> type, RawPush push)
         {
             try
             {
-                return new Push<T>(type.Read(push.Body), push.Stream, push.Id, push.Bytes);
+                return new Push<T>(type.Read(push.Parse()), push.Stream, push.Id, push.Bytes);
             }
             catch (Exception error)
             {

@@ -1,6 +1,7 @@
 #nullable enable
 using System;
 using System.Threading.Tasks;
+using Millet.Internal;
 
 namespace Millet
 {

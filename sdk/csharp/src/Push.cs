@@ -18,7 +18,7 @@ namespace Millet
     /// <summary>An event that has come.</summary>
     public sealed class Push<T>
     {
-        internal Push(T body, string stream, string? id = null, ReadOnlyMemory<byte> bytes = default) =>
+        internal Push(T body, string stream, string? id, ReadOnlyMemory<byte> bytes) =>
             (Body, Stream, Id, Bytes) = (body, stream, id, bytes);
 
         /// <summary>The event's value. A binary event has JSON's null.</summary>

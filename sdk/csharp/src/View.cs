@@ -1,5 +1,6 @@
 #nullable enable
 using System;
+using Millet.Internal;
 
 namespace Millet
 {
@@ -11,7 +12,8 @@ namespace Millet
         private readonly Func<JsonValue, T> read;
         private readonly Action<View<T>>? changed;
         private ViewState shown;
-        private bool isDisposed;
+        private bool isCurrent;
+        private volatile bool isDisposed;
 
         internal View(Loop loop, Watches watches, string name, Func<JsonValue, T> read, Action<View<T>>? changed)
         {
@@ -29,7 +31,7 @@ namespace Millet
         public bool HasValue { get; private set; }
 
         /// <summary>False until the first value comes, and from the end of a connection until the next brings the value.</summary>
-        public bool IsCurrent { get; private set; }
+        public bool IsCurrent => isCurrent && !isDisposed;
 
         /// <summary>Why no value comes, such as <c>not_in_room</c>.</summary>
         public MilletException? Error { get; private set; }
@@ -40,7 +42,7 @@ namespace Millet
             lock (loop.Gate)
             {
                 if (!isDisposed) watches.Unsubscribe(Name, Show);
-                (isDisposed, IsCurrent) = (true, false);
+                isDisposed = true;
             }
         }
 
@@ -50,24 +52,13 @@ namespace Millet
             try
             {
                 if (state.Value != shown.Value) Value = state.Value == null ? default : read(state.Value);
-                (shown, HasValue, IsCurrent, Error) = (state, state.Value != null, state.IsCurrent, state.Error);
+                (shown, HasValue, isCurrent, Error) = (state, state.Value != null, state.IsCurrent, state.Error);
             }
             catch (Exception error)
             {
-                (IsCurrent, Error) = (false, watches.ReportUnreadable(Name, error));
+                (isCurrent, Error) = (false, watches.ReportUnreadable(Name, error));
             }
             changed?.Invoke(this);
         }
-    }
-
-    /// <summary>What is known of a view, before it is read into the game's type.</summary>
-    internal readonly struct ViewState
-    {
-        public ViewState(JsonValue? value, bool isCurrent = false, MilletException? error = null) =>
-            (Value, IsCurrent, Error) = (value, isCurrent, error);
-
-        public JsonValue? Value { get; }
-        public bool IsCurrent { get; }
-        public MilletException? Error { get; }
     }
 }

@@ -68,6 +68,8 @@ namespace Millet.Tests
                     break;
                 case "play":
                     return await Typed.PlayAsync(me);
+                case "crowd":
+                    return JsonValue.List(await Threads.CrowdAsync(me));
                 case "misread":
                     me.On(new EventType<bool>("news", body => body.AsBool()), news => Tell("events", news.Body));
                     _ = me.Watch("test.Till.own", value => value.AsBool(), null);
@@ -112,6 +114,8 @@ namespace Millet.Tests
             var body = push.Bytes.IsEmpty ? push.Body.Text ?? push.Body["text"].AsString() : Convert.ToBase64String(push.Bytes.Span);
             Tell("events", JsonValue.Object(("stream", push.Stream), ("body", body), ("id", push.Id)));
             if (body == options["hangsAt"].Text) await new TaskCompletionSource<bool>().Task;
+            while (body == options["asksAt"].Text) await me.RequestAsync("test.Player.log");
+            if (body == "cancel") throw new OperationCanceledException("canceled");
             if (body == "close") await me.CloseAsync();
             if (body != "throw") return;
             await Task.Yield();
@@ -127,6 +131,7 @@ namespace Millet.Tests
 
         private void CheckInPoll()
         {
+            if (options["waitsForThreads"].IsTrue) Threads.WaitForCaller(me);
             if (polling == this) return;
             Console.Error.WriteLine($"a callback outside of Poll:\n{Environment.StackTrace}");
             Environment.Exit(1);

@@ -3,8 +3,10 @@ using System.Collections.Concurrent;
 using System.Collections.Generic;
 using System.Globalization;
 using System.IO;
+using System.Linq;
 using System.Threading;
 using System.Threading.Tasks;
+using Millet.Internal;
 
 namespace Millet.Tests
 {
@@ -13,7 +15,7 @@ namespace Millet.Tests
     {
         private const int FrameMs = 3;
         private static readonly Dictionary<long, Player> Players = new();
-        private static readonly StreamWriter Output = new(Console.OpenStandardOutput()) { AutoFlush = true };
+        private static readonly TextWriter Output = TextWriter.Synchronized(new StreamWriter(Console.OpenStandardOutput()) { AutoFlush = true });
 
         public static void Tell(JsonValue to, string kind, JsonValue value) => Output.WriteLine(JsonValue.List(to, kind, value).ToString());
 
@@ -47,6 +49,8 @@ namespace Millet.Tests
             reader.Join();
         }
 
+        private static JsonValue Integers(JsonValue pair) => JsonValue.List(pair[0].AsLong(), pair[1].AsULong(), pair.ToString());
+
         private static async Task AnswerAsync(JsonValue order)
         {
             var (number, player, verb, args) = (order[0], order[1].AsLong(), order[2].AsString(), order[3]);
@@ -56,6 +60,9 @@ namespace Millet.Tests
                 Tell(number, "resolve", verb switch
                 {
                     "parse" => JsonValue.Parse(args.AsString()),
+                    "integers" => Integers(JsonValue.Parse(args.AsString())),
+                    "internals" => JsonValue.List(typeof(JsonValue).Assembly.GetTypes().Where(type => type.IsNotPublic), type => type.FullName),
+                    "token" => Threads.TakesTokenAtOnce(),
                     "patch" => Patch.Apply(Patch.Apply(JsonValue.Null, args[0].AsBytes(), 0), args[1].AsBytes(), 0),
                     "convert" => Typed.Convert(args[0].AsString(), args[1]),
                     "lz4" => JsonValue.Bytes(Lz4.Decode(args.AsBytes())),

@@ -2,9 +2,10 @@
 using System;
 using System.Collections.Generic;
 using System.Globalization;
+using System.Linq;
 using System.Text;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>Reads and writes JSON text, which .NET Standard cannot do without reflection.</summary>
     internal sealed class JsonText
@@ -32,7 +33,7 @@ namespace Millet
         {
             if (value.IsNull) return to.Append("null");
             if (value.Kind == JsonKind.Boolean) return to.Append(value.IsTrue ? "true" : "false");
-            if (value.Number is { } number) return to.Append(Digits(number));
+            if (value.Number is { } number) return to.Append(value.Digits ?? Digits(number));
             if (value.Text is { } text) return Quote(to, text);
             var isObject = value.Kind == JsonKind.Object;
             to.Append(isObject ? '{' : '[');
@@ -80,9 +81,11 @@ namespace Millet
             var isNegative = Take("-");
             var start = at;
             while (at < text.Length && text[at] is (>= '0' and <= '9') or '.' or 'e' or 'E' or '+' or '-') at++;
-            Check(double.TryParse(text[start..at], NumberStyles.Float, Invariant, out var number));
+            var digits = text[start..at];
+            Check(double.TryParse(digits, NumberStyles.Float, Invariant, out var number));
             Check(char.IsDigit(text[start]) && double.IsFinite(number));
-            return isNegative ? -number : number;
+            var exact = number > JsonValue.MaxExact && digits.All(char.IsDigit) ? (isNegative ? "-" : "") + digits.TrimStart('0') : null;
+            return new JsonValue(JsonKind.Number, isNegative ? -number : number, exact);
         }
 
         private JsonValue Entries(List<string>? keys, string end, int depth)

@@ -1,7 +1,7 @@
 #nullable enable
 using System;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>When a failed request is sent again (docs/requests.md): which failures, the pause, and the budget.</summary>
     internal sealed class Repeats

@@ -2,17 +2,18 @@
 using System;
 using System.Collections.Generic;
 using System.Diagnostics;
+using System.Threading;
 using System.Threading.Tasks;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>
     /// What the parts of a client share: the time, and the queue of callbacks. The game's code runs only from this queue,
-    /// so it never finds a part in the middle of a change.
+    /// so it never finds a part in the middle of a change. It runs without the lock, so it may wait for the game's threads.
     /// </summary>
     internal sealed class Loop
     {
-        private readonly Queue<Action> callbacks = new();
+        private readonly Queue<(Action Run, bool IsLocked)> callbacks = new();
         /// <summary>The tasks of handlers that have not ended.</summary>
         private readonly List<Task> running = new();
         private readonly Stopwatch clock = Stopwatch.StartNew();
@@ -24,7 +25,7 @@ namespace Millet
 
         public Loop(Action<Exception> onError) => this.onError = onError;
 
-        /// <summary>Every public method that uses the client's parts holds this lock.</summary>
+        /// <summary>Every public method that uses the client's parts holds this lock. A poll holds it exactly once.</summary>
         public object Gate { get; } = new();
 
         /// <summary>Milliseconds since the start. It never goes back, and counts a device's sleep.</summary>
@@ -41,11 +42,32 @@ namespace Millet
         }
 
         public static double Limit(TimeSpan timeout) =>
-            timeout == System.Threading.Timeout.InfiniteTimeSpan ? double.PositiveInfinity : timeout.TotalMilliseconds;
+            timeout == Timeout.InfiniteTimeSpan ? double.PositiveInfinity : timeout.TotalMilliseconds;
 
         public double Jitter() => random.NextDouble();
 
-        public void Post(Action callback) => callbacks.Enqueue(callback);
+        /// <summary>Queues code of the game. A callback may call this too.</summary>
+        public void Post(Action callback)
+        {
+            lock (Gate) callbacks.Enqueue((callback, false));
+        }
+
+        /// <summary>Queues code that uses the client's parts, and calls the game through <see cref="Unlocked"/>.</summary>
+        public void PostLocked(Action callback) => callbacks.Enqueue((callback, true));
+
+        /// <summary>Runs code of the game during a poll. Other threads may do meanwhile what that code could do itself.</summary>
+        public void Unlocked(Action callback)
+        {
+            Monitor.Exit(Gate);
+            try
+            {
+                callback();
+            }
+            finally
+            {
+                Monitor.Enter(Gate);
+            }
+        }
 
         /// <summary>Posts a call of each handler of a C# event.</summary>
         public void Raise<T>(T? handlers, Action<T> call) where T : Delegate
@@ -76,7 +98,15 @@ namespace Millet
             for (var at = 0; at < running.Count; at++)
             {
                 if (!running[at].IsCompleted) continue;
-                if (running[at].Exception is { } error) Report(error.InnerException ?? error);
+                try
+                {
+                    // A canceled task, as after a timeout of HttpClient, shows its exception only this way.
+                    running[at].GetAwaiter().GetResult();
+                }
+                catch (Exception error)
+                {
+                    Report(error);
+                }
                 running.RemoveAt(at--);
             }
             RunCallbacks();
@@ -89,7 +119,9 @@ namespace Millet
             {
                 try
                 {
-                    callbacks.Dequeue()();
+                    var (run, isLocked) = callbacks.Dequeue();
+                    if (isLocked) run();
+                    else Unlocked(run);
                 }
                 catch (Exception error)
                 {

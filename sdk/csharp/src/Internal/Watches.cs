@@ -3,7 +3,7 @@ using System;
 using System.Collections.Generic;
 using System.Linq;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>The views that are watched. A watch belongs to a connection, so each new one is asked for all again.</summary>
     internal sealed class Watches

@@ -1,7 +1,7 @@
 #nullable enable
 using System;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>Decodes compressed packets: a size in four bytes, then an LZ4 block.</summary>
     internal static class Lz4

@@ -2,7 +2,7 @@
 using System;
 using System.Text;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>A request of the game, and what has become of its tries.</summary>
     internal sealed class Call

@@ -4,7 +4,7 @@ using System.Collections.Generic;
 using System.Linq;
 using System.Text;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>The game's requests until their answers: order, deadlines, limits, and what is sent again.</summary>
     internal sealed class Calls

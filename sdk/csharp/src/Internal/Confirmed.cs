@@ -3,7 +3,7 @@ using System;
 using System.Collections.Generic;
 using System.Threading.Tasks;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>Fetches confirmed pushes, runs the handlers of one at a time, and acknowledges with the next fetch (E19).</summary>
     internal sealed class Confirmed
@@ -19,11 +19,12 @@ namespace Millet
         private readonly Loop loop;
         private readonly Session session;
         private readonly Handlers handlers;
-        private List<(string Name, Push<JsonValue> Push)> batch = new();
+        private List<RawPush> batch = new();
         private Link? link;
         /// <summary>The id of the push whose handlers run.</summary>
         private string? showing;
-        private List<Task> runs = new();
+        /// <summary>Their tasks; null until each has returned one.</summary>
+        private List<Task>? runs;
         private bool isDue;
         private bool isFetching;
         private int failures;
@@ -51,10 +52,16 @@ namespace Millet
             if (session.Handled.Count > 0) link?.Ask(Route, Arguments());
         }
 
+        /// <summary>A handler that still runs may end only because its requests now fail. Its push must come again (C3).</summary>
+        public void Close()
+        {
+            if (!TryFinish()) showing = null;
+        }
+
         public void Poll()
         {
             if (!TryFinish()) return;
-            if (batch.Count > 0) loop.Post(ShowBatch);
+            if (batch.Count > 0) loop.PostLocked(ShowBatch);
             else if (link != null && isDue && !isFetching && loop.Now >= retryAt) Fetch(link);
         }
 
@@ -69,8 +76,7 @@ namespace Millet
             void Take(JsonValue pushes)
             {
                 if (on != link) return;
-                batch = pushes.AsList(push =>
-                    (push["event"].AsString(), new Push<JsonValue>(JsonValue.Parse(push["json"].AsString()), "", push["id"].AsString())));
+                batch = pushes.AsList(push => new RawPush(push["event"].AsString(), "", push["json"].AsString(), push["id"].AsString()));
                 (isFetching, failures) = (false, 0);
                 session.Handled.Clear();
             }
@@ -88,13 +94,13 @@ namespace Millet
         {
             while (TryFinish() && batch.Count > 0)
             {
-                var (name, push) = batch[0];
+                var push = batch[0];
                 batch.RemoveAt(0);
-                showing = push.Id;
-                runs = handlers.Run(name, push);
+                (showing, runs) = (push.Id, null);
+                runs = handlers.Run(push);
                 if (runs.Count > 0) continue;
-                if (name == "millet.missed") Report("missed", $"were missed: {push.Body}");
-                else Skip(name);
+                if (push.Name == "millet.missed") Report("missed", $"were missed: {push.Json}");
+                else Skip(push.Name);
             }
         }
 
@@ -102,7 +108,7 @@ namespace Millet
         private bool TryFinish()
         {
             if (showing == null) return true;
-            if (!runs.TrueForAll(run => run.IsCompleted)) return false;
+            if (runs == null || !runs.TrueForAll(run => run.IsCompleted)) return false;
             session.Handled.Add(showing);
             (showing, isDue) = (null, true);
             return true;

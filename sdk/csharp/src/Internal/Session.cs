@@ -3,7 +3,7 @@ using System;
 using System.Collections.Generic;
 using System.Linq;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>What a resume needs: the user, the secrets and a position in each stream.</summary>
     internal sealed class Session

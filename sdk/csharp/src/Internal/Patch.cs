@@ -4,7 +4,7 @@ using System.Buffers.Binary;
 using System.Collections.Generic;
 using System.Text;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>Reads snapshots and patches (docs/clients/patches.md). A patched value shares what has not changed.</summary>
     internal sealed class Patch

@@ -2,7 +2,7 @@
 using System;
 using System.Collections.Generic;
 
-namespace Millet
+namespace Millet.Internal
 {
     internal enum PacketType
     {

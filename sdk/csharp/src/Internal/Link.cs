@@ -4,7 +4,7 @@ using System.Collections.Generic;
 using System.Linq;
 using System.Text;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>Called once: with the answer's body, its error, or the end of the link.</summary>
     internal delegate void Answer(MilletException? failure, byte[] body);
@@ -13,7 +13,7 @@ namespace Millet
     internal interface ILinkListener
     {
         void OnPosition(Link link, JsonValue position);
-        void OnPush(Link link, string route, Push<JsonValue> push);
+        void OnPush(Link link, RawPush push);
         void OnView(Link link, byte[] body);
         void OnEnd(Link link, MilletException why);
     }
@@ -188,11 +188,12 @@ namespace Millet
 
         private void TakePush(byte[] data)
         {
+            var name = Encoding.UTF8.GetString(data, 2, data[1]);
             var body = data.AsSpan(2 + data[1]);
             var push = data[0] == Wire.Push
-                ? new Push<JsonValue>(JsonValue.Parse(body), stream)
-                : new Push<JsonValue>(JsonValue.Null, stream, bytes: body.ToArray());
-            listener.OnPush(this, Encoding.UTF8.GetString(data, 2, data[1]), push);
+                ? new RawPush(name, stream, Encoding.UTF8.GetString(body))
+                : new RawPush(name, stream, "null", bytes: body.ToArray());
+            listener.OnPush(this, push);
         }
 
         private void TakeAnswer(byte[] data)

@@ -2,7 +2,7 @@
 using System;
 using System.Threading.Tasks;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>The user's token: asks the game for one, one question at a time, and renews it on the living connection.</summary>
     internal sealed class Tokens
@@ -76,8 +76,18 @@ namespace Millet
             }
         }
 
-        private async Task<string> AskAsync() =>
-            options.TokenSource == null ? options.Token! : await options.TokenSource().ConfigureAwait(false);
+        /// <summary>The source's own task. An await would go on in the thread pool, which WebGL does not have.</summary>
+        private Task<string> AskAsync()
+        {
+            try
+            {
+                return options.TokenSource == null ? Task.FromResult(options.Token!) : options.TokenSource() ?? Task.FromResult("");
+            }
+            catch (Exception error)
+            {
+                return Task.FromException<string>(error);
+            }
+        }
 
         private MilletException? Take(Task<string> task)
         {

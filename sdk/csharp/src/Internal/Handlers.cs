@@ -3,7 +3,7 @@ using System;
 using System.Collections.Generic;
 using System.Threading.Tasks;
 
-namespace Millet
+namespace Millet.Internal
 {
     /// <summary>The game's handlers of events. What one throws reaches neither the others nor the connection.</summary>
     internal sealed class Handlers
@@ -14,21 +14,23 @@ namespace Millet
         public Handlers(Loop loop) => this.loop = loop;
 
         /// <summary>Without a stream, the handler hears all. It returns null if it cannot read the event.</summary>
-        public IDisposable Add(string name, string? stream, Func<Push<JsonValue>, Task?> handler)
+        public IDisposable Add(string name, string? stream, Func<RawPush, Task?> handler)
         {
             entries.Add(new Entry(this, name, stream, handler));
             return entries[^1];
         }
 
-        /// <summary>Runs the handlers, from a callback. Returns the task of each that took the event.</summary>
-        public List<Task> Run(string name, Push<JsonValue> push)
+        /// <summary>Runs the handlers, from a locked callback. Returns the task of each that took the event.</summary>
+        public List<Task> Run(RawPush push)
         {
             var runs = new List<Task>();
-            foreach (var entry in entries.FindAll(entry => entry.Hears(name, push.Stream)))
+            foreach (var entry in entries.FindAll(entry => entry.Hears(push.Name, push.Stream)))
             {
                 try
                 {
-                    if (entry.Handler?.Invoke(push) is { } run) runs.Add(run);
+                    Task? run = null;
+                    if (entry.Handler is { } handler) loop.Unlocked(() => run = handler(push));
+                    if (run != null) runs.Add(run);
                 }
                 catch (Exception error)
                 {
@@ -45,10 +47,10 @@ namespace Millet
             private readonly string name;
             private readonly string? stream;
 
-            public Entry(Handlers owner, string name, string? stream, Func<Push<JsonValue>, Task?> handler) =>
+            public Entry(Handlers owner, string name, string? stream, Func<RawPush, Task?> handler) =>
                 (this.owner, this.name, this.stream, Handler) = (owner, name, stream, handler);
 
-            public Func<Push<JsonValue>, Task?>? Handler { get; private set; }
+            public Func<RawPush, Task?>? Handler { get; private set; }
 
             public bool Hears(string pushName, string from) => name == pushName && (stream ?? from) == from;
 
