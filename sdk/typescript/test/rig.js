@@ -73,9 +73,9 @@ export async function startNode(settings) {
     MILLET_SECURITY_CLIENT_JWT_AUDIENCE: "players",
     ...settings,
   });
-  const { client, peer } = JSON.parse(line);
+  const { client, peer, admin } = JSON.parse(line);
   const startGateway = (more) => startNode({ MILLET_NODE_ROLES: "gateway", MILLET_NODE_MEMBERS: peer, ...more });
-  return { url: `ws://${client}`, stop, startGateway };
+  return { url: `ws://${client}`, admin, stop, startGateway };
 }
 
 /** A proxy in front of a node, for the length of test `t`. */
