@@ -189,7 +189,7 @@ monitoring:
   tokenSecret: ""
   # Alerts as a PrometheusRule; each names its page in docs/operate.
   rules: false
-  # A ConfigMap with a Grafana dashboard, labelled `grafana_dashboard`.
+  # A ConfigMap with Grafana boards (cluster, grains, data and commits, players), labelled `grafana_dashboard`.
   dashboard: false
   # Labels that the operator looks for.
   labels: {}

@@ -1,5 +1,8 @@
-# Alerts: what is asked, for how long it must hold, how bad it is, what it says, and the page in docs/operate that helps.
-# SEL is replaced by what selects this cluster, NODES by how many nodes there should be.
+# Alerts: the query, how long it must hold, the severity, the summary, and the page in docs/operate with its section.
+# SEL is replaced by what selects this cluster, NODES and MEMBERS by how many there should be. An alert that `needs` a
+# feature is left out without it. Each alert has a case in helm/alert-cases.txt.
+
+# Cluster
 - alert: MilletNodesMissing
   expr: count(millet_node_info{SEL}) < NODES or absent(millet_node_info{SEL})
   for: 2m
@@ -12,12 +15,41 @@
   severity: warning
   says: "{{ $labels.pod }} takes no calls."
   page: lose-a-node
+# A node computes its start time for each scrape, so `changes` of that would count more than restarts.
+- alert: MilletNodeRestarts
+  expr: resets(process_cpu_seconds_total{SEL}[30m]) >= 3
+  for: 0s
+  severity: warning
+  says: "{{ $labels.pod }} has restarted {{ $value }} times in 30 minutes."
+  page: alerts
+  section: a-node-keeps-restarting
+- alert: MilletMembersMissing
+  expr: count(count by (pod) (millet_raft_term{SEL})) < MEMBERS
+  for: 5m
+  severity: warning
+  says: "Only {{ $value }} of MEMBERS metadata members answer."
+  page: alerts
+  section: members-do-not-answer
+- alert: MilletMajorityMissing
+  expr: (count(count by (pod) (millet_raft_term{SEL})) or vector(0)) < MEMBERS / 2
+  for: 2m
+  severity: critical
+  says: "Most metadata members do not answer. Without them, nodes freeze."
+  page: alerts
+  section: members-do-not-answer
 - alert: MilletNoMetadataLeader
   expr: max by (group) (millet_raft_is_leader{SEL}) == 0
   for: 30s
   severity: critical
   says: "Nobody leads the group {{ $labels.group }}: nodes freeze, and calls are refused."
   page: lose-a-majority
+- alert: MilletElectionsRepeat
+  expr: max by (group) (changes(millet_raft_term{SEL}[15m])) > 10
+  for: 0s
+  severity: warning
+  says: "The group {{ $labels.group }} keeps electing leaders."
+  page: alerts
+  section: elections-repeat
 - alert: MilletMemberBehind
   expr: max by (group) (millet_raft_committed_index{SEL}) - on (group) group_right millet_raft_applied_index{SEL} > 10000
   for: 5m
@@ -36,36 +68,35 @@
   severity: warning
   says: "The disk of {{ $labels.pod }} takes {{ $value | humanizeDuration }} to make a write durable."
   page: full-disk
-- alert: MilletSavesFail
-  expr: rate(millet_state_save_failures_total{SEL}[5m]) > 0
-  for: 5m
-  severity: critical
-  says: "Grains on {{ $labels.pod }} cannot save their state."
-  page: full-disk
-- alert: MilletStoreNearQuota
-  expr: millet_store_bytes{SEL} > 0.8 * millet_store_quota_bytes{SEL}
-  for: 15m
-  severity: warning
-  says: "The built-in store on {{ $labels.pod }} has used 80 % of its quota."
-  page: full-disk
-- alert: MilletDatabaseDown
-  expr: millet_database_up{SEL} == 0
-  for: 1m
-  severity: critical
-  says: "{{ $labels.pod }} cannot use the database."
-  page: postgres
-- alert: MilletDatabaseLostCommits
-  expr: increase(millet_database_losses_total{SEL}[1h]) > 0
-  for: 0s
-  severity: critical
-  says: "The database has lost commits that it had acknowledged to {{ $labels.pod }}."
-  page: postgres
 - alert: MilletCertificateExpires
   expr: min by (pod) (millet_certificate_validity_seconds{SEL} and millet_certificate_ending{SEL} == 1)
   for: 1h
   severity: warning
   says: "The certificate of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}, and nobody has renewed it."
   page: certificates
+- alert: MilletOpenFilesNearLimit
+  expr: process_open_fds{SEL} / process_max_fds{SEL} > 0.9
+  for: 5m
+  severity: warning
+  says: "{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its open file limit."
+  page: alerts
+  section: a-node-is-at-a-limit
+- alert: MilletNodeFull
+  expr: rate(millet_activations_declined_total{SEL}[5m]) > 0
+  for: 10m
+  severity: warning
+  says: "{{ $labels.pod }} is full, and refuses activations."
+  page: alerts
+  section: a-node-is-at-a-limit
+- alert: MilletLinksOverloaded
+  expr: rate(millet_transport_overloaded_total{SEL}[5m]) + rate(millet_tells_overloaded_total{SEL}[5m]) > 0
+  for: 10m
+  severity: warning
+  says: "{{ $labels.pod }} refuses calls or tells: too many are on their way to other nodes."
+  page: alerts
+  section: a-node-is-at-a-limit
+
+# Grains
 - alert: MilletGrainOverloaded
   expr: sum by (type) (rate(millet_grain_overloaded_total{SEL}[5m])) > 0
   for: 5m
@@ -84,6 +115,95 @@
   severity: warning
   says: "{{ $value }} grains of {{ $labels.type }} have panicked too often."
   page: quarantine
+- alert: MilletGrainsPanic
+  expr: sum by (type) (rate(millet_grain_panics_total{SEL}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "Turns of {{ $labels.type }} keep panicking."
+  page: alerts
+  section: grains-fail
+- alert: MilletActivationsFail
+  expr: sum by (type) (rate(millet_activations_failed_total{SEL}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "Grains of {{ $labels.type }} cannot be activated."
+  page: alerts
+  section: grains-fail
+- alert: MilletRemindersFail
+  expr: sum(rate(millet_reminder_calls_total{SEL,outcome="failed"}[5m])) > 0
+  for: 15m
+  severity: warning
+  says: "Calls of reminders keep failing."
+  page: alerts
+  section: reminders-fail-or-are-late
+- alert: MilletRemindersLate
+  expr: sum(rate(millet_reminder_late_calls_total{SEL}[5m])) > 0
+  for: 15m
+  severity: warning
+  says: "Reminders are called more than 10 s late."
+  page: alerts
+  section: reminders-fail-or-are-late
+
+# Data and commits
+- alert: MilletSavesFail
+  expr: rate(millet_state_save_failures_total{SEL}[5m]) > 0
+  for: 5m
+  severity: critical
+  says: "Grains on {{ $labels.pod }} cannot save their state."
+  page: full-disk
+- alert: MilletChangesDropped
+  expr: increase(millet_state_dirty_dropped_total{SEL}[15m]) > 0
+  for: 0s
+  severity: warning
+  says: "{{ $labels.pod }} has dropped changed states unsaved."
+  page: alerts
+  section: changes-were-dropped
+- alert: MilletStoreNearQuota
+  expr: millet_store_bytes{SEL} > 0.8 * millet_store_quota_bytes{SEL}
+  for: 15m
+  severity: warning
+  says: "The built-in store on {{ $labels.pod }} has used 80 % of its quota."
+  page: full-disk
+- alert: MilletStoreFull
+  expr: sum(rate(millet_store_quota_refusals_total{SEL}[5m])) > 0
+  for: 0s
+  severity: critical
+  says: "The built-in store has reached its quota, and refuses writes."
+  page: full-disk
+  section: the-quota
+- alert: MilletDatabaseDown
+  expr: millet_database_up{SEL} == 0
+  for: 1m
+  severity: critical
+  says: "{{ $labels.pod }} cannot use the database."
+  page: postgres
+- alert: MilletDatabaseLostCommits
+  expr: increase(millet_database_losses_total{SEL}[1h]) > 0
+  for: 0s
+  severity: critical
+  says: "The database has lost commits that it had acknowledged to {{ $labels.pod }}."
+  page: postgres
+- alert: MilletDatabaseMoveUnfinished
+  expr: max(millet_database_phase{SEL,phase="moving"}) == 1
+  for: 1h
+  severity: warning
+  says: "The move into the database has not ended after an hour. If it was interrupted, run it again."
+  page: postgres
+  section: move-a-running-cluster
+- alert: MilletTransactionsUnknown
+  expr: sum(rate(millet_transactions_total{SEL,outcome="unknown"}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "Transactions keep ending with an unknown outcome."
+  page: alerts
+  section: transactions-repeat-or-end-unknown
+- alert: MilletTransactionsRepeat
+  expr: (sum(rate(millet_transaction_repeats_total{SEL}[5m])) > 1) > 2 * sum(rate(millet_transactions_total{SEL}[5m]))
+  for: 15m
+  severity: warning
+  says: "Transactions are repeated more than twice on average."
+  page: alerts
+  section: transactions-repeat-or-end-unknown
 - alert: MilletMessagesParked
   expr: max by (type) (millet_inbox_parked_messages{SEL}) > 0
   for: 1m
@@ -96,3 +216,52 @@
   severity: warning
   says: "Messages wait because their receivers cannot be woken."
   page: inbox
+
+# Players
+- alert: MilletNoGateway
+  needs: gateway
+  expr: absent(millet_client_sessions{SEL})
+  for: 2m
+  severity: critical
+  says: "No gateway answers."
+  page: alerts
+  section: no-gateway-answers
+- alert: MilletGatewayFull
+  needs: gateway
+  expr: rate(millet_client_refusals_total{SEL,reason=~"full|memory"}[5m]) > 0
+  for: 5m
+  severity: warning
+  says: "{{ $labels.pod }} is at a limit, and refuses clients with {{ $labels.reason }}."
+  page: clients
+  section: when-clients-complain
+- alert: MilletClientsRefused
+  needs: gateway
+  expr: sum by (reason) (rate(millet_client_refusals_total{SEL,reason=~"busy|crowded"}[5m])) > 0.1
+  for: 10m
+  severity: warning
+  says: "Clients keep being refused with {{ $labels.reason }}."
+  page: clients
+  section: when-clients-complain
+- alert: MilletTokensRefused
+  needs: gateway
+  expr: (sum(rate(millet_client_refusals_total{SEL,reason=~"bad_token|token_audience"}[5m])) > 0.1) > sum(rate(millet_client_logins_total{SEL,kind="login"}[5m]))
+  for: 10m
+  severity: warning
+  says: "Gateways refuse more tokens than they accept logins."
+  page: clients
+  section: when-clients-complain
+- alert: MilletMiddlewarePanics
+  needs: gateway
+  expr: sum(rate(millet_client_refusals_total{SEL,reason="middleware_failed"}[5m])) > 0
+  for: 10m
+  severity: warning
+  says: "The middleware of gateways keeps panicking."
+  page: clients
+  section: when-clients-complain
+- alert: MilletConfirmedPushesDropped
+  expr: sum(increase(millet_confirmed_pushes_missed_total{SEL,cause="dropped"}[15m])) > 0
+  for: 0s
+  severity: warning
+  says: "Confirmed pushes were dropped because an outbox is full."
+  page: alerts
+  section: confirmed-pushes-were-dropped

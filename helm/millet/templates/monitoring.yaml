@@ -1,6 +1,17 @@
 {{- $name := include "millet.fullname" . }}
 {{- $select := printf "namespace=%q,service=%q" .Release.Namespace (printf "%s-admin" $name) }}
 {{- $gateway := include "millet.gateway" . | fromJson }}
+{{- $nodes := int $.Values.replicas }}
+{{- if eq $.Values.mode "split" }}
+{{- $nodes = add $nodes (ternary $.Values.workers.autoscaling.minReplicas $.Values.workers.replicas $.Values.workers.autoscaling.enabled) }}
+{{- end }}
+{{- with $gateway }}{{ $nodes = add $nodes (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled) }}{{ end }}
+{{- $postgres := .Values.postgres | default dict }}
+{{- $features := dict "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
+{{- $files := dict }}
+{{- range $path, $_ := .Files.Glob "files/**.yaml" }}
+{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "SEL" $select | set $files $path }}
+{{- end }}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}
 apiVersion: monitoring.coreos.com/v1
@@ -29,11 +40,6 @@ spec:
       {{- end }}
 {{- end }}
 {{- if .rules }}
-{{- $nodes := int $.Values.replicas }}
-{{- if eq $.Values.mode "split" }}
-{{- $nodes = add $nodes (ternary $.Values.workers.autoscaling.minReplicas $.Values.workers.replicas $.Values.workers.autoscaling.enabled) }}
-{{- end }}
-{{- with $gateway }}{{ $nodes = add $nodes (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled) }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -46,30 +52,19 @@ spec:
   groups:
     - name: {{ $name }}
       rules:
-        {{- range $.Files.Get "files/alerts.yaml" | replace "SEL" $select | replace "NODES" (toString $nodes) | fromYamlArray }}
+        {{- range get $files "files/alerts.yaml" | fromYamlArray }}
+        {{- if or (not .needs) (get $features (toString .needs)) }}
         - alert: {{ .alert }}
           expr: {{ toJson .expr }}
           for: {{ .for }}
-          labels: { severity: {{ .severity }} }
+          labels: { severity: {{ .severity }}, namespace: {{ quote $.Release.Namespace }}, service: {{ $name }}-admin }
           annotations:
             summary: {{ toJson .says }}
-            runbook_url: {{ $.Values.monitoring.runbooks }}docs/operate/{{ .page }}.md
+            runbook_url: {{ $.Values.monitoring.runbooks }}docs/operate/{{ .page }}.md{{ with .section }}#{{ . }}{{ end }}
+        {{- end }}
         {{- end }}
 {{- end }}
 {{- if .dashboard }}
-{{- $panels := list }}
-{{- range $p := $.Files.Get "files/panels.yaml" | replace "SEL" $select | fromYamlArray }}
-{{- if or $gateway (not $p.gateway) }}
-{{- $i := len $panels }}
-{{- $targets := list }}
-{{- range $legend, $expr := $p.draw }}
-{{- $targets = append $targets (dict "refId" (printf "%c" (add 65 (len $targets))) "expr" $expr "legendFormat" $legend) }}
-{{- end }}
-{{- $place := dict "x" (mul 12 (mod $i 2)) "y" (mul 8 (div $i 2)) "w" 12 "h" 8 }}
-{{- $panels = append $panels (dict "id" (add1 $i) "type" "timeseries" "title" $p.title "gridPos" $place "targets" $targets "datasource" (dict "type" "prometheus" "uid" "${datasource}") "fieldConfig" (dict "defaults" (dict "unit" $p.unit "min" 0) "overrides" list)) }}
-{{- end }}
-{{- end }}
-{{- $source := dict "name" "datasource" "type" "datasource" "query" "prometheus" }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -80,6 +75,18 @@ metadata:
     grafana_dashboard: "1"
     {{- with .labels }}{{ toYaml . | nindent 4 }}{{ end }}
 data:
-  {{ $name }}.json: {{ dict "uid" (printf "%s-%s" $.Release.Namespace $name | trunc 40) "title" (printf "Millet: %s" $name) "schemaVersion" 39 "refresh" "10s" "time" (dict "from" "now-1h" "to" "now") "templating" (dict "list" (list $source)) "panels" $panels | toJson | quote }}
+  {{- $home := printf "%s-%s" $.Release.Namespace $name | trunc 40 }}
+  {{- $hash := printf "%s/%s" $.Release.Namespace $name | sha256sum | trunc 12 }}
+  {{- range list "cluster" "grains" "data" "players" }}
+  {{- $board := get $files (printf "files/boards/%s.yaml" .) | fromYaml }}
+  {{- if or (not $board.needs) (get $features (toString $board.needs)) }}
+  {{- /* Bookmarks depend on the uids, which have at most 40 characters. */}}
+  {{- $isHome := eq . "cluster" }}
+  {{- $uid := ternary $home (printf "millet-%s-%s" $hash .) $isHome }}
+  {{- $title := printf "Millet: %s%s" $name (ternary "" (printf " - %s" $board.title) $isHome) }}
+  {{- $given := dict "board" $board "features" $features "uid" $uid "title" $title "tag" (printf "millet-%s" $hash) }}
+  {{ $name }}{{ if not $isHome }}.{{ . }}{{ end }}.json: {{ include "millet.board" $given | fromYaml | toJson | quote }}
+  {{- end }}
+  {{- end }}
 {{- end }}
 {{- end }}

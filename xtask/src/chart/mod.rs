@@ -1,10 +1,14 @@
 //! `cargo xtask chart`: the Helm chart from its values to what a real API server and its controllers make of them, one line
 //! a step. `render` asks helm, `values` writes the table of values, `names` looks up what objects name; `server` installs
 //! every set of values (`sets`) and lets releases live (`lives`); `release` is one installation.
+//! `boards` and `alerts` check the monitoring, and `queries` looks up what their PromQL names.
 //! `cargo xtask kubernetes` runs the pods.
 
+mod alerts;
+mod boards;
 mod lives;
 mod names;
+mod queries;
 mod release;
 pub mod render;
 pub mod server;
@@ -18,7 +22,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use millet_process::succeeds;
+use millet_process::{said, succeeds};
 
 use render::Helm;
 
@@ -44,16 +48,36 @@ struct Chart {
     save: bool,
 }
 
+impl Chart {
+    /// A file of the project.
+    fn read(&self, path: &str) -> Result<String> {
+        std::fs::read_to_string(self.root.join(path)).with_context(|| path.to_owned())
+    }
+
+    /// Writes a file among the renders, and has promtool `check` or `test` it. Returns the words for the step's line.
+    fn promtool(&self, verb: &str, name: &str, content: &serde_json::Value) -> Result<&'static str> {
+        std::fs::write(self.dir.join(name), format!("{content:#}"))?;
+        if Command::new("promtool").arg("--version").output().is_err() {
+            ensure!(apart::skipped(name, "promtool"), "promtool is needed");
+            return Ok("promtool has not run");
+        }
+        said(Command::new("promtool").args([verb, "rules", name]).current_dir(&self.dir))?;
+        Ok("promtool passes them")
+    }
+}
+
 /// A step's name and what it does; it returns what it has seen.
 type Step = (&'static str, fn(&Chart) -> Result<String>);
 
-const STEPS: [Step; 6] = [
+const STEPS: [Step; 8] = [
     ("lint", |c| c.helm.run(&["lint", "--strict", "helm/millet"]).map(|_| "helm finds nothing".into())),
     ("values", values_table),
     ("refusals", |c| render::refusals(&c.helm)),
     ("renders", renders),
     ("schemas", schemas),
     ("names", |c| names::check(&c.root)),
+    ("boards", boards::check),
+    ("alerts", alerts::check),
 ];
 /// What comes after them, apart from the machine.
 const SERVER: &str = "server";
@@ -98,8 +122,7 @@ fn report(name: &str, step: impl FnOnce() -> Result<String>) -> bool {
 }
 
 fn values_table(chart: &Chart) -> Result<String> {
-    let read = |path: &str| std::fs::read_to_string(chart.root.join(path)).with_context(|| path.to_owned());
-    let (page, rows) = (read(values::PAGE)?, values::rows(&read(values::VALUES)?));
+    let (page, rows) = (chart.read(values::PAGE)?, values::rows(&chart.read(values::VALUES)?));
     let silent: Vec<&str> = values::unexplained(&rows).collect();
     ensure!(silent.is_empty(), "{} has no comment for {}", values::VALUES, silent.join(", "));
     let written = values::page(&page, &rows).context("helm/millet/README.md has no place for the table")?;

@@ -53,6 +53,13 @@ pub const MATRIX: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// Values that render every board and alert, for three members and two gateways.
+pub const MONITORED: &[&str] = &[
+    "tls.source=secret,tls.secretName=own",
+    "gateway.enabled=true,gateway.jwtSecret=players,gateway.jwtAudience=game",
+    "monitoring.rules=true,monitoring.dashboard=true",
+];
+
 /// Values that would end badly, and words of the reason that must be given.
 const REFUSED: &[(&[&str], &str)] = &[
     (&["replicas=2"], "1, 3, 5, 7"),
