@@ -151,3 +151,19 @@ fn a_forgotten_derive_is_answered_with_its_fix(project: &Path) -> Result<()> {
     ensure!(is_clear && said.contains("add #[derive("), "a state without serde's derive is told:\n{said}");
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    /// A user's project has no lock file of ours, and cargo takes any later pre-release or release for compatible.
+    #[test]
+    fn every_pre_release_is_pinned_in_the_manifest() {
+        let (lock, manifest) = (include_str!("../../Cargo.lock"), include_str!("../../Cargo.toml"));
+        for package in lock.split("[[package]]").skip(1) {
+            let mut quoted = package.split('"').skip(1).step_by(2);
+            let (name, version) = (quoted.next().unwrap(), quoted.next().unwrap());
+            let is_pre_release = version.split('+').next().unwrap().contains('-');
+            let pin = format!("\n{name} = {{ version = \"={version}\"");
+            assert!(!is_pre_release || manifest.contains(&pin), "pin {name} as raft-meta/Cargo.toml does");
+        }
+    }
+}
