@@ -343,6 +343,12 @@ pub enum CallError<E> {
     Platform(#[from] PlatformError),
 }
 
+impl<E> From<ErrorKind> for CallError<E> {
+    fn from(kind: ErrorKind) -> Self {
+        Self::Platform(kind.into())
+    }
+}
+
 impl<E> CallError<E> {
     /// Whether the turn ran.
     pub fn ran(&self) -> Ran {

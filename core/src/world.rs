@@ -13,6 +13,10 @@ pub trait Entropy: Send + Sync + 'static {
     fn next_u128(&self) -> u128 {
         (u128::from(self.next_u64()) << 64) | u128::from(self.next_u64())
     }
+    /// 64 random bits for a grain's own code. Tests keep this sequence apart from what the platform draws.
+    fn next_for_grain(&self) -> u64 {
+        self.next_u64()
+    }
 }
 
 /// Starts named threads that live as long as the process part they serve. In production each is an OS

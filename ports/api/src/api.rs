@@ -26,6 +26,7 @@ use millet_core::{
     world::Entropy,
 };
 use millet_grpc::{
+    Authenticated,
     frame::{Unread, awaits_continue, discard},
     timeout,
 };
@@ -187,7 +188,8 @@ impl Inner {
         let caller = timeout::of(&head.headers).map_err(early)?;
         let deadline = self.clock.boottime().after(timeout::for_call(caller));
         let (interface, method) = self.interfaces.by_path(head.uri.path()).map_err(early)?;
-        self.allow(method, head.uri.path()).map_err(early)?;
+        let token = head.extensions.get::<Authenticated>();
+        self.allow(method, token, head.uri.path()).map_err(early)?;
         let target = Target::of(&head.headers, protocol, interface, method).map_err(early)?;
         let chosen = self.interfaces.once.request_id(method.info.id, &head).map_err(early)?;
         let request = chosen.unwrap_or_else(|| RequestId(self.entropy.next_u128()));
@@ -199,7 +201,8 @@ impl Inner {
         let message = arrival.map_err(|_| arrived_late())?.map_err(unreadable)?;
         let args = method.arguments(message, form).map_err(early)?;
         let target = target.resolve(interface, &args).map_err(early)?;
-        let call = Call { target, method: method.info.id, args, request, deadline, context };
+        let mut call = Call { target, method: method.info.id, args, request, deadline, context };
+        method.callers.identify(token, &mut call);
         if method.streams && protocol.carries_streams() {
             let opened = Opened { call, method: method.clone(), form, headers: head.headers };
             return self
@@ -220,13 +223,23 @@ impl Inner {
         Ok(protocol.success(message, form))
     }
 
-    /// In a secured cluster, refuses a method that is not marked for outside callers.
-    fn allow(&self, method: &Method, path: &str) -> Result<(), ErrorKind> {
-        if method.outside || !self.secured {
+    /// In a secured cluster, refuses a method that is neither marked for outside callers nor open to this token.
+    fn allow(&self, method: &Method, token: Option<&Authenticated>, path: &str) -> Result<(), ErrorKind> {
+        if method.outside || !self.secured || method.callers.admits(token) {
             return Ok(());
         }
+        let is_for_others = method.callers.names.is_some();
         let method = path.trim_start_matches('/').replace('/', ".");
         let count = self.denied_calls.fetch_add(1, Ordering::Relaxed) + 1;
+        if is_for_others {
+            if count.is_power_of_two() {
+                let token = token.map(|token| token.name.as_str());
+                tracing::warn!(method, token, count, "a method is not open to its caller's token");
+            }
+            let method =
+                format!("{method} without the role destroy, or a token that the program names for it");
+            return Err(ErrorKind::PermissionDenied { method });
+        }
         if count.is_power_of_two() {
             tracing::warn!(
                 method,

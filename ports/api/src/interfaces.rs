@@ -8,7 +8,7 @@ use millet_core::{
 };
 use prost_reflect::MessageDescriptor;
 
-use crate::{descriptors::Descriptors, request_id::OnceMethods};
+use crate::{callers::Callers, descriptors::Descriptors, request_id::OnceMethods};
 
 /// An interface's generated description is inconsistent: a fault of the build.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +45,7 @@ pub(crate) struct Method {
     pub(crate) types: Types,
     /// Whether outside callers may call it where the cluster is secured.
     pub(crate) outside: bool,
+    pub(crate) callers: Callers,
     /// Whether its result is a page of a stream.
     pub(crate) streams: bool,
     /// Finds the key of a call that names none.
@@ -95,16 +96,29 @@ impl Interfaces {
 
     /// Lets callers leave out the key of this method.
     pub fn route(&mut self, interface: &str, method: &str, key_of: KeyOf) {
-        let methods =
-            self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods);
-        methods.filter(|m| m.info.name == method).for_each(|m| m.key_of = Some(key_of));
+        self.methods_mut(interface).filter(|m| m.info.name == method).for_each(|m| m.key_of = Some(key_of));
     }
 
     /// Notes an interface's `Service::STREAMS`.
     pub fn mark_streams(&mut self, interface: &str, names: &[&str]) {
-        let methods =
-            self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods);
-        methods.for_each(|m| m.streams |= names.contains(&m.info.name));
+        self.methods_mut(interface).for_each(|m| m.streams |= names.contains(&m.info.name));
+    }
+
+    /// Lets the role `destroy` and tokens with these names call a method, which learns who calls.
+    pub fn open_to(&mut self, interface: &str, method: &str, names: &[String]) {
+        for Method { callers, .. } in self.methods_mut(interface).filter(|m| m.info.name == method) {
+            callers.names.get_or_insert_default().extend(names.iter().cloned());
+            callers.is_identified = true;
+        }
+    }
+
+    /// Lets all methods of an interface learn who calls.
+    pub fn identify_callers(&mut self, interface: &str) {
+        self.methods_mut(interface).for_each(|m| m.callers.is_identified = true);
+    }
+
+    fn methods_mut(&mut self, interface: &str) -> impl Iterator<Item = &mut Method> {
+        self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods)
     }
 
     fn read(&mut self, service: &ServiceInfo) -> Result<Interface, String> {
@@ -118,6 +132,7 @@ impl Interfaces {
                 .map(|(n, &info)| Method {
                     info,
                     key_of: None,
+                    callers: Callers::default(),
                     streams: false,
                     outside: service.outside.contains(&info.name),
                     types: Types::Named(service.arguments.get(n).copied().unwrap_or(&[])),
@@ -143,6 +158,7 @@ impl Interfaces {
                 info,
                 types,
                 key_of: None,
+                callers: Callers::default(),
                 streams: m.is_server_streaming(),
                 outside: service.outside.contains(&info.name),
             })

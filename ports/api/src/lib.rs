@@ -8,6 +8,7 @@
 
 mod api;
 mod byte_budget;
+mod callers;
 mod descriptors;
 mod headers;
 mod interfaces;
@@ -25,6 +26,7 @@ mod validate;
 
 pub use api::{API_CALLS, Api};
 pub use byte_budget::API_BYTES;
+pub use callers::{TOKEN_ENTRY, token_in};
 pub use interfaces::{Interface, InterfaceError, Interfaces, KeyOf};
 pub use json_caller::{JsonCall, JsonCaller};
 pub use json_form::{JsonMessage, JsonMethod};

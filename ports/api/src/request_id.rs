@@ -7,7 +7,7 @@ use millet_core::{
     ErrorKind, MethodId, RequestId,
     marks::{Marks, OnceMark},
 };
-use millet_grpc::Principal;
+use millet_grpc::Authenticated;
 use sha2::{Digest as _, Sha256};
 
 use crate::headers::{IDEMPOTENCY_KEY, REQUEST};
@@ -50,7 +50,7 @@ impl OnceMethods {
 
 impl Ids {
     fn read(self, head: &Parts) -> Result<Option<RequestId>, ErrorKind> {
-        let principal = head.extensions.get::<Principal>();
+        let principal = head.extensions.get::<Authenticated>().map(|caller| &caller.principal);
         let scoped = |header: &str, id: &[u8]| {
             let principal = principal.map_or(&[][..], |principal| &principal.0);
             hash([header.as_bytes(), principal, head.uri.path().trim_start_matches('/').as_bytes(), id])
@@ -121,7 +121,9 @@ mod tests {
     const SEVEN: (&str, &str) = (REQUEST, "00000000000000000000000000000007");
 
     fn read(ids: Ids, caller: u8, headers: &[(&str, &str)]) -> Result<Option<RequestId>, ErrorKind> {
-        let request = http::Request::post("/shop.Till/pay").extension(Principal([caller; 32]));
+        let principal = millet_grpc::Principal([caller; 32]);
+        let caller = Authenticated { principal, name: String::new(), role: "call" };
+        let request = http::Request::post("/shop.Till/pay").extension(caller);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
         ids.read(&request.body(()).unwrap().into_parts().0)
     }

@@ -41,7 +41,7 @@ pub mod context {
     pub const DEVICE: &str = "millet.device";
     /// The session's values, as lines of `name=value`.
     pub const VALUES: &str = "millet.values";
-    /// The client's address, on gateways that ban addresses.
+    /// The client's address, for open methods and on gateways that ban addresses.
     pub const ADDRESS: &str = "millet.address";
     /// The call's number on its connection, for a reply that comes later.
     pub const REPLY: &str = "millet.reply";

@@ -24,7 +24,7 @@ pub use frame::{discard, discard_request};
 pub use frame_limit::{CONTROL_FRAMES, CONTROL_FRAMES_PER_SECOND, Calm};
 pub use health::{Health, health_service};
 pub use preface::{FIRST_BYTES, HTTP1_ANSWER, HTTP1_HEAD, Opening, Prompt};
-pub use principal::Principal;
+pub use principal::{Authenticated, Principal};
 #[cfg(feature = "reflection")]
 pub use reflection::add_reflection;
 pub use rejects::{Reject, Rejects};

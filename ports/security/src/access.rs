@@ -15,7 +15,7 @@ use futures::{
 };
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION};
 use millet_core::{CallError, ErrorKind};
-use millet_grpc::Principal;
+use millet_grpc::{Authenticated, Principal};
 use tonic::{Status, body::Body};
 use tower::{Layer, Service};
 
@@ -96,7 +96,7 @@ pub async fn turned_away<E>(request: Request<Body>, status: Status) -> Result<Re
 }
 
 /// Whether this caller may call this path of the API, and who it is.
-fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<Option<Principal>, Status> {
+fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<Option<Authenticated>, Status> {
     if path.starts_with(HEALTH) {
         return Ok(None);
     }
@@ -104,7 +104,9 @@ fn decide(access: &Access, headers: &HeaderMap, path: &str) -> Result<Option<Pri
         return Ok(None);
     };
     let is_reflection = REFLECTION.iter().any(|r| path.starts_with(r));
-    let Some(why) = holder.grant.refusal(path, is_reflection) else { return Ok(Some(principal)) };
+    let Some(why) = holder.grant.refusal(path, is_reflection) else {
+        return Ok(Some(Authenticated { principal, name: holder.name, role: holder.grant.name() }));
+    };
     let method: String = path.trim_start_matches('/').replace('/', ".").chars().take(128).collect();
     let text = format!("not allowed to call {method}: {why}");
     Err(status_with(ErrorKind::PermissionDenied { method }, &text))
@@ -142,9 +144,9 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
         match decide(&self.access, request.headers(), request.uri().path()) {
-            Ok(principal) => {
-                if let Some(principal) = principal {
-                    request.extensions_mut().insert(principal);
+            Ok(caller) => {
+                if let Some(caller) = caller {
+                    request.extensions_mut().insert(caller);
                 }
                 Either::Left(self.inner.call(request))
             }

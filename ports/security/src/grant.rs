@@ -26,6 +26,16 @@ impl Grant {
         if text == "push" { Some(Self::Push) } else { Role::parse(text).map(Self::Role) }
     }
 
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Role(Role::Call) => "call",
+            Self::Role(Role::View) => "view",
+            Self::Role(Role::Operate) => "operate",
+            Self::Role(Role::Destroy) => "destroy",
+            Self::Push => "push",
+        }
+    }
+
     /// Why this role may not call `path`, if it may not.
     pub(crate) fn refusal(self, path: &str, is_reflection: bool) -> Option<&'static str> {
         // The API finds an interface behind any number of slashes.

@@ -78,8 +78,7 @@ impl Tokens {
             (None, Some(signed)) => {
                 let Holder { grant, name: whole } =
                     signed.bearer(token, digest, self.clock.wall_ms() / 1_000)?;
-                let name = whole.chars().filter(|c| !c.is_control()).take(LONGEST_NAME).collect();
-                Ok((Holder { grant, name }, principal(&whole)))
+                Ok((Holder { grant, name: printable(&whole) }, principal(&whole)))
             }
             (None, None) => Err(Denied::Unknown),
         }
@@ -87,6 +86,12 @@ impl Tokens {
 }
 
 const BEARER: &[u8] = b"Bearer ";
+
+/// A name that had to be changed ends with `…`, so it does not get the rights of another name.
+fn printable(whole: &str) -> String {
+    let name: String = whole.chars().filter(|c| !c.is_control()).take(LONGEST_NAME).collect();
+    if name == whole { name } else { name.chars().take(LONGEST_NAME - 1).chain(['…']).collect() }
+}
 
 fn hash(token: &[u8]) -> [u8; 32] {
     let mut hash = [0; 32];

@@ -165,6 +165,11 @@ impl<G: Grain> Ctx<G> {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.act.host.deps.clock.wall_ms())
     }
 
+    /// 64 random bits from the kernel, fit for secrets. A test's cluster draws them from a seed instead.
+    pub fn random_u64(&self) -> u64 {
+        self.act.host.deps.entropy.next_for_grain()
+    }
+
     /// A number that no node of this cluster issues again. Later ones are mostly higher. It waits only while the node
     /// has reserved none, as just after its start.
     ///

@@ -4,6 +4,7 @@
 #![cfg_attr(not(feature = "tls"), allow(unused, reason = "only the parts that are left out use it"))]
 
 pub mod adapters;
+pub mod callers;
 pub mod launcher;
 #[cfg(feature = "logs")]
 pub mod logs;
@@ -40,6 +41,8 @@ pub use millet_macros::grain;
 pub use millet_runtime::LateTicks;
 /// What the hooks of a migration fill and read.
 pub use millet_runtime::PackedMemory;
+/// What `ctx.timer` returns: it cancels the timer.
+pub use millet_runtime::TimerHandle;
 /// Lists the fields that a grain takes along when it moves: `millet::migrates!(board);` inside `impl Grain for …`.
 pub use millet_runtime::migrates;
 /// Makes a struct the key of a table: `millet::row_key!(ItemId);`.

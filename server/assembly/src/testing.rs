@@ -7,6 +7,7 @@ mod calendar;
 mod crashes;
 mod fault;
 mod player;
+mod random;
 mod store;
 mod trap;
 
@@ -23,6 +24,7 @@ pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
 pub use player::{Player, WatchedView};
+use random::Seeded;
 pub use serde_json::json;
 use store::{Faults, NodeStore};
 pub use trap::{Trap, TrappedWrite};
@@ -44,6 +46,7 @@ pub struct Cluster {
     memory: Memory,
     world: World,
     clock: Arc<RuntimeClock>,
+    random: Arc<Seeded>,
 }
 
 type Describe = Arc<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
@@ -78,6 +81,8 @@ impl Cluster {
         nodes: usize,
         describe: Describe,
     ) -> Result<Self, StartError> {
+        let random = Arc::new(Seeded::new(world.entropy.clone()));
+        let world = World { entropy: random.clone(), ..world };
         let config = Config::default();
         let memory = Memory::start(&world, &config);
         let failover = 2 * Duration::from_millis(config.cluster.session_ttl_ms);
@@ -87,7 +92,7 @@ impl Cluster {
             failover,
             state: Default::default(),
         });
-        let mut cluster = Self { nodes: Vec::new(), faults, describe, memory, world, clock };
+        let mut cluster = Self { nodes: Vec::new(), faults, describe, memory, world, clock, random };
         for _ in 0..nodes {
             cluster.add().await?;
         }
@@ -128,6 +133,11 @@ impl Cluster {
     /// As [`NodeBuilder::start`].
     pub async fn add_caller(&mut self) -> Result<usize, StartError> {
         self.add_with(NodeBuilder::only_gateway).await
+    }
+
+    /// Starts the sequence of `ctx.random_u64()`, which all grains share, from this seed. A new cluster has the seed 0.
+    pub fn seed_random(&self, seed: u64) {
+        self.random.seed(seed);
     }
 
     /// Whether the node with this number has started, and has neither crashed nor left.

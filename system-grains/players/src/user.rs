@@ -175,6 +175,19 @@ impl User {
         was_banned
     }
 
+    /// Drops what past sessions have left. False while one has not ended.
+    #[idempotent]
+    async fn forget(&mut self, ctx: &Ctx<Self>) -> bool {
+        let is_forgotten = self.devices.forget(wall_ms(ctx));
+        if is_forgotten {
+            self.work.drain(..).for_each(|mut work| work.stop(|_| true));
+            self.step(ctx).await;
+            // The last pushes are only in memory.
+            ctx.deactivate_when_idle();
+        }
+        is_forgotten
+    }
+
     /// Sets or removes a value in all sessions, or `only` in the one with this class and number. Returns for each what its
     /// connection is to hear, or `None` if the values would be too large.
     #[idempotent]

@@ -69,6 +69,15 @@ impl Schedule {
         Self { repeats_errors: true, ..self }
     }
 
+    /// When a reminder that is set at `now` would first be due.
+    ///
+    /// # Errors
+    /// What is wrong with the schedule, such as its cron text or zone.
+    pub fn first_due(&self, now: SystemTime) -> Result<SystemTime, String> {
+        let now_ms = now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis);
+        Ok(crate::reminded::time(self.clone().begin(now_ms)?.due_ms))
+    }
+
     pub(crate) fn is_relative(&self) -> bool {
         matches!(self.first, First::After(_))
     }

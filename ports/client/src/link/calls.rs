@@ -274,7 +274,7 @@ impl Link {
         ];
         entries
             .into_iter()
-            .chain(self.extra_context())
+            .chain(self.extra_context(call.route.mark == ClientMark::Open))
             .filter_map(|(name, value)| Some((name.to_owned(), value?)))
             .collect()
     }

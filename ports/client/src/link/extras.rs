@@ -67,10 +67,11 @@ impl Link {
     }
 
     /// Further entries of a call's context (E29).
-    pub(super) fn extra_context(&self) -> [(&'static str, Option<String>); 3] {
+    pub(super) fn extra_context(&self, is_open: bool) -> [(&'static str, Option<String>); 3] {
         let extras = self.session.and(self.extras.as_ref());
         let values = extras.map(|extras| extras.values.text()).filter(|text| !text.is_empty());
-        let address = self.policy.routes.has_address_bans.then(|| self.address.to_canonical().to_string());
+        let has_address = is_open || self.policy.routes.has_address_bans;
+        let address = has_address.then(|| self.address.to_canonical().to_string());
         [
             (context::DEVICE, extras.and_then(|extras| extras.device.as_deref()).map(str::to_owned)),
             (context::VALUES, values.map(str::to_owned)),

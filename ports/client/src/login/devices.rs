@@ -151,6 +151,19 @@ impl Devices {
         self.sessions_mut().fold(false, |any, session| any | session.kick(reason.into(), now_ms))
     }
 
+    /// Drops all but the highest session number, the time of the latest kick, and a ban that is in force. False, and no
+    /// change, while a session or a login is under way. Afterwards only the index 0 is valid.
+    pub fn forget(&mut self, now_ms: u64) -> bool {
+        if !self.sessions().all(is_over) {
+            return false;
+        }
+        let (mut record, ban) = (self.successor(), self.ban(now_ms).cloned());
+        record.kick.iter_mut().for_each(|kick| kick.reason.clear());
+        *self = Self { plain: Session::new(record), more: None };
+        self.set_ban(ban);
+        true
+    }
+
     /// The ban that is in force.
     pub fn ban(&self, now_ms: u64) -> Option<&Ban> {
         self.more.as_ref()?.ban.as_ref().filter(|ban| ban.holds_at(now_ms))
@@ -207,22 +220,25 @@ impl Devices {
             .get_or_insert_with(|| Box::new(More { classes: Vec::new(), values: BTreeMap::new(), ban: None }))
     }
 
-    /// Finds a place for a class. It may have had one before, so it takes on the highest number and the latest kick.
-    fn add(&mut self, class: &str) -> Option<usize> {
+    /// A record that can follow any of the sessions: it has the highest number and the latest kick.
+    fn successor(&self) -> Record {
         let records = || self.sessions().map(Session::record);
         let session = records().map(|record| record.session).max().unwrap_or_default();
         let kick = records().filter_map(|record| record.kick.clone()).max_by_key(|kick| kick.at_ms);
         let kick = kick.map(|kick| Kick { secret: None, ..kick });
-        let new = (class.into(), Session::new(Record { session, kick, ..Record::default() }));
+        Record { session, kick, ..Record::default() }
+    }
+
+    /// Finds a place for a class, which may have had one before.
+    fn add(&mut self, class: &str) -> Option<usize> {
+        let new = (class.into(), Session::new(self.successor()));
         let classes = &mut self.more().classes;
         if classes.len() < limits::DEVICES {
             classes.reserve_exact(1);
             classes.push(new);
             return Some(classes.len());
         }
-        let at = classes
-            .iter()
-            .position(|(_, old)| old.record.presence == Presence::Out && old.jobs().is_empty())?;
+        let at = classes.iter().position(|(_, old)| is_over(old))?;
         classes[at] = new;
         Some(at + 1)
     }
@@ -234,6 +250,10 @@ impl Devices {
             rooms.zip(1..).map(|(room, joined)| Membership { joined, ..room.clone() }).collect();
         Rooms { version: list.len() as u64, list, ..Rooms::default() }
     }
+}
+
+fn is_over(session: &Session) -> bool {
+    session.record.presence == Presence::Out && session.jobs().is_empty()
 }
 
 /// Whether a login has the secret of this record's current connection, or of the one that its kick has ended.

@@ -50,6 +50,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         return Err(StartError::PanicAbort);
     }
     let Plan { mut hosting, memory, in_memory, launcher } = plan;
+    hosting.run_checks(world.clock.wall_ms())?;
     let mut polled =
         hosting.files.drain(..).map(|file| file.open(&*world.disk)).collect::<Result<Vec<_>, _>>()?;
     // A session in memory ends with the process.

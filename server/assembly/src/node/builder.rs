@@ -1,9 +1,9 @@
 //! Collects a node's grains and settings, and starts it.
 
-use std::{path::Path, sync::Arc};
+use std::{any::TypeId, path::Path, sync::Arc, time::SystemTime};
 
 use millet_config::Config;
-use millet_core::{Service, labels, store::StateStore};
+use millet_core::{Method, Service, labels, store::StateStore};
 use millet_edge::middleware::Middleware;
 use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder, hooks::TurnHook};
 use millet_world::{
@@ -31,7 +31,15 @@ impl NodeBuilder {
     /// Hosts grains of type `G`. A node with the role `gateway` and without `worker` only [offers](Self::offer) them.
     #[must_use]
     pub fn grain<G: Grain>(mut self) -> Self {
-        self.plan.hosting.grains.push(RuntimeBuilder::grain::<G>);
+        self.plan.hosting.grains.push((TypeId::of::<G>(), RuntimeBuilder::grain::<G>));
+        self.offer::<G::Service>()
+    }
+
+    /// As [`grain`](Self::grain), for a type that several parts of a program need. It is hosted once, however often it
+    /// is named.
+    #[must_use]
+    pub fn ensure_grain<G: Grain>(mut self) -> Self {
+        self.plan.hosting.ensured.push((TypeId::of::<G>(), RuntimeBuilder::grain::<G>));
         self.offer::<G::Service>()
     }
 
@@ -55,6 +63,38 @@ impl NodeBuilder {
     pub fn route<M: Routed>(mut self) -> Self {
         self.plan.hosting.route::<M>();
         self.offer::<M::Service>()
+    }
+
+    /// Lets the tokens with these names, and those with the role `destroy`, call `M` on this node's `api`
+    /// port. Further calls add names. The method learns its [`caller`](crate::callers::CallerCtx::caller).
+    ///
+    /// # Panics
+    /// If `M` is marked `outside`, which opens it to every token.
+    #[must_use]
+    pub fn open_to<M: Method>(mut self, token_names: &[&str]) -> Self {
+        let (service, method) = (<M::Service as Service>::NAME, M::INFO.name);
+        let is_outside = <M::Service as Service>::OUTSIDE.contains(&method);
+        assert!(!is_outside, "{service}.{method} is open to every token; remove its mark `outside`");
+        let names = token_names.iter().map(ToString::to_string).collect();
+        self.plan.hosting.opened.push((service, method, names));
+        self.offer::<M::Service>()
+    }
+
+    /// Tells all methods of `S` the [`caller`](crate::callers::CallerCtx::caller) of calls that this node takes.
+    #[must_use]
+    pub fn identify_callers<S: Service>(mut self) -> Self {
+        self.plan.hosting.identified.push(S::NAME);
+        self.offer::<S>()
+    }
+
+    /// Runs `check` with the node's wall clock before any port is opened. Its error is [`StartError::Check`].
+    #[must_use]
+    pub fn check_at_start(
+        mut self,
+        check: impl FnOnce(SystemTime) -> Result<(), String> + Send + 'static,
+    ) -> Self {
+        self.plan.hosting.checks.push(Box::new(check));
+        self
     }
 
     /// Adds what `module` adds, such as grains and their resources, if `node.labels` has all that `selector` names:

@@ -23,6 +23,9 @@ pub enum StartError {
     /// A grain type is registered wrongly.
     #[error(transparent)]
     Grains(#[from] millet_runtime::BuildError),
+    /// A check that the program gave to `check_at_start` has failed.
+    #[error("{0}")]
+    Check(String),
     /// The data directory, or the metadata member in it.
     #[cfg(feature = "cluster")]
     #[error("{0} (node.data_dir)")]

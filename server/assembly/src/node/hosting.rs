@@ -1,6 +1,12 @@
 //! Which grains a node hosts, Millet's own among them, and which interfaces it offers to callers and clients.
 
-use std::{collections::BTreeMap, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{
+    any::TypeId,
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use bytes::Bytes;
 use millet_config::NodeSettings;
@@ -21,13 +27,23 @@ use millet_runtime::{Routed, RuntimeBuilder, Site};
 use super::{StartError, files::Polled};
 
 pub(super) type Step = Box<dyn FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send>;
+type Check = Box<dyn FnOnce(SystemTime) -> Result<(), String> + Send>;
+/// A Rust type of grain, and the function that hosts it.
+type Registration = (TypeId, fn(RuntimeBuilder) -> RuntimeBuilder);
 
 /// What the program has told the builder.
 #[derive(Default)]
 pub(super) struct Hosting {
     /// Resources and stores.
     pub(super) steps: Vec<Step>,
-    pub(super) grains: Vec<fn(RuntimeBuilder) -> RuntimeBuilder>,
+    pub(super) grains: Vec<Registration>,
+    /// Those that may be named more than once.
+    pub(super) ensured: Vec<Registration>,
+    pub(super) checks: Vec<Check>,
+    /// Interface, method, and the names of the tokens that may call it.
+    pub(super) opened: Vec<(&'static str, &'static str, Vec<String>)>,
+    /// The interfaces whose methods learn who calls.
+    pub(super) identified: Vec<&'static str>,
     /// The versions that this node's calls need of interfaces whose grains it was not given.
     pub(super) versions: Vec<(&'static str, u32)>,
     /// Interface, method, and the function that finds the key in a call's arguments.
@@ -66,6 +82,11 @@ impl Hosting {
         self.routed.push((<M::Service as Service>::NAME, M::INFO.name, key_of));
     }
 
+    pub(super) fn run_checks(&mut self, wall_ms: u64) -> Result<(), StartError> {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_millis(wall_ms);
+        self.checks.drain(..).try_for_each(|check| check(now)).map_err(StartError::Check)
+    }
+
     /// What the directory is to know of the interfaces in `versions`.
     pub(super) fn known(&self) -> Vec<(GrainType, Known)> {
         let known = |&(name, version)| {
@@ -87,6 +108,8 @@ impl Hosting {
         self.routed.iter().for_each(|&(service, method, key_of)| interfaces.route(service, method, key_of));
         self.streams.iter().for_each(|(service, names)| interfaces.mark_streams(service, names));
         self.marks.iter().for_each(|(service, marks)| interfaces.mark(service, marks));
+        self.opened.iter().for_each(|(service, method, names)| interfaces.open_to(service, method, names));
+        self.identified.iter().for_each(|service| interfaces.identify_callers(service));
         Ok(interfaces)
     }
 
@@ -154,7 +177,12 @@ impl Hosting {
             max_activations: (node.max_activations > 0).then_some(node.max_activations),
             max_memory: (node.max_memory_bytes > 0).then(|| (node.max_memory_bytes, threads.clone())),
         });
-        let mut builder = self.grains.into_iter().fold(builder, |builder, grain| grain(builder));
+        for (ty, grain) in self.ensured {
+            if self.grains.iter().all(|(other, _)| *other != ty) {
+                self.grains.push((ty, grain));
+            }
+        }
+        let mut builder = self.grains.into_iter().fold(builder, |builder, (_, grain)| grain(builder));
         if only_calls {
             return builder;
         }

@@ -1,15 +1,6 @@
 //! Runs a scenario once for every point at which a node can crash around its writes.
 
-use std::{
-    fmt,
-    ops::Deref,
-    panic::AssertUnwindSafe,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{fmt, ops::Deref, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use millet_core::world::Entropy;
@@ -20,6 +11,7 @@ use super::{
     Cluster, Describe,
     fault::{CrashAt, StoreFault, Writes},
     pass,
+    random::SplitMix,
     trap::{Trap, TrappedWrite},
 };
 use crate::NodeBuilder;
@@ -76,7 +68,8 @@ impl Crashes {
         Self { hosts, describe: Arc::new(describe), seed: 0, sample: usize::MAX, only }
     }
 
-    /// The seed decides where grains run, and what [`sample`](Self::sample) picks. The default is 0.
+    /// The seed decides where grains run, their random numbers, and what [`sample`](Self::sample) picks.
+    /// The default is 0.
     pub fn seed(self, seed: u64) -> Self {
         Self { seed, ..self }
     }
@@ -170,6 +163,7 @@ impl Crashes {
         let world = World { entropy: Arc::new(SplitMix(self.seed.into())), ..world };
         let started = async {
             let mut cluster = Cluster::start_in((world, clock), 0, self.describe.clone()).await?;
+            cluster.seed_random(self.seed);
             cluster.add_caller().await?;
             for _ in 0..self.hosts {
                 cluster.add().await?;
@@ -225,16 +219,3 @@ impl fmt::Display for CrashFailure {
 }
 
 impl std::error::Error for CrashFailure {}
-
-/// The generator SplitMix64.
-struct SplitMix(AtomicU64);
-
-impl Entropy for SplitMix {
-    fn next_u64(&self) -> u64 {
-        const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
-        let z = self.0.fetch_add(STEP, Ordering::Relaxed).wrapping_add(STEP);
-        let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-}

@@ -18,7 +18,7 @@ impl<'a> Client<'a> {
         self.entry(context::DEVICE)
     }
 
-    /// The client's address, if its gateway was built with `.address_bans()`.
+    /// The client's address: in a call of an open method, and in every call of a gateway with `.address_bans()`.
     pub fn address(&self) -> Option<IpAddr> {
         self.entry(context::ADDRESS)?.parse().ok()
     }
@@ -94,6 +94,17 @@ impl UserHandle {
     /// `BadKey` for an id that no user can have.
     pub async fn unban(&self) -> Result<bool, PlatformError> {
         self.calls.call::<user::Unban>(&self.name, user::UnbanArgs {}).await
+    }
+
+    /// Erases what the user's past sessions have left: device classes, the last kick's reason, an expired ban, and pushes
+    /// in memory. A ban in force stays. So do the last session's number and the last kick's time, which refuses old tokens.
+    ///
+    /// False, and nothing is erased, until every session has ended and its `left` methods have run: kick, then repeat this.
+    ///
+    /// # Errors
+    /// `BadKey` for an id that no user can have.
+    pub async fn forget(&self) -> Result<bool, PlatformError> {
+        self.calls.call::<user::Forget>(&self.name, user::ForgetArgs {}).await
     }
 
     async fn store_value(&self, args: user::SetValueArgs) -> Result<bool, PlatformError> {
