@@ -45,7 +45,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The project's text files by path from the workspace root.
+/// The project's text files by path from the workspace root. Pictures have an empty text, so pages can link to them.
 pub type Tree = BTreeMap<String, String>;
 
 /// Prints every breach; true if there is none.
@@ -111,8 +111,10 @@ pub fn read_tree(root: &Path, dir: &Path) -> Result<Tree> {
         }
         let relative =
             path.strip_prefix(root).context("a path outside the tree")?.to_string_lossy().replace('\\', "/");
-        if let Ok(text) = fs::read_to_string(&path) {
-            tree.insert(relative, text);
+        match fs::read_to_string(&path) {
+            Ok(text) => _ = tree.insert(relative, text),
+            Err(_) if name.ends_with(".png") => _ = tree.insert(relative, String::new()),
+            Err(_) => {}
         }
     }
     Ok(tree)
@@ -128,6 +130,12 @@ mod tests {
         let found = findings(&crate::root()).unwrap();
         let lines: Vec<String> = found.iter().map(Finding::to_string).collect();
         assert!(lines.is_empty(), "{} findings:\n{}", lines.len(), lines.join("\n"));
+    }
+
+    #[test]
+    fn a_picture_is_in_the_tree_that_links_are_checked_against() {
+        let root = crate::root();
+        assert_eq!(read_tree(&root, &root.join("samples/arena")).unwrap()["samples/arena/picture.png"], "");
     }
 
     #[test]
