@@ -36,12 +36,13 @@ pub enum Code {
 }
 
 impl Code {
-    pub(crate) fn error(self, message: impl Into<String>) -> KitError {
+    /// A refusal with this code, also for a game's own grains.
+    pub fn error(self, message: impl Into<String>) -> KitError {
         KitError { code: self, message: message.into() }
     }
 
     /// Refuses with this code unless `holds`.
-    pub(crate) fn unless(self, holds: bool, message: &str) -> Result<(), KitError> {
+    pub fn unless(self, holds: bool, message: &str) -> Result<(), KitError> {
         if holds { Ok(()) } else { Err(self.error(message)) }
     }
 }

@@ -1,21 +1,22 @@
 //! Chooses services, and gives a node their grains and resources.
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, time::SystemTime};
 
 use millet::{
     KeyKind, NodeBuilder,
     core::{Method, Service},
+    reminders::Schedule,
 };
 
 use crate::{
-    accounts::{Account, Credential, Hasher, Login, Rounds},
+    accounts::{Account, Credential, Hasher, Login, MaxSignups, Rounds, Signups},
     gm::{self, Gm, UserData},
     mail::{Bulletin, Mailbox},
     matchmaking::{Mode, Modes, Queue, Seeker},
     names::Names,
     org::{MaxMembers, Member, Org},
-    rank::{Board, Boards, Rank},
-    wallet::Wallet,
+    rank::{Board, Boards, Rank, rank},
+    wallet::{Wallet, wallet},
 };
 
 /// A member gets the whole roster in one answer.
@@ -29,6 +30,9 @@ pub struct Kit {
     modes: Modes,
     max_members: usize,
     rounds: Rounds,
+    max_signups: MaxSignups,
+    gm_tokens: Vec<String>,
+    shop_tokens: Vec<String>,
     has_wallets: bool,
     has_mail: bool,
     has_gm: bool,
@@ -81,10 +85,21 @@ impl Kit {
         Self { has_mail: true, ..self.wallets() }
     }
 
-    /// Adds the GM's tools, mail and wallets. Everybody who may call the `api` port can use those tools, under any
-    /// operator's name. docs/kit/gm.md says how to restrict them.
+    /// Adds the GM's tools, mail and wallets. The role `destroy` and each [`gm_token`](Self::gm_token) can use the tools.
     pub fn gm(self) -> Self {
         Self { has_gm: true, ..self.mail() }
+    }
+
+    /// Lets the tokens with this name use the GM's tools, and a board's `import`, `remove` and `reset`.
+    pub fn gm_token(mut self, name: &str) -> Self {
+        self.gm_tokens.push(name.to_owned());
+        self
+    }
+
+    /// Lets the tokens with this name call a wallet's `redeem`.
+    pub fn shop_token(mut self, name: &str) -> Self {
+        self.shop_tokens.push(name.to_owned());
+        self
     }
 
     /// Lets the GM's `inspect` show the answer of `M`: a method without arguments, of a grain whose key is the user's id.
@@ -109,6 +124,11 @@ impl Kit {
         self
     }
 
+    /// Lets one address try to make so many accounts in ten minutes, instead of 100.
+    pub fn signups_per_address(self, count: u32) -> Self {
+        Self { max_signups: MaxSignups(count), ..self }
+    }
+
     /// Hashes new passwords with so many rounds of PBKDF2, instead of 600,000. Lower it only in tests.
     ///
     /// # Panics
@@ -128,33 +148,49 @@ impl Kit {
                 "a queue is rated by {board}; declare it with Kit::board"
             );
         }
+        let [gms, shops] = [&self.gm_tokens, &self.shop_tokens]
+            .map(|names| Vec::from_iter(names.iter().map(String::as_str)));
         if self.data.has_boards {
+            let boards = self.boards.clone();
+            node = node.check_at_start(move |now| check_schedules(&boards, now));
             node = node.reminders().resource(self.boards).grain::<Rank>();
+            node =
+                node.open_to::<rank::Import>(&gms).open_to::<rank::Remove>(&gms).open_to::<rank::Reset>(&gms);
         }
         if self.data.has_queues {
             node = node.resource(self.modes).grain::<Queue>().grain::<Seeker>();
         }
         if self.has_wallets {
-            node = node.grain::<Wallet>();
+            node = node.grain::<Wallet>().open_to::<wallet::Redeem>(&shops);
         }
         if self.data.has_orgs {
             node = node.resource(MaxMembers(self.max_members)).grain::<Org>().grain::<Member>();
+            node = node.ensure_grain::<Names>();
         }
         if self.has_mail {
             node = node.grain::<Mailbox>().grain::<Bulletin>();
         }
         if self.data.has_accounts {
             node = node.resource(self.rounds).grain::<Hasher>().grain::<Credential>();
-            node = node.grain::<Login>().grain::<Account>();
-        }
-        if self.data.has_orgs || self.data.has_accounts {
-            node = node.grain::<Names>();
+            node = node.resource(self.max_signups).grain::<Signups>();
+            node = node.grain::<Login>().grain::<Account>().ensure_grain::<Names>();
         }
         if self.has_gm {
-            node = node.resource(self.data).grain::<Gm>();
+            node = gm::open_to(node.resource(self.data).grain::<Gm>(), &gms);
         }
         node
     }
+}
+
+fn check_schedules(boards: &Boards, now: SystemTime) -> Result<(), String> {
+    for (name, board) in boards {
+        if let Some((text, zone)) = &board.cron {
+            Schedule::cron(text, zone)
+                .first_due(now)
+                .map_err(|why| format!("the board {name} cannot reset: {why}"))?;
+        }
+    }
+    Ok(())
 }
 
 fn checked(name: &str) -> String {

@@ -14,13 +14,9 @@ pub(crate) fn sharded() -> GrainOptions {
     GrainOptions::sharded(SHARDS)
 }
 
-pub(crate) fn text_key(text: &str) -> Result<Key, KitError> {
-    Key::text(text).map_err(|error| Code::Invalid.error(error.to_string()))
-}
-
 pub(crate) fn user_key(user: &str) -> Result<Key, KitError> {
     check_size("the bytes of a user's id", user.len(), 1..=USER_BYTES)?;
-    text_key(user)
+    Key::text(user).map_err(|error| Code::Invalid.error(error.to_string()))
 }
 
 /// The user whose client has caused this turn.

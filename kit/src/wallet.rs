@@ -55,7 +55,6 @@ impl Wallet {
     }
 
     /// Credits a purchase. False if this wallet has ever seen the receipt; nothing is added then.
-    #[outside]
     #[idempotent]
     #[transaction]
     async fn redeem(

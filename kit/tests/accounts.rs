@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use millet::{clients::Presence, testing::*};
-use millet_kit::accounts::{AccountService, LoginService};
+use millet_kit::{
+    Kit,
+    accounts::{AccountService, LoginService},
+};
 use serde_json::Value;
 
 use crate::{faults::*, game::*};
@@ -173,4 +177,36 @@ async fn a_name_is_taken_in_every_small_form_of_its_capitals() {
         register(capital).await.unwrap();
         assert_eq!(register(small).await.unwrap_err(), "this name is taken");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_makes_only_so_many_accounts_in_ten_minutes() {
+    let cluster =
+        start(|node| Kit::new().accounts().password_rounds(2).signups_per_address(2).install(node)).await;
+    let named = |name| json!({ "name": name, "password": "open sesame" });
+    let user = log_in(&cluster, "device", device("a")).await.unwrap();
+    log_in(&cluster, "register", named("ada")).await.unwrap();
+    for (method, args) in [("device", device("b")), ("register", named("bob"))] {
+        assert!(log_in(&cluster, method, args).await.unwrap_err().contains("too many new accounts"));
+    }
+    assert_eq!(log_in(&cluster, "device", device("a")).await.unwrap(), user);
+    log_in(&cluster, "password", named("ada")).await.unwrap();
+    pass(Duration::from_secs(540)).await;
+    log_in(&cluster, "device", device("b")).await.unwrap_err();
+    pass(Duration::from_secs(60)).await;
+    log_in(&cluster, "device", device("b")).await.unwrap();
+}
+
+/// The paused clock stands still while a hash is computed, so a slow machine misses no deadline.
+#[tokio::test(start_paused = true)]
+async fn a_password_works_with_the_default_rounds() {
+    let cluster = start(|node| Kit::new().accounts().install(node)).await;
+    let login = json!({ "name": "ada", "password": "open sesame" });
+    let user = log_in(&cluster, "register", login.clone()).await.unwrap();
+    assert_eq!(log_in(&cluster, "password", login).await.unwrap(), user);
+
+    let hex: String = digest(&SHA256, b"ada").as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    let (json, key) = (cluster.node(0).json(), format!("name:{hex}"));
+    let stored = json.call("kit.Credential", &key, "begin_try", "", Duration::from_secs(5)).await;
+    assert_eq!(stored.unwrap().parse::<Value>().unwrap()[1]["rounds"], 600_000);
 }

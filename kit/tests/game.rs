@@ -5,7 +5,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use millet::{NodeBuilder, prelude::*, testing::*};
+use millet::{NodeBuilder, callers::CallerCtx, prelude::*, testing::*};
 use millet_kit::{
     Code, Goods, Kit, KitError,
     mail::{Letter, MailboxService},
@@ -23,6 +23,7 @@ pub fn describe(node: NodeBuilder) -> NodeBuilder {
         .orgs(3)
         .gm();
     let kit = kit.inspects::<hero::Matches>().erases::<HeroService>();
+    let kit = kit.gm_token("back-office").shop_token("shop");
     kit.password_rounds(2).install(node).grain::<Hero>()
 }
 
@@ -62,6 +63,26 @@ impl Hero {
         ctx.client().login(ctx.text_key()).await
     }
 
+    #[outside]
+    #[client]
+    async fn caller(&self, ctx: &Ctx<Self>) -> Option<String> {
+        ctx.caller().map(|caller| format!("{} as {:?}", caller.name, caller.role))
+    }
+
+    #[outside]
+    async fn caller_of(&self, ctx: &Ctx<Self>, hero: String) -> Result<Option<String>, PlatformError> {
+        Ok(ctx.get::<HeroService>(Key::text(&hero)?).caller().await?)
+    }
+
+    async fn roll(&self, ctx: &Ctx<Self>) -> u64 {
+        ctx.random_u64()
+    }
+
+    #[client(open)]
+    async fn enter_on(&self, ctx: &Ctx<Self>, device: String) -> Result<(), PlatformError> {
+        ctx.client().login_on(ctx.text_key(), &device).await
+    }
+
     async fn play(&mut self, _: &Ctx<Self>, id: String) {
         self.matches.push(id);
     }
@@ -76,9 +97,9 @@ impl Hero {
 
     #[transaction]
     async fn give(&mut self, ctx: &Ctx<Self>, to: String, goods: Goods) -> Result<(), CallError<KitError>> {
-        let to = Key::text(&to).map_err(PlatformError::from)?;
+        Code::Invalid.unless(to != ctx.text_key(), "choose somebody else")?;
         ctx.get::<WalletService>(ctx.key().clone()).debit(goods.clone()).await?;
-        ctx.get::<WalletService>(to).credit(goods).await
+        ctx.get::<WalletService>(Key::text(&to)?).credit(goods).await
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet::{
     JsonCaller,
-    hooks::{Cause, Denial, Turn, TurnHook},
+    core::{KeyKind, MethodInfo, Service},
     testing::*,
 };
 use millet_kit::{
@@ -61,7 +61,7 @@ async fn every_act_has_its_record_and_a_refused_one_has_no_effect() {
     assert_eq!(ids(Some(ada()), None).await, [8, 7, 6, 2, 1]);
     assert_eq!(ids(None, Some(5)).await, [4, 3, 2, 1]);
     let first = gm.audit(Some(ada()), Some(2)).await.unwrap().remove(0);
-    assert_eq!((first.by, first.act), (by(), Act::Grant { goods: gold(9) }));
+    assert_eq!((first.by, first.token, first.act), (by(), None, Act::Grant { goods: gold(9) }));
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,26 +177,38 @@ async fn a_ban_that_meets_a_full_inbox_leaves_no_record() {
     assert_eq!(eventually(async || gm.audit(None, None).await.ok()).await, []);
 }
 
-struct OnlyBackOffice;
+/// Names the stored records of sessions.
+struct Users;
 
-impl TurnHook for OnlyBackOffice {
-    fn before(&self, turn: &Turn) -> Result<(), Denial> {
-        match (turn.grain.ty.as_str(), turn.cause, turn.context("back_office")) {
-            ("kit.Gm", Cause::Call, None) => Err(Denial::PermissionDenied),
-            _ => Ok(()),
-        }
-    }
+impl Service for Users {
+    const NAME: &'static str = "millet.User";
+    const KEYS: KeyKind = KeyKind::Text;
+    const METHODS: &'static [MethodInfo] = &[];
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hook_keeps_the_tools_for_the_back_office() {
-    let cluster = start(|node| describe(node).hook(OnlyBackOffice)).await;
-    let gm = cluster.get::<GmService>(GM);
-    gm.grant(by(), "ada".into(), gold(1)).await.unwrap_err();
-    gm.audit(None, None).await.unwrap_err();
-    let trusted = GmRef::from((*gm).clone().with_context("back_office", "yes"));
-    trusted.grant(by(), "ada".into(), gold(2)).await.unwrap();
-    trusted.erase(by(), "bob".into()).await.unwrap();
-    until_done(&trusted).await;
-    assert_eq!(gold_of(&cluster, "ada").await, 2);
+async fn an_erasure_leaves_no_devices_but_keeps_a_ban_and_the_number_of_the_session() {
+    let cluster = start(describe).await;
+    let (gm, user, phone) = (cluster.get::<GmService>(GM), cluster.node(0).user("ada"), cluster.player(0));
+    let stored = async || {
+        let mut pages = cluster.node(1).stored::<Users>().states::<serde_json::Value>("session");
+        pages.next_page().await.unwrap().unwrap()[0].1.to_string()
+    };
+    let erase = async || {
+        gm.erase(by(), "ada".into()).await.unwrap();
+        until_done(&gm).await;
+        stored().await
+    };
+    phone.call("game.Hero/ada.enter_on", json!({ "device": "adas-phone" })).await.unwrap();
+    let session = user.status().await.unwrap().session;
+    assert!(!user.forget().await.unwrap());
+    user.ban(Duration::from_secs(100), "cheating").await.unwrap();
+    assert!(stored().await.contains("adas-phone"));
+
+    assert!(!erase().await.contains("adas-phone"));
+    assert_eq!(user.status().await.unwrap().ban.unwrap().reason, "cheating");
+    pass(Duration::from_secs(100)).await;
+    assert!(!erase().await.contains("cheating"));
+    let _back = enter(&cluster, "ada").await;
+    assert!(user.status().await.unwrap().session > session);
 }

@@ -1,4 +1,4 @@
-//! The kit's services on clusters in memory, under a paused clock.
+//! The kit's services on clusters in memory, under a paused clock. `tokens` has a node with real ports.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
 
@@ -9,7 +9,9 @@ mod gm;
 mod mail;
 mod matchmaking;
 mod org;
+mod platform;
 mod rank;
 mod reach;
 mod seasons;
+mod tokens;
 mod wallet;

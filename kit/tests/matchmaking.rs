@@ -73,12 +73,18 @@ async fn a_client_is_in_its_matchs_room_also_after_a_new_login() {
         ada.watch("kit.Seeker.status").await.unwrap().until(|status| status["state"] == "matched").await;
     assert_eq!(json!(user.status().await.unwrap().rooms), json!([shown["room"]]));
     user.kick("").await.unwrap();
-    let _back = enter(&cluster, "ada").await;
+    let mut back = enter(&cluster, "ada").await;
     assert_eq!(user.status().await.unwrap().rooms, ["match:doubles-1"]);
     let started =
         eventually(async || cluster.get::<HeroService>(key("ada")).matches().await.unwrap().pop()).await;
     cluster.get::<SeekerService>(key("ada")).finish(started).await.unwrap();
-    assert!(user.status().await.unwrap().rooms.is_empty());
+    assert_eq!(back.call("kit.Seeker.status", json!({})).await.unwrap()["state"], "finished");
+    cluster.node(0).room("match:doubles-1").publish_json("result", r#"{"winner":0}"#).await.unwrap();
+    assert_eq!(back.event("result").await["winner"], 0);
+    pass(Duration::from_secs(601)).await;
+    eventually(async || (outcome(&cluster, "ada").await == Status::Idle).then_some(())).await;
+    let status = user.status().await.unwrap();
+    assert_eq!((status.sessions.len(), status.rooms.len()), (1, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,6 +162,6 @@ async fn a_finish_that_overtakes_its_match_still_ends_it() {
     for user in ["ada", "bob"] {
         cluster.get::<SeekerService>(key(user)).find("duel".into(), vec![]).await.unwrap();
     }
-    match_of(&cluster, "bob").await;
-    assert_eq!(outcome(&cluster, "ada").await, Status::Idle);
+    let found = match_of(&cluster, "bob").await;
+    assert_eq!(outcome(&cluster, "ada").await, Status::Finished(found));
 }

@@ -87,13 +87,12 @@ async fn a_purge_takes_several_steps_and_leaves_the_new_season() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_cron_text_refuses_the_first_score() {
-    let cluster =
-        start(|node| Kit::new().board("b", Board::sum().resets("weekly", "UTC")).install(node)).await;
-    let board = cluster.get::<RankService>(key("b"));
-    let error = board.submit("ada".into(), 1).await.unwrap_err().to_string();
-    assert!(error.contains("cron"), "{error}");
-    assert_eq!(board.top(1).await, Ok(vec![]));
+async fn a_wrong_cron_text_or_zone_fails_the_start() {
+    for (cron, zone, named) in [("weekly", "UTC", "weekly"), ("0 0 * * MON", "Mars/Olympus", "Mars")] {
+        let kit = Kit::new().board("b", Board::sum().resets(cron, zone));
+        let error = Cluster::start(1, move |node| kit.clone().install(node)).await.err().unwrap().to_string();
+        assert!(error.contains("the board b") && error.contains(named), "{error}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

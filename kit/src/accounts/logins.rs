@@ -7,6 +7,7 @@ use super::{
     credentials::{CredentialRef, WRONG, device_key, name_key},
     passwords::{HasherService, PASSWORD_BYTES, PasswordHash},
     profile::{AccountRef, AccountService, Proof, credential},
+    signups::admit_signup,
 };
 use crate::{
     Code, KitError,
@@ -37,13 +38,14 @@ impl Login {
     async fn device(&self, ctx: &Ctx<Self>, secret: String) -> Result<String, CallError<KitError>> {
         let key = device_key(&secret)?;
         let device = credential(ctx, &key)?;
-        let user = match device.owner().await? {
-            Some(user) => user,
-            None => match new_user(ctx, Proof::Device { key }).await {
-                Ok(user) => user,
-                // Another call with this secret may have been faster.
-                Err(error) => device.owner().await?.ok_or(error)?,
-            },
+        if let Some(user) = device.owner().await? {
+            return log_in(ctx, user).await;
+        }
+        admit_signup(ctx).await?;
+        let user = match new_user(ctx, Proof::Device { key }).await {
+            Ok(user) => user,
+            // Another call with this secret may have been faster.
+            Err(error) => device.owner().await?.ok_or(error)?,
         };
         log_in(ctx, user).await
     }
@@ -56,6 +58,7 @@ impl Login {
         name: String,
         password: String,
     ) -> Result<String, CallError<KitError>> {
+        admit_signup(ctx).await?;
         let proof = password_proof(ctx, name, password).await?;
         log_in(ctx, new_user(ctx, proof).await?).await
     }

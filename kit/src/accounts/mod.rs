@@ -7,8 +7,10 @@ mod credentials;
 mod logins;
 mod passwords;
 mod profile;
+mod signups;
 
 pub(crate) use credentials::Credential;
 pub use logins::{Login, LoginRef, LoginService};
 pub(crate) use passwords::{Hasher, Rounds};
 pub use profile::{Account, AccountRef, AccountService, Profile};
+pub(crate) use signups::{MaxSignups, Signups};

@@ -54,8 +54,8 @@ impl Hasher {
         password: String,
     ) -> Result<PasswordHash, CallError<KitError>> {
         check_size("the bytes of a password", password.len(), 8..=PASSWORD_BYTES)?;
-        let mut new = PasswordHash { rounds: ctx.resource::<Rounds>()?.0, salt: [0; 16], hash: [0; 32] };
-        aws_lc_rs::rand::fill(&mut new.salt).map_err(|_| unavailable("the system gives no random bytes"))?;
+        let salt = (u128::from(ctx.random_u64()) << 64 | u128::from(ctx.random_u64())).to_le_bytes();
+        let mut new = PasswordHash { rounds: ctx.resource::<Rounds>()?.0, salt, hash: [0; 32] };
         let derive = move || {
             pbkdf2::derive(PBKDF2_HMAC_SHA256, new.rounds, &new.salt, password.as_bytes(), &mut new.hash);
             new
@@ -83,9 +83,5 @@ async fn compute<T: Send + 'static>(
 ) -> Result<T, PlatformError> {
     let (done, result) = oneshot::channel();
     ctx.spawn_blocking(move || drop(done.send(work())), |_, _, ()| {});
-    result.await.map_err(|_| unavailable("the password's worker has ended"))
-}
-
-fn unavailable(what: &str) -> PlatformError {
-    ErrorKind::Unavailable { what: what.into() }.into()
+    result.await.map_err(|_| ErrorKind::Unavailable { what: "the password's worker has ended".into() }.into())
 }

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     Code, KitError, Named,
     clock::now_ms,
-    keys::{sharded, text_key},
+    keys::sharded,
     names::{NamesService, USERS, folded},
 };
 
@@ -222,6 +222,6 @@ impl Profile {
     }
 }
 
-pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, KitError> {
-    Ok(ctx.get::<CredentialService>(text_key(key)?))
+pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, ErrorKind> {
+    Ok(ctx.get::<CredentialService>(Key::text(key)?))
 }

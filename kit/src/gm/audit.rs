@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Goods, KitError, error::check_size, mail::Letter};
 
-/// Who acts, and why. The caller states both; Millet does not check them against its token.
+/// Who acts, and why. The caller states both; only [`Record::token`] is verified.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct By {
@@ -40,8 +40,10 @@ pub struct Record {
     pub id: u64,
     /// In milliseconds since 1970.
     pub at_ms: u64,
-    /// Who has acted.
+    /// Who has acted, as the caller says.
     pub by: By,
+    /// The verified name of the caller's token; empty if it has none. `None` for a call without a token.
+    pub token: Option<String>,
     /// The user concerned.
     pub user: Option<String>,
     /// What was done.

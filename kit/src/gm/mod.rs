@@ -1,4 +1,4 @@
-//! Tools for game masters, on the `api` port. No client can call them.
+//! Tools for game masters, on the `api` port for the tokens that the kit names. No client can call them.
 //!
 //! No act takes effect without its record in the audit log. Goods and mail change in one transaction with the record.
 //! Bans and erasures cannot, so the record's commit holds a send that carries them out.
@@ -9,7 +9,7 @@ mod user_data;
 use std::time::Duration;
 
 pub use audit::{Act, By, Record};
-use millet::{PagedTable, prelude::*};
+use millet::{NodeBuilder, PagedTable, callers::CallerCtx, prelude::*};
 pub use user_data::Report;
 pub(crate) use user_data::{UserData, erase};
 
@@ -56,7 +56,6 @@ impl Grain for Gm {
 #[millet::grain(name = "kit.Gm", key = int)]
 impl Gm {
     /// Up to 50 users whose login or display name begins with `prefix`. For more, pass the last result as `after`.
-    #[outside]
     async fn find(
         &mut self,
         ctx: &Ctx<Self>,
@@ -67,12 +66,11 @@ impl Gm {
         Code::NotFound
             .unless(ctx.resource::<UserData>()?.has_accounts, "users have no names; install Kit::accounts")?;
         let found = ctx.get::<NamesService>(USERS).search(prefix.clone(), after).await?;
-        self.record(ctx, by, None, Act::Find { prefix }).await?;
+        self.perform(ctx, by, None, Act::Find { prefix }).await?;
         Ok(found)
     }
 
     /// Shows a user's data.
-    #[outside]
     async fn inspect(
         &mut self,
         ctx: &Ctx<Self>,
@@ -80,12 +78,11 @@ impl Gm {
         user: String,
     ) -> Result<Report, CallError<KitError>> {
         let report = ctx.resource::<UserData>()?.report(ctx, &user_key(&user)?).await?;
-        self.record(ctx, by, Some(user), Act::Inspect).await?;
+        self.perform(ctx, by, Some(user), Act::Inspect).await?;
         Ok(report)
     }
 
     /// Adds goods to a user's wallet.
-    #[outside]
     #[once]
     #[transaction]
     async fn grant(
@@ -95,12 +92,10 @@ impl Gm {
         user: String,
         goods: Goods,
     ) -> Result<Record, CallError<KitError>> {
-        ctx.get::<WalletService>(user_key(&user)?).credit(goods.clone()).await?;
-        self.record(ctx, by, Some(user), Act::Grant { goods }).await
+        self.perform(ctx, by, Some(user), Act::Grant { goods }).await
     }
 
     /// Takes goods from a user's wallet.
-    #[outside]
     #[once]
     #[transaction]
     async fn revoke(
@@ -110,12 +105,10 @@ impl Gm {
         user: String,
         goods: Goods,
     ) -> Result<Record, CallError<KitError>> {
-        ctx.get::<WalletService>(user_key(&user)?).debit(goods.clone()).await?;
-        self.record(ctx, by, Some(user), Act::Revoke { goods }).await
+        self.perform(ctx, by, Some(user), Act::Revoke { goods }).await
     }
 
     /// Mails a letter to one user.
-    #[outside]
     #[once]
     #[transaction]
     async fn mail(
@@ -125,12 +118,10 @@ impl Gm {
         user: String,
         letter: Letter,
     ) -> Result<Record, CallError<KitError>> {
-        ctx.get::<MailboxService>(user_key(&user)?).deliver(letter.clone()).await?;
-        self.record(ctx, by, Some(user), Act::Mail { letter }).await
+        self.perform(ctx, by, Some(user), Act::Mail { letter }).await
     }
 
     /// Mails a letter to all users. The record has the `number` for `recall`.
-    #[outside]
     #[once]
     #[transaction]
     async fn mail_all(
@@ -140,20 +131,17 @@ impl Gm {
         letter: Letter,
     ) -> Result<Record, CallError<KitError>> {
         let number = ctx.get::<BulletinService>(BULLETIN).post(letter.clone()).await?;
-        self.record(ctx, by, None, Act::MailAll { letter, number }).await
+        self.perform(ctx, by, None, Act::MailAll { letter, number }).await
     }
 
     /// Stops a letter to all. Users who have fetched it keep it.
-    #[outside]
     #[once]
     #[transaction]
     async fn recall(&mut self, ctx: &Ctx<Self>, by: By, number: u64) -> Result<Record, CallError<KitError>> {
-        ctx.get::<BulletinService>(BULLETIN).recall(number).await?;
-        self.record(ctx, by, None, Act::Recall { number }).await
+        self.perform(ctx, by, None, Act::Recall { number }).await
     }
 
     /// Kicks a user and refuses logins for so many seconds, shortly after the answer. The client is told `message`.
-    #[outside]
     #[once]
     async fn ban(
         &mut self,
@@ -165,25 +153,22 @@ impl Gm {
     ) -> Result<Record, CallError<KitError>> {
         check_size("the bytes of the message", message.len(), 0..=MESSAGE_BYTES)?;
         Code::Invalid.unless(seconds > 0, "a ban must last at least a second")?;
-        self.record(ctx, by, Some(user), Act::Ban { seconds, message }).await
+        self.perform(ctx, by, Some(user), Act::Ban { seconds, message }).await
     }
 
     /// Lifts a ban, shortly after the answer.
-    #[outside]
     #[once]
     async fn unban(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
-        self.record(ctx, by, Some(user), Act::Unban).await
+        self.perform(ctx, by, Some(user), Act::Unban).await
     }
 
     /// Kicks a user and erases the user's data, shortly after the answer. The audit log and a ban stay.
-    #[outside]
     #[once]
     async fn erase(&mut self, ctx: &Ctx<Self>, by: By, user: String) -> Result<Record, CallError<KitError>> {
-        self.record(ctx, by, Some(user), Act::Erase).await
+        self.perform(ctx, by, Some(user), Act::Erase).await
     }
 
     /// Up to 50 records, about one user or all, newest first. For more, pass the last id as `before`.
-    #[outside]
     async fn audit(
         &self,
         _: &Ctx<Self>,
@@ -245,7 +230,8 @@ impl Gm {
 }
 
 impl Gm {
-    async fn record(
+    /// Carries out an act that needs no answer from another grain, and records every act.
+    async fn perform(
         &mut self,
         ctx: &Ctx<Self>,
         by: By,
@@ -253,17 +239,37 @@ impl Gm {
         act: Act,
     ) -> Result<Record, CallError<KitError>> {
         by.check()?;
-        user.as_deref().map(user_key).transpose()?;
         let id = self.log.len() as u64 + 1;
-        // The send comes first: a failed insert takes it back, but a failed send would keep the inserts.
-        if act.is_deferred() {
-            ctx.send::<GmService>(GM).carry_out(id, None)?;
+        match (act.clone(), user.as_deref().map(user_key).transpose()?) {
+            (Act::Grant { goods }, Some(user)) => ctx.get::<WalletService>(user).credit(goods).await?,
+            (Act::Revoke { goods }, Some(user)) => ctx.get::<WalletService>(user).debit(goods).await?,
+            (Act::Mail { letter }, Some(user)) => ctx.get::<MailboxService>(user).deliver(letter).await?,
+            (Act::Recall { number }, _) => ctx.get::<BulletinService>(BULLETIN).recall(number).await?,
+            // The send comes first: a failed insert takes it back, but a failed send would keep the inserts.
+            _ if act.is_deferred() => ctx.send::<GmService>(GM).carry_out(id, None)?,
+            _ => {}
         }
         if let Some(user) = &user {
             self.ids_by_user.insert((user.clone(), id), ()).await?;
         }
-        let record = Record { id, at_ms: now_ms(ctx), by, user, is_done: !act.is_deferred(), act };
+        let token = ctx.caller().map(|caller| caller.name);
+        let record = Record { id, at_ms: now_ms(ctx), by, token, user, is_done: !act.is_deferred(), act };
         self.log.insert(id, record.clone()).await?;
         Ok(record)
     }
+}
+
+/// Opens the tools, but not `carry_out`, to these tokens.
+pub(crate) fn open_to(node: NodeBuilder, tokens: &[&str]) -> NodeBuilder {
+    node.open_to::<gm::Find>(tokens)
+        .open_to::<gm::Inspect>(tokens)
+        .open_to::<gm::Grant>(tokens)
+        .open_to::<gm::Revoke>(tokens)
+        .open_to::<gm::Mail>(tokens)
+        .open_to::<gm::MailAll>(tokens)
+        .open_to::<gm::Recall>(tokens)
+        .open_to::<gm::Ban>(tokens)
+        .open_to::<gm::Unban>(tokens)
+        .open_to::<gm::Erase>(tokens)
+        .open_to::<gm::Audit>(tokens)
 }

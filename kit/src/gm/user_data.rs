@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use millet::{
-    clients::{Presence, UserStatus},
+    clients::UserStatus,
     core::Service,
     data::{DataCtx, DataError},
     prelude::*,
@@ -139,10 +139,11 @@ pub(crate) fn erase<'a, S: Service>(
     Box::pin(async move { ctx.stored::<S>().erase(user.clone()).await.map(drop).map_err(interrupted) })
 }
 
+/// Ends the sessions, and erases what Millet keeps of them.
 /// Fails until the `left` methods have run, which could write to an erased grain. The message is then tried again.
 async fn end_sessions(ctx: &Ctx<Gm>, user: &Key) -> Result<(), PlatformError> {
     ctx.user(user).kick("this account is erased").await?;
-    if ctx.user(user).status().await?.presence != Presence::Out {
+    if !ctx.user(user).forget().await? {
         return Err(ErrorKind::Unavailable { what: "the user's session has not ended yet".into() }.into());
     }
     Ok(())

@@ -62,6 +62,8 @@ pub enum Status {
     },
     /// The user is in this match and its room.
     Matched(Match),
+    /// This match is over. The user stays in its room for ten minutes, to hear the result.
+    Finished(Match),
     /// No match was found in time.
     TimedOut,
     /// The queue was full, or a deploy has removed it.

@@ -1,21 +1,26 @@
 //! One user's search. It stays `Waiting` until its queue has answered, so a user has one ticket at most.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
 use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
-use super::{MESSAGE_TRIES, QueueService, Status, mode::Mode, pairing::Ticket};
+use super::{MESSAGE_TRIES, Match, QueueService, Status, mode::Mode, pairing::Ticket};
 use crate::{
     Code, KitError,
     clock::now_ms,
     error::check_size,
-    keys::{sharded, text_key, user_key},
+    keys::{sharded, user_key},
     rank::RankService,
 };
 
 /// Finished matches that a search remembers. All but one are earlier matches of the user, and the oldest is forgotten.
 const MAX_FINISHED: usize = 16;
+/// Users stay in a finished match's room for so long. Its last events and views can follow the `finish`.
+const RESULT_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// The grain `kit.Seeker/USER`.
 pub struct Seeker {
@@ -67,13 +72,13 @@ impl Seeker {
         check_size("the users of a party", party.len(), 1..=mode.pairing.team_size)?;
         party.iter().try_for_each(|user| user_key(user).map(drop))?;
         let place = match &mode.board {
-            Some(board) => ctx.get::<RankService>(text_key(board)?).place(user.clone()).await?,
+            Some(board) => ctx.get::<RankService>(Key::text(board)?).place(user.clone()).await?,
             None => None,
         };
         let id = ctx.new_id().await?;
         self.leave(ctx).await?;
         let rating = place.map_or(mode.default_rating, |place| place.score);
-        ctx.send::<QueueService>(text_key(&queue)?)
+        ctx.send::<QueueService>(Key::text(&queue)?)
             .enter(user, Ticket { id, party, rating, since_ms: now_ms(ctx) })?;
         *self.status = Status::Waiting { queue };
         *self.search = Search { ticket_id: id, finished: VecDeque::new() };
@@ -85,20 +90,32 @@ impl Seeker {
     async fn leave(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         match &*self.status {
             Status::Waiting { .. } => return self.left(ctx).await,
-            Status::Matched(found) => ctx.room(&found.room).leave(ctx.text_key()).await?,
+            Status::Matched(found) | Status::Finished(found) => {
+                ctx.room(&found.room).leave(ctx.text_key()).await?
+            }
             Status::Idle | Status::TimedOut | Status::Refused => {}
         }
         *self.status = Status::Idle;
         Ok(())
     }
 
-    /// Takes the user out of this match, also if it has not arrived yet. A game sends this when the match is over.
-    async fn finish(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
-        if matches!(&*self.status, Status::Matched(found) if found.id == id) {
+    /// Ends this match for the user, also if it has not arrived yet. The user stays in its room for ten more minutes.
+    async fn finish(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), PlatformError> {
+        match &*self.status {
+            Status::Matched(found) if found.id == id => *self.status = finished(ctx, found.clone())?,
+            Status::Waiting { .. } => {
+                self.search.finished.push_front(id);
+                self.search.finished.truncate(MAX_FINISHED);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Takes the user out of this finished match's room. The seeker sends this to itself.
+    async fn dismiss(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
+        if matches!(&*self.status, Status::Finished(found) if found.id == id) {
             self.leave(ctx).await?;
-        } else if matches!(*self.status, Status::Waiting { .. }) {
-            self.search.finished.push_front(id);
-            self.search.finished.truncate(MAX_FINISHED);
         }
         Ok(())
     }
@@ -112,9 +129,10 @@ impl Seeker {
     ) -> Result<(), PlatformError> {
         // An erased user waits for nothing.
         if matches!(*self.status, Status::Waiting { .. }) && self.search.ticket_id == ticket_id {
-            let is_over =
-                matches!(&outcome, Status::Matched(found) if self.search.finished.contains(&found.id));
-            *self.status = if is_over { Status::Idle } else { outcome };
+            *self.status = match outcome {
+                Status::Matched(found) if self.search.finished.contains(&found.id) => finished(ctx, found)?,
+                other => other,
+            };
         }
         self.joined(ctx).await
     }
@@ -122,7 +140,7 @@ impl Seeker {
     /// Millet calls this when a session begins: the user returns to the match's room.
     #[client(joined)]
     async fn joined(&self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
-        if let Status::Matched(found) = &*self.status {
+        if let Status::Matched(found) | Status::Finished(found) = &*self.status {
             ctx.room(&found.room).join(ctx.text_key()).await?;
         }
         Ok(())
@@ -132,9 +150,14 @@ impl Seeker {
     #[client(left)]
     async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         if let Status::Waiting { queue } = &*self.status {
-            ctx.send::<QueueService>(text_key(queue)?)
+            ctx.send::<QueueService>(Key::text(queue)?)
                 .withdraw(ctx.text_key().to_owned(), self.search.ticket_id)?;
         }
         Ok(())
     }
+}
+
+fn finished(ctx: &Ctx<Seeker>, found: Match) -> Result<Status, PlatformError> {
+    ctx.send_after::<SeekerService>(ctx.key().clone(), RESULT_TIME).dismiss(found.id.clone())?;
+    Ok(Status::Finished(found))
 }

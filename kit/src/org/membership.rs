@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Code, Goods, KitError, Named,
-    keys::{sharded, text_key, user_key},
+    keys::{sharded, user_key},
     names::{NamesService, ORGS, folded},
     wallet::WalletService,
 };
@@ -63,7 +63,7 @@ impl Member {
     /// The leader and size of any org.
     #[client]
     async fn summary(&self, ctx: &Ctx<Self>, name: String) -> Result<Summary, CallError<KitError>> {
-        ctx.get::<OrgService>(text_key(&folded(&name)?)?).summary().await
+        ctx.get::<OrgService>(Key::text(&folded(&name)?)?).summary().await
     }
 
     /// The roster and treasury of the user's org.
@@ -175,7 +175,7 @@ impl Member {
     ) -> Result<(), CallError<KitError>> {
         let actor = ctx.text_key();
         user_key(actor)?;
-        for (user, role) in ctx.get::<OrgService>(text_key(&org)?).change(actor.to_owned(), request).await? {
+        for (user, role) in ctx.get::<OrgService>(Key::text(&org)?).change(actor.to_owned(), request).await? {
             let membership = role.map(|role| Membership { org: org.clone(), role });
             if user == actor {
                 *self.membership = membership;
@@ -193,8 +193,8 @@ impl Member {
         self.membership.clone().ok_or_else(|| Code::NotFound.error("you are in no org"))
     }
 
-    fn own_org(&self, ctx: &Ctx<Self>) -> Result<OrgRef, KitError> {
-        Ok(ctx.get::<OrgService>(text_key(&self.own()?.org)?))
+    fn own_org(&self, ctx: &Ctx<Self>) -> Result<OrgRef, CallError<KitError>> {
+        Ok(ctx.get::<OrgService>(Key::text(&self.own()?.org)?))
     }
 
     fn check_free(&self) -> Result<(), KitError> {

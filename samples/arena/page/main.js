@@ -46,7 +46,7 @@ function enter() {
   every(50, steer);
   MilletViews.view(me, Seeker, "status").subscribe(({ value }) => {
     status = value ?? status;
-    watch(status.state === "matched" ? status.id : undefined);
+    watch("id" in status ? status.id : undefined);
     draw();
   });
 }

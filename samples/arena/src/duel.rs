@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use millet::{data::DataCtx, prelude::*, rt::runtime::TimerHandle};
+use millet::{TimerHandle, data::DataCtx, prelude::*};
 use millet_kit::{matchmaking::SeekerService, rank::RankService, wallet::WalletService};
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +22,8 @@ const GEMS_TO_WIN: u8 = 12;
 const WINNER_POINTS: i64 = 10;
 const USER_STEP: u16 = 12;
 const BOT_STEP: u16 = 5;
-/// Players stay in the match's room for so long, to see the result.
-const RESULT_TIME: Duration = Duration::from_secs(600);
+/// Longer than players stay in a finished match's room.
+const RESULT_TIME: Duration = Duration::from_secs(20 * 60);
 
 /// The resource that tells a match where it runs.
 pub struct NodeNumber(pub u8);
@@ -76,11 +76,20 @@ impl Grain for Duel {
 #[millet::grain(name = "arena.Duel", key = text)]
 impl Duel {
     /// The queue sends this once.
-    async fn start(&mut self, ctx: &Ctx<Self>, users: Vec<String>) {
-        let gems = (0..6).map(|n| (KINDS[n % KINDS.len()], Point::scattered((ctx.text_key(), n)))).collect();
+    async fn start(&mut self, ctx: &Ctx<Self>, users: Vec<String>) -> Result<(), PlatformError> {
+        let gems = (0..6).map(|n| (KINDS[n % KINDS.len()], Point::scattered(ctx.random_u64()))).collect();
         *self.round = Round { users, scores: [0; 2], gems, is_running: true };
         *self.motion = Motion { runners: STARTS, ticks_left: MATCH_TICKS };
         self.start_timer(ctx);
+        self.wake(ctx).await
+    }
+
+    /// Activates a match that nobody watches, so it ends also after a crash.
+    async fn wake(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        if self.round.is_running {
+            ctx.send_after::<DuelService>(ctx.key().clone(), Duration::from_secs(60)).wake()?;
+        }
+        Ok(())
     }
 
     #[view(room = "match:{key}")]
@@ -103,10 +112,9 @@ impl Duel {
             let bonus = if scores[seat] > scores[1 - seat] { WINNER_POINTS } else { 0 };
             ctx.send::<RankService>(Key::text(BOARD)?)
                 .submit(user.clone(), i64::from(scores[seat]) + bonus)?;
-            ctx.send_after::<SeekerService>(Key::text(user)?, RESULT_TIME)
-                .finish(ctx.text_key().to_owned())?;
+            ctx.send::<SeekerService>(Key::text(user)?).finish(ctx.text_key().to_owned())?;
         }
-        ctx.expire_after(2 * RESULT_TIME).await
+        ctx.expire_after(RESULT_TIME).await
     }
 }
 
@@ -151,7 +159,7 @@ impl Duel {
                 ctx.send::<WalletService>(Key::text(user)?).credit(kind.goods())?;
             }
             self.round.scores[seat] += 1;
-            self.round.gems[slot].1 = Point::scattered((ctx.text_key(), self.round.scores));
+            self.round.gems[slot].1 = Point::scattered(ctx.random_u64());
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use millet::prelude::*;
 use millet_kit::{
+    Code, KitError,
     rank::RankService,
     wallet::{WalletRef, WalletService},
 };
@@ -49,13 +50,13 @@ impl Market {
     #[client(any)]
     #[once]
     #[transaction]
-    async fn offer(&mut self, ctx: &Ctx<Self>, give: Kind, want: Kind) -> Result<(), CallError<String>> {
-        debit(ctx, caller(ctx), give).await?;
+    async fn offer(&mut self, ctx: &Ctx<Self>, give: Kind, want: Kind) -> Result<(), CallError<KitError>> {
+        wallet(ctx, caller(ctx))?.debit(give.goods()).await?;
         *self.last_id += 1;
         self.offers.push(Offer { id: *self.last_id, seller: caller(ctx).to_owned(), give, want });
         if self.offers.len() > MAX_OFFERS {
             let oldest = self.offers.remove(0);
-            credit(ctx, &oldest.seller, oldest.give).await?;
+            wallet(ctx, &oldest.seller)?.credit(oldest.give.goods()).await?;
         }
         Ok(())
     }
@@ -64,26 +65,25 @@ impl Market {
     #[client(any)]
     #[once]
     #[transaction]
-    async fn take(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), CallError<String>> {
+    async fn take(&mut self, ctx: &Ctx<Self>, id: u64) -> Result<(), CallError<KitError>> {
         let index = self.offers.iter().position(|offer| offer.id == id);
-        let offer = self.offers.remove(index.ok_or(CallError::App("this offer is gone".to_owned()))?);
+        let offer = self.offers.remove(index.ok_or(Code::NotFound.error("this offer is gone"))?);
         if offer.seller != caller(ctx) {
-            debit(ctx, caller(ctx), offer.want).await?;
-            credit(ctx, &offer.seller, offer.want).await?;
+            wallet(ctx, caller(ctx))?.debit(offer.want.goods()).await?;
+            wallet(ctx, &offer.seller)?.credit(offer.want.goods()).await?;
         }
-        credit(ctx, caller(ctx), offer.give).await
+        wallet(ctx, caller(ctx))?.credit(offer.give.goods()).await
     }
 
     /// Turns one gem of each kind into points.
     #[client(any)]
     #[once]
     #[transaction]
-    async fn sell_set(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<String>> {
+    async fn sell_set(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         for kind in KINDS {
-            debit(ctx, caller(ctx), kind).await?;
+            wallet(ctx, caller(ctx))?.debit(kind.goods()).await?;
         }
-        let board = Key::text(BOARD).map_err(PlatformError::from)?;
-        Ok(ctx.send::<RankService>(board).submit(caller(ctx).to_owned(), SET_POINTS)?)
+        Ok(ctx.send::<RankService>(Key::text(BOARD)?).submit(caller(ctx).to_owned(), SET_POINTS)?)
     }
 }
 
@@ -93,12 +93,4 @@ fn caller(ctx: &Ctx<Market>) -> &str {
 
 fn wallet(ctx: &Ctx<Market>, user: &str) -> Result<WalletRef, PlatformError> {
     Ok(ctx.get::<WalletService>(Key::text(user)?))
-}
-
-async fn debit(ctx: &Ctx<Market>, user: &str, kind: Kind) -> Result<(), CallError<String>> {
-    wallet(ctx, user)?.debit(kind.goods()).await.map_err(|error| error.map_app(|refusal| refusal.message))
-}
-
-async fn credit(ctx: &Ctx<Market>, user: &str, kind: Kind) -> Result<(), CallError<String>> {
-    wallet(ctx, user)?.credit(kind.goods()).await.map_err(|error| error.map_app(|refusal| refusal.message))
 }

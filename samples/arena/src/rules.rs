@@ -1,7 +1,5 @@
 //! The field and what moves on it. Pure: `duel.rs` keeps the time and the state.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
-
 use millet_kit::Goods;
 use serde::{Deserialize, Serialize};
 
@@ -40,10 +38,8 @@ pub struct Point {
 
 impl Point {
     /// A place for a gem, out of reach of both starts.
-    pub fn scattered(seed: impl Hash) -> Self {
-        let mut hasher = DefaultHasher::new();
-        seed.hash(&mut hasher);
-        let (x, y) = (hasher.finish() as u16, (hasher.finish() >> 16) as u16);
+    pub fn scattered(random: u64) -> Self {
+        let (x, y) = (random as u16, (random >> 16) as u16);
         Self { x: 4 * REACH + x % (WIDTH - 8 * REACH), y: REACH + y % (HEIGHT - 2 * REACH) }
     }
 

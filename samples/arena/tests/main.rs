@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use millet::{prelude::*, testing::*};
-use millet_kit::{Goods, wallet::WalletService};
+use millet_kit::{Goods, rank::RankService, wallet::WalletService};
 
 async fn start() -> (Cluster, [Player; 2], Vec<Key>) {
     let cluster = Cluster::start(1, |node| arena::describe(node, 0)).await.unwrap();
@@ -54,4 +54,17 @@ async fn no_gem_is_lost_to_a_full_market_or_a_refused_trade() {
     ada.call("arena.Market/0.take", json!({ "id": 2 })).await.unwrap();
     ada.call("arena.Market/0.take", json!({ "id": 2 })).await.unwrap_err();
     assert_eq!(wallet.balance().await, Ok(Goods::from([("ruby", 2)])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_match_that_nobody_watches_ends_after_a_crash() {
+    let (mut cluster, [ada, bob], _) = start().await;
+    ada.call("kit.Seeker.find", json!({ "queue": "bot", "party": [] })).await.unwrap();
+    pass(Duration::from_secs(2)).await;
+    drop((ada, bob));
+    cluster.crash(0);
+    cluster.add().await.unwrap();
+    pass(Duration::from_secs(90)).await;
+    let board = cluster.get::<RankService>(Key::text("points").unwrap());
+    eventually(async || board.top(1).await.ok()?.pop()).await;
 }
