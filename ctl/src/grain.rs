@@ -257,12 +257,8 @@ async fn gather(list: &List, session: &Session) -> Result<ListGrainsResponse, Tr
     loop {
         let size = if list.all { PAGE } else { list.limit };
         let page = Page { size, token: std::mem::take(&mut found.next_token) };
-        let ask = ListGrainsRequest {
-            filter: Some(list.filter.ask()),
-            order: order.into(),
-            page: Some(page),
-            ..Default::default()
-        };
+        let ask =
+            ListGrainsRequest { filter: Some(list.filter.ask()), order: order.into(), page: Some(page) };
         let more = session.read(grains.list_grains(ask)).await?;
         found.grains.extend(more.grains);
         found.missing.extend(more.missing);

@@ -71,7 +71,7 @@ pub(crate) async fn run(top: &Top, session: &Session) -> Result<Done, Trouble> {
 async fn frame(session: &Session) -> Result<String, Trouble> {
     let status = status::ask(session).await?;
     let page = Page { size: GRAINS_SHOWN, token: String::new() };
-    let ask = ListGrainsRequest { order: GrainOrder::Mailbox.into(), page: Some(page), ..Default::default() };
+    let ask = ListGrainsRequest { filter: None, order: GrainOrder::Mailbox.into(), page: Some(page) };
     let mut grains = session.grains().await?;
     let busiest = session.read(grains.list_grains(ask)).await?;
     Ok(draw(&status, &busiest, session.form.colour.0))

@@ -2066,1896 +2066,6 @@ pub mod node_service_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetCallerRequest {}
-impl ::prost::Name for GetCallerRequest {
-    const NAME: &'static str = "GetCallerRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.GetCallerRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.GetCallerRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetCallerResponse {
-    /// The name of the token, if it has one.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(enumeration = "Permission", tag = "2")]
-    pub permission: i32,
-    /// The node that answers.
-    #[prost(uint64, tag = "3")]
-    pub node: u64,
-}
-impl ::prost::Name for GetCallerResponse {
-    const NAME: &'static str = "GetCallerResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.GetCallerResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.GetCallerResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetActivityRequest {
-    /// Only this type; empty: all.
-    #[prost(string, tag = "1")]
-    pub r#type: ::prost::alloc::string::String,
-}
-impl ::prost::Name for GetActivityRequest {
-    const NAME: &'static str = "GetActivityRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.GetActivityRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.GetActivityRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetActivityResponse {
-    /// The end of the last step, in milliseconds since 1970.
-    #[prost(uint64, tag = "1")]
-    pub end_ms: u64,
-    #[prost(uint32, tag = "2")]
-    pub step_ms: u32,
-    /// The oldest first. They begin with the first step that a node has recorded.
-    #[prost(message, repeated, tag = "3")]
-    pub steps: ::prost::alloc::vec::Vec<Traffic>,
-    #[prost(message, optional, tag = "4")]
-    pub last_minute: ::core::option::Option<Traffic>,
-    /// The types that were called in these steps.
-    #[prost(message, repeated, tag = "5")]
-    pub types: ::prost::alloc::vec::Vec<TypeTraffic>,
-    #[prost(message, repeated, tag = "6")]
-    pub hot: ::prost::alloc::vec::Vec<HotGrain>,
-    #[prost(message, repeated, tag = "7")]
-    pub slow: ::prost::alloc::vec::Vec<SlowGrain>,
-    /// The nodes that are not counted, each with the reason.
-    #[prost(string, repeated, tag = "8")]
-    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for GetActivityResponse {
-    const NAME: &'static str = "GetActivityResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.GetActivityResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.GetActivityResponse".into()
-    }
-}
-#[derive(Clone, Copy, PartialEq, ::prost::Message)]
-pub struct Traffic {
-    #[prost(double, tag = "1")]
-    pub calls_per_second: f64,
-    /// Calls that returned an error, panicked, expired or met a full mailbox, and failed activations.
-    #[prost(double, tag = "2")]
-    pub errors_per_second: f64,
-    /// Estimated from a histogram. Absent if no call was timed.
-    #[prost(double, optional, tag = "3")]
-    pub p99_ms: ::core::option::Option<f64>,
-}
-impl ::prost::Name for Traffic {
-    const NAME: &'static str = "Traffic";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.Traffic".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.Traffic".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TypeTraffic {
-    #[prost(string, tag = "1")]
-    pub r#type: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub last_minute: ::core::option::Option<Traffic>,
-    /// The calls of each step.
-    #[prost(uint64, repeated, tag = "3")]
-    pub calls: ::prost::alloc::vec::Vec<u64>,
-}
-impl ::prost::Name for TypeTraffic {
-    const NAME: &'static str = "TypeTraffic";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.TypeTraffic".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.TypeTraffic".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HotGrain {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    #[prost(string, tag = "2")]
-    pub node_name: ::prost::alloc::string::String,
-    /// Estimated from the calls that were timed.
-    #[prost(double, tag = "3")]
-    pub calls_per_second: f64,
-}
-impl ::prost::Name for HotGrain {
-    const NAME: &'static str = "HotGrain";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.HotGrain".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.HotGrain".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SlowGrain {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    #[prost(string, tag = "2")]
-    pub node_name: ::prost::alloc::string::String,
-    /// Its slowest call, from the arrival to the reply.
-    #[prost(string, tag = "3")]
-    pub method: ::prost::alloc::string::String,
-    #[prost(double, tag = "4")]
-    pub took_ms: f64,
-}
-impl ::prost::Name for SlowGrain {
-    const NAME: &'static str = "SlowGrain";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.SlowGrain".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.SlowGrain".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListEventsRequest {
-    /// Only these kinds; empty: all.
-    #[prost(enumeration = "EventKind", repeated, tag = "1")]
-    pub kinds: ::prost::alloc::vec::Vec<i32>,
-}
-impl ::prost::Name for ListEventsRequest {
-    const NAME: &'static str = "ListEventsRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListEventsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListEventsRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListEventsResponse {
-    /// The oldest first.
-    #[prost(message, repeated, tag = "1")]
-    pub events: ::prost::alloc::vec::Vec<Event>,
-}
-impl ::prost::Name for ListEventsResponse {
-    const NAME: &'static str = "ListEventsResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListEventsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListEventsResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListMethodsRequest {
-    #[prost(string, tag = "1")]
-    pub r#type: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListMethodsRequest {
-    const NAME: &'static str = "ListMethodsRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListMethodsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListMethodsRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListMethodsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub methods: ::prost::alloc::vec::Vec<GrainMethod>,
-}
-impl ::prost::Name for ListMethodsResponse {
-    const NAME: &'static str = "ListMethodsResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListMethodsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListMethodsResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GrainMethod {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// The names of its arguments.
-    #[prost(string, repeated, tag = "2")]
-    pub arguments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Whether CallGrain may call it.
-    #[prost(bool, tag = "3")]
-    pub open: bool,
-}
-impl ::prost::Name for GrainMethod {
-    const NAME: &'static str = "GrainMethod";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.GrainMethod".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.GrainMethod".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListTablesRequest {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-}
-impl ::prost::Name for ListTablesRequest {
-    const NAME: &'static str = "ListTablesRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListTablesRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListTablesRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListTablesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub tables: ::prost::alloc::vec::Vec<StoredTable>,
-}
-impl ::prost::Name for ListTablesResponse {
-    const NAME: &'static str = "ListTablesResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListTablesResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListTablesResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StoredTable {
-    #[prost(string, tag = "1")]
-    pub store: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(uint64, tag = "3")]
-    pub rows: u64,
-}
-impl ::prost::Name for StoredTable {
-    const NAME: &'static str = "StoredTable";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.StoredTable".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.StoredTable".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListRowsRequest {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    #[prost(string, tag = "2")]
-    pub store: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub table: ::prost::alloc::string::String,
-    /// The `next_token` of the answer before.
-    #[prost(string, tag = "4")]
-    pub token: ::prost::alloc::string::String,
-    /// The same for all pages, which have one record in the audit.
-    #[prost(string, tag = "5")]
-    pub operation_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListRowsRequest {
-    const NAME: &'static str = "ListRowsRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListRowsRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListRowsRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListRowsResponse {
-    /// One line for each row, as in an export.
-    #[prost(string, repeated, tag = "1")]
-    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// empty: that was all
-    #[prost(string, tag = "2")]
-    pub next_token: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ListRowsResponse {
-    const NAME: &'static str = "ListRowsResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListRowsResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListRowsResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CallGrainRequest {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    #[prost(string, tag = "2")]
-    pub method: ::prost::alloc::string::String,
-    /// A JSON object. The audit has only its length.
-    #[prost(string, tag = "3")]
-    pub arguments_json: ::prost::alloc::string::String,
-}
-impl ::prost::Name for CallGrainRequest {
-    const NAME: &'static str = "CallGrainRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.CallGrainRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.CallGrainRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CallGrainResponse {
-    #[prost(string, tag = "1")]
-    pub result_json: ::prost::alloc::string::String,
-}
-impl ::prost::Name for CallGrainResponse {
-    const NAME: &'static str = "CallGrainResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.CallGrainResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.CallGrainResponse".into()
-    }
-}
-/// Generated client implementations.
-pub mod console_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// What the console needs besides the other services. Any node answers for the whole cluster.
-    #[derive(Debug, Clone)]
-    pub struct ConsoleServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl ConsoleServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> ConsoleServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> ConsoleServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            ConsoleServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// Who asks, and what they may do.
-        pub async fn get_caller(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetCallerRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetCallerResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/GetCaller",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "GetCaller"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Calls, errors and latency of the last 15 minutes, and the hot and slow grains of the last one. It scans no grains.
-        pub async fn get_activity(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetActivityRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetActivityResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/GetActivity",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("millet.admin.v1.ConsoleService", "GetActivity"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// The newest 200 events of WatchEvents.
-        pub async fn list_events(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/ListEvents",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListEvents"));
-            self.inner.unary(req, path, codec).await
-        }
-        pub async fn list_methods(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListMethodsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMethodsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/ListMethods",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("millet.admin.v1.ConsoleService", "ListMethods"),
-                );
-            self.inner.unary(req, path, codec).await
-        }
-        /// A grain's stored tables. The grain is not activated.
-        pub async fn list_tables(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListTablesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListTablesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/ListTables",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListTables"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Up to 50 rows of a table. It has the permission and the audit record of an export.
-        pub async fn list_rows(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListRowsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListRowsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/ListRows",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListRows"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Calls a method that is open to outside callers. Each request is a new call.
-        pub async fn call_grain(
-            &mut self,
-            request: impl tonic::IntoRequest<super::CallGrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CallGrainResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.ConsoleService/CallGrain",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "CallGrain"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod console_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with ConsoleServiceServer.
-    #[async_trait]
-    pub trait ConsoleService: std::marker::Send + std::marker::Sync + 'static {
-        /// Who asks, and what they may do.
-        async fn get_caller(
-            &self,
-            request: tonic::Request<super::GetCallerRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetCallerResponse>,
-            tonic::Status,
-        >;
-        /// Calls, errors and latency of the last 15 minutes, and the hot and slow grains of the last one. It scans no grains.
-        async fn get_activity(
-            &self,
-            request: tonic::Request<super::GetActivityRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetActivityResponse>,
-            tonic::Status,
-        >;
-        /// The newest 200 events of WatchEvents.
-        async fn list_events(
-            &self,
-            request: tonic::Request<super::ListEventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListEventsResponse>,
-            tonic::Status,
-        >;
-        async fn list_methods(
-            &self,
-            request: tonic::Request<super::ListMethodsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListMethodsResponse>,
-            tonic::Status,
-        >;
-        /// A grain's stored tables. The grain is not activated.
-        async fn list_tables(
-            &self,
-            request: tonic::Request<super::ListTablesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListTablesResponse>,
-            tonic::Status,
-        >;
-        /// Up to 50 rows of a table. It has the permission and the audit record of an export.
-        async fn list_rows(
-            &self,
-            request: tonic::Request<super::ListRowsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListRowsResponse>,
-            tonic::Status,
-        >;
-        /// Calls a method that is open to outside callers. Each request is a new call.
-        async fn call_grain(
-            &self,
-            request: tonic::Request<super::CallGrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::CallGrainResponse>,
-            tonic::Status,
-        >;
-    }
-    /// What the console needs besides the other services. Any node answers for the whole cluster.
-    #[derive(Debug)]
-    pub struct ConsoleServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> ConsoleServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for ConsoleServiceServer<T>
-    where
-        T: ConsoleService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/millet.admin.v1.ConsoleService/GetCaller" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetCallerSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::GetCallerRequest>
-                    for GetCallerSvc<T> {
-                        type Response = super::GetCallerResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetCallerRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::get_caller(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetCallerSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/GetActivity" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetActivitySvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::GetActivityRequest>
-                    for GetActivitySvc<T> {
-                        type Response = super::GetActivityResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetActivityRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::get_activity(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetActivitySvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/ListEvents" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListEventsSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::ListEventsRequest>
-                    for ListEventsSvc<T> {
-                        type Response = super::ListEventsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListEventsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::list_events(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListEventsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/ListMethods" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListMethodsSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::ListMethodsRequest>
-                    for ListMethodsSvc<T> {
-                        type Response = super::ListMethodsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListMethodsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::list_methods(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListMethodsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/ListTables" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListTablesSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::ListTablesRequest>
-                    for ListTablesSvc<T> {
-                        type Response = super::ListTablesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListTablesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::list_tables(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListTablesSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/ListRows" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListRowsSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::ListRowsRequest>
-                    for ListRowsSvc<T> {
-                        type Response = super::ListRowsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListRowsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::list_rows(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListRowsSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.ConsoleService/CallGrain" => {
-                    #[allow(non_camel_case_types)]
-                    struct CallGrainSvc<T: ConsoleService>(pub Arc<T>);
-                    impl<
-                        T: ConsoleService,
-                    > tonic::server::UnaryService<super::CallGrainRequest>
-                    for CallGrainSvc<T> {
-                        type Response = super::CallGrainResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::CallGrainRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as ConsoleService>::call_grain(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = CallGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for ConsoleServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "millet.admin.v1.ConsoleService";
-    impl<T> tonic::server::NamedService for ConsoleServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListStoredRequest {
-    #[prost(string, tag = "1")]
-    pub r#type: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub page: ::core::option::Option<Page>,
-}
-impl ::prost::Name for ListStoredRequest {
-    const NAME: &'static str = "ListStoredRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListStoredRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListStoredRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListStoredResponse {
-    /// May be empty although more follow.
-    #[prost(message, repeated, tag = "1")]
-    pub grains: ::prost::alloc::vec::Vec<StoredGrain>,
-    /// empty: that was all
-    #[prost(string, tag = "2")]
-    pub next_token: ::prost::alloc::string::String,
-    /// Stores that cannot be searched, by name.
-    #[prost(string, repeated, tag = "3")]
-    pub skipped_stores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ListStoredResponse {
-    const NAME: &'static str = "ListStoredResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ListStoredResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ListStoredResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct StoredGrain {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    /// The names of its stored states and tables.
-    #[prost(string, repeated, tag = "2")]
-    pub states: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for StoredGrain {
-    const NAME: &'static str = "StoredGrain";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.StoredGrain".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.StoredGrain".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportDataRequest {
-    #[prost(string, tag = "1")]
-    pub r#type: ::prost::alloc::string::String,
-    /// Only this grain.
-    #[prost(string, optional, tag = "2")]
-    pub key: ::core::option::Option<::prost::alloc::string::String>,
-    /// The `next_token` of the answer before.
-    #[prost(string, tag = "3")]
-    pub token: ::prost::alloc::string::String,
-    /// The same for all requests of one export, which have one record in the audit.
-    #[prost(string, tag = "4")]
-    pub operation_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for ExportDataRequest {
-    const NAME: &'static str = "ExportDataRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ExportDataRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ExportDataRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExportDataResponse {
-    /// Whole lines. May be empty although more follow.
-    #[prost(string, tag = "1")]
-    pub lines: ::prost::alloc::string::String,
-    /// empty: that was all
-    #[prost(string, tag = "2")]
-    pub next_token: ::prost::alloc::string::String,
-    /// The states and tables that end in these lines.
-    #[prost(uint64, tag = "3")]
-    pub states: u64,
-    #[prost(uint64, tag = "4")]
-    pub rows: u64,
-    /// Tables that changed while they were read.
-    #[prost(string, repeated, tag = "5")]
-    pub changed_tables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Stores that cannot be searched, by name.
-    #[prost(string, repeated, tag = "6")]
-    pub skipped_stores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-impl ::prost::Name for ExportDataResponse {
-    const NAME: &'static str = "ExportDataResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ExportDataResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ExportDataResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImportDataRequest {
-    /// Whole lines.
-    #[prost(string, tag = "1")]
-    pub lines: ::prost::alloc::string::String,
-    /// The `next_token` of the answer before.
-    #[prost(string, tag = "2")]
-    pub token: ::prost::alloc::string::String,
-    /// The file ends with these lines.
-    #[prost(bool, tag = "3")]
-    pub last: bool,
-    /// Also replaces what is stored.
-    #[prost(bool, tag = "4")]
-    pub overwrite: bool,
-    /// Also stores what the grain does not declare or cannot load.
-    #[prost(bool, tag = "5")]
-    pub unread: bool,
-    /// The same for all requests of one import, which have one record in the audit.
-    #[prost(string, tag = "6")]
-    pub operation_id: ::prost::alloc::string::String,
-    /// Only checks and counts.
-    #[prost(bool, tag = "7")]
-    pub dry_run: bool,
-}
-impl ::prost::Name for ImportDataRequest {
-    const NAME: &'static str = "ImportDataRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ImportDataRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ImportDataRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ImportDataResponse {
-    /// So many bytes of the lines are done. The next request begins with the others.
-    #[prost(uint64, tag = "1")]
-    pub taken_bytes: u64,
-    #[prost(string, tag = "2")]
-    pub next_token: ::prost::alloc::string::String,
-    /// Grains that were written.
-    #[prost(uint64, tag = "3")]
-    pub written: u64,
-    /// Grains that had these values already.
-    #[prost(uint64, tag = "4")]
-    pub unchanged: u64,
-    /// Grains that have other values, and keep them.
-    #[prost(message, repeated, tag = "5")]
-    pub kept: ::prost::alloc::vec::Vec<GrainName>,
-}
-impl ::prost::Name for ImportDataResponse {
-    const NAME: &'static str = "ImportDataResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.ImportDataResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.ImportDataResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EraseGrainRequest {
-    #[prost(message, optional, tag = "1")]
-    pub name: ::core::option::Option<GrainName>,
-    #[prost(message, optional, tag = "2")]
-    pub options: ::core::option::Option<WriteOptions>,
-}
-impl ::prost::Name for EraseGrainRequest {
-    const NAME: &'static str = "EraseGrainRequest";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.EraseGrainRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.EraseGrainRequest".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EraseGrainResponse {
-    #[prost(message, optional, tag = "1")]
-    pub result: ::core::option::Option<WriteResult>,
-}
-impl ::prost::Name for EraseGrainResponse {
-    const NAME: &'static str = "EraseGrainResponse";
-    const PACKAGE: &'static str = "millet.admin.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "millet.admin.v1.EraseGrainResponse".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/millet.admin.v1.EraseGrainResponse".into()
-    }
-}
-/// Generated client implementations.
-pub mod data_service_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    use tonic::codegen::http::Uri;
-    /// What the stores have of grains. docs/operate/data.md describes the lines of an export.
-    #[derive(Debug, Clone)]
-    pub struct DataServiceClient<T> {
-        inner: tonic::client::Grpc<T>,
-    }
-    impl DataServiceClient<tonic::transport::Channel> {
-        /// Attempt to create a new client by connecting to a given endpoint.
-        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
-        where
-            D: TryInto<tonic::transport::Endpoint>,
-            D::Error: Into<StdError>,
-        {
-            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
-            Ok(Self::new(conn))
-        }
-    }
-    impl<T> DataServiceClient<T>
-    where
-        T: tonic::client::GrpcService<tonic::body::Body>,
-        T::Error: Into<StdError>,
-        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
-        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
-    {
-        pub fn new(inner: T) -> Self {
-            let inner = tonic::client::Grpc::new(inner);
-            Self { inner }
-        }
-        pub fn with_origin(inner: T, origin: Uri) -> Self {
-            let inner = tonic::client::Grpc::with_origin(inner, origin);
-            Self { inner }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> DataServiceClient<InterceptedService<T, F>>
-        where
-            F: tonic::service::Interceptor,
-            T::ResponseBody: Default,
-            T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
-                >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
-        {
-            DataServiceClient::new(InterceptedService::new(inner, interceptor))
-        }
-        /// Compress requests with the given encoding.
-        ///
-        /// This requires the server to support it otherwise it might respond with an
-        /// error.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.send_compressed(encoding);
-            self
-        }
-        /// Enable decompressing responses.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.inner = self.inner.accept_compressed(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_decoding_message_size(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.inner = self.inner.max_encoding_message_size(limit);
-            self
-        }
-        /// The grains of a type that have a stored state, in the order of their keys. None is activated.
-        pub async fn list_stored(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListStoredRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListStoredResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.DataService/ListStored",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ListStored"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// The next lines of a type's export. No grain is activated.
-        pub async fn export_data(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ExportDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportDataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.DataService/ExportData",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ExportData"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stores the next lines of a file. The activations of the grains that change end first.
-        pub async fn import_data(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ImportDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportDataResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.DataService/ImportData",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportData"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
-        pub async fn erase_grain(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EraseGrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseGrainResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::Bounded::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/millet.admin.v1.DataService/EraseGrain",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("millet.admin.v1.DataService", "EraseGrain"));
-            self.inner.unary(req, path, codec).await
-        }
-    }
-}
-/// Generated server implementations.
-pub mod data_service_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with DataServiceServer.
-    #[async_trait]
-    pub trait DataService: std::marker::Send + std::marker::Sync + 'static {
-        /// The grains of a type that have a stored state, in the order of their keys. None is activated.
-        async fn list_stored(
-            &self,
-            request: tonic::Request<super::ListStoredRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListStoredResponse>,
-            tonic::Status,
-        >;
-        /// The next lines of a type's export. No grain is activated.
-        async fn export_data(
-            &self,
-            request: tonic::Request<super::ExportDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExportDataResponse>,
-            tonic::Status,
-        >;
-        /// Stores the next lines of a file. The activations of the grains that change end first.
-        async fn import_data(
-            &self,
-            request: tonic::Request<super::ImportDataRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ImportDataResponse>,
-            tonic::Status,
-        >;
-        /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
-        async fn erase_grain(
-            &self,
-            request: tonic::Request<super::EraseGrainRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EraseGrainResponse>,
-            tonic::Status,
-        >;
-    }
-    /// What the stores have of grains. docs/operate/data.md describes the lines of an export.
-    #[derive(Debug)]
-    pub struct DataServiceServer<T> {
-        inner: Arc<T>,
-        accept_compression_encodings: EnabledCompressionEncodings,
-        send_compression_encodings: EnabledCompressionEncodings,
-        max_decoding_message_size: Option<usize>,
-        max_encoding_message_size: Option<usize>,
-    }
-    impl<T> DataServiceServer<T> {
-        pub fn new(inner: T) -> Self {
-            Self::from_arc(Arc::new(inner))
-        }
-        pub fn from_arc(inner: Arc<T>) -> Self {
-            Self {
-                inner,
-                accept_compression_encodings: Default::default(),
-                send_compression_encodings: Default::default(),
-                max_decoding_message_size: None,
-                max_encoding_message_size: None,
-            }
-        }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
-        where
-            F: tonic::service::Interceptor,
-        {
-            InterceptedService::new(Self::new(inner), interceptor)
-        }
-        /// Enable decompressing requests with the given encoding.
-        #[must_use]
-        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.accept_compression_encodings.enable(encoding);
-            self
-        }
-        /// Compress responses with the given encoding, if the client supports it.
-        #[must_use]
-        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
-            self.send_compression_encodings.enable(encoding);
-            self
-        }
-        /// Limits the maximum size of a decoded message.
-        ///
-        /// Default: `4MB`
-        #[must_use]
-        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
-            self.max_decoding_message_size = Some(limit);
-            self
-        }
-        /// Limits the maximum size of an encoded message.
-        ///
-        /// Default: `usize::MAX`
-        #[must_use]
-        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
-            self.max_encoding_message_size = Some(limit);
-            self
-        }
-    }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for DataServiceServer<T>
-    where
-        T: DataService,
-        B: Body + std::marker::Send + 'static,
-        B::Error: Into<StdError> + std::marker::Send + 'static,
-    {
-        type Response = http::Response<tonic::body::Body>;
-        type Error = std::convert::Infallible;
-        type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
-            Poll::Ready(Ok(()))
-        }
-        fn call(&mut self, req: http::Request<B>) -> Self::Future {
-            match req.uri().path() {
-                "/millet.admin.v1.DataService/ListStored" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListStoredSvc<T: DataService>(pub Arc<T>);
-                    impl<
-                        T: DataService,
-                    > tonic::server::UnaryService<super::ListStoredRequest>
-                    for ListStoredSvc<T> {
-                        type Response = super::ListStoredResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListStoredRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DataService>::list_stored(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListStoredSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.DataService/ExportData" => {
-                    #[allow(non_camel_case_types)]
-                    struct ExportDataSvc<T: DataService>(pub Arc<T>);
-                    impl<
-                        T: DataService,
-                    > tonic::server::UnaryService<super::ExportDataRequest>
-                    for ExportDataSvc<T> {
-                        type Response = super::ExportDataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ExportDataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DataService>::export_data(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ExportDataSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.DataService/ImportData" => {
-                    #[allow(non_camel_case_types)]
-                    struct ImportDataSvc<T: DataService>(pub Arc<T>);
-                    impl<
-                        T: DataService,
-                    > tonic::server::UnaryService<super::ImportDataRequest>
-                    for ImportDataSvc<T> {
-                        type Response = super::ImportDataResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ImportDataRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DataService>::import_data(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ImportDataSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/millet.admin.v1.DataService/EraseGrain" => {
-                    #[allow(non_camel_case_types)]
-                    struct EraseGrainSvc<T: DataService>(pub Arc<T>);
-                    impl<
-                        T: DataService,
-                    > tonic::server::UnaryService<super::EraseGrainRequest>
-                    for EraseGrainSvc<T> {
-                        type Response = super::EraseGrainResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EraseGrainRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as DataService>::erase_grain(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EraseGrainSvc(inner);
-                        let codec = crate::codec::Bounded::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
-            }
-        }
-    }
-    impl<T> Clone for DataServiceServer<T> {
-        fn clone(&self) -> Self {
-            let inner = self.inner.clone();
-            Self {
-                inner,
-                accept_compression_encodings: self.accept_compression_encodings,
-                send_compression_encodings: self.send_compression_encodings,
-                max_decoding_message_size: self.max_decoding_message_size,
-                max_encoding_message_size: self.max_encoding_message_size,
-            }
-        }
-    }
-    /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "millet.admin.v1.DataService";
-    impl<T> tonic::server::NamedService for DataServiceServer<T> {
-        const NAME: &'static str = SERVICE_NAME;
-    }
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListKindsRequest {}
 impl ::prost::Name for ListKindsRequest {
     const NAME: &'static str = "ListKindsRequest";
@@ -4052,9 +2162,6 @@ pub struct ListGrainsRequest {
     pub order: i32,
     #[prost(message, optional, tag = "3")]
     pub page: ::core::option::Option<Page>,
-    /// Only grains whose key contains this text. It cannot be combined with an order.
-    #[prost(string, tag = "4")]
-    pub key_contains: ::prost::alloc::string::String,
 }
 impl ::prost::Name for ListGrainsRequest {
     const NAME: &'static str = "ListGrainsRequest";
@@ -5560,6 +3667,1994 @@ pub mod grain_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millet.admin.v1.GrainService";
     impl<T> tonic::server::NamedService for GrainServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCallerRequest {}
+impl ::prost::Name for GetCallerRequest {
+    const NAME: &'static str = "GetCallerRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetCallerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetCallerRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCallerResponse {
+    /// The name of the token, if it has one.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "Permission", tag = "2")]
+    pub permission: i32,
+    /// The node that answers.
+    #[prost(uint64, tag = "3")]
+    pub node: u64,
+}
+impl ::prost::Name for GetCallerResponse {
+    const NAME: &'static str = "GetCallerResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetCallerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetCallerResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetActivityRequest {
+    /// Only this type; empty: all.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetActivityRequest {
+    const NAME: &'static str = "GetActivityRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetActivityRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetActivityRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetActivityResponse {
+    /// The end of the last step, in milliseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    pub end_ms: u64,
+    #[prost(uint32, tag = "2")]
+    pub step_ms: u32,
+    /// The oldest first. They begin with the first step that a node has recorded.
+    #[prost(message, repeated, tag = "3")]
+    pub steps: ::prost::alloc::vec::Vec<Traffic>,
+    #[prost(message, optional, tag = "4")]
+    pub last_minute: ::core::option::Option<Traffic>,
+    /// The types that were called in these steps.
+    #[prost(message, repeated, tag = "5")]
+    pub types: ::prost::alloc::vec::Vec<TypeTraffic>,
+    #[prost(message, repeated, tag = "6")]
+    pub hot: ::prost::alloc::vec::Vec<HotGrain>,
+    #[prost(message, repeated, tag = "7")]
+    pub slow: ::prost::alloc::vec::Vec<SlowGrain>,
+    /// The nodes that are not counted, each with the reason.
+    #[prost(string, repeated, tag = "8")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for GetActivityResponse {
+    const NAME: &'static str = "GetActivityResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetActivityResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetActivityResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Traffic {
+    #[prost(double, tag = "1")]
+    pub calls_per_second: f64,
+    /// Calls that returned an error, panicked, expired or met a full mailbox, and failed activations.
+    #[prost(double, tag = "2")]
+    pub errors_per_second: f64,
+    /// Estimated from a histogram. Absent if no call was timed.
+    #[prost(double, optional, tag = "3")]
+    pub p99_ms: ::core::option::Option<f64>,
+}
+impl ::prost::Name for Traffic {
+    const NAME: &'static str = "Traffic";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.Traffic".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.Traffic".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TypeTraffic {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub last_minute: ::core::option::Option<Traffic>,
+    /// The calls of each step.
+    #[prost(uint64, repeated, tag = "3")]
+    pub calls: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for TypeTraffic {
+    const NAME: &'static str = "TypeTraffic";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.TypeTraffic".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.TypeTraffic".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HotGrain {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(string, tag = "2")]
+    pub node_name: ::prost::alloc::string::String,
+    /// Estimated from the calls that were timed.
+    #[prost(double, tag = "3")]
+    pub calls_per_second: f64,
+}
+impl ::prost::Name for HotGrain {
+    const NAME: &'static str = "HotGrain";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.HotGrain".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.HotGrain".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SlowGrain {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(string, tag = "2")]
+    pub node_name: ::prost::alloc::string::String,
+    /// Its slowest call, from the arrival to the reply.
+    #[prost(string, tag = "3")]
+    pub method: ::prost::alloc::string::String,
+    #[prost(double, tag = "4")]
+    pub took_ms: f64,
+}
+impl ::prost::Name for SlowGrain {
+    const NAME: &'static str = "SlowGrain";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.SlowGrain".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.SlowGrain".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SearchGrainsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub list: ::core::option::Option<ListGrainsRequest>,
+    /// Must be empty if the list has an order.
+    #[prost(string, tag = "2")]
+    pub key_contains: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SearchGrainsRequest {
+    const NAME: &'static str = "SearchGrainsRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.SearchGrainsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.SearchGrainsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListEventsRequest {
+    /// Only these kinds; empty: all.
+    #[prost(enumeration = "EventKind", repeated, tag = "1")]
+    pub kinds: ::prost::alloc::vec::Vec<i32>,
+}
+impl ::prost::Name for ListEventsRequest {
+    const NAME: &'static str = "ListEventsRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListEventsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListEventsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListEventsResponse {
+    /// The oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+}
+impl ::prost::Name for ListEventsResponse {
+    const NAME: &'static str = "ListEventsResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListEventsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListEventsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListMethodsRequest {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListMethodsRequest {
+    const NAME: &'static str = "ListMethodsRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListMethodsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListMethodsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListMethodsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub methods: ::prost::alloc::vec::Vec<GrainMethod>,
+}
+impl ::prost::Name for ListMethodsResponse {
+    const NAME: &'static str = "ListMethodsResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListMethodsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListMethodsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GrainMethod {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The names of its arguments.
+    #[prost(string, repeated, tag = "2")]
+    pub arguments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether it is marked for outside callers.
+    #[prost(bool, tag = "3")]
+    pub outside: bool,
+}
+impl ::prost::Name for GrainMethod {
+    const NAME: &'static str = "GrainMethod";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GrainMethod".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GrainMethod".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTablesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+}
+impl ::prost::Name for ListTablesRequest {
+    const NAME: &'static str = "ListTablesRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListTablesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListTablesRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTablesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub tables: ::prost::alloc::vec::Vec<StoredTable>,
+}
+impl ::prost::Name for ListTablesResponse {
+    const NAME: &'static str = "ListTablesResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListTablesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListTablesResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredTable {
+    #[prost(string, tag = "1")]
+    pub store: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub rows: u64,
+}
+impl ::prost::Name for StoredTable {
+    const NAME: &'static str = "StoredTable";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.StoredTable".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.StoredTable".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRowsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(string, tag = "2")]
+    pub store: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub table: ::prost::alloc::string::String,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "4")]
+    pub token: ::prost::alloc::string::String,
+    /// The same for all pages, which have one record in the audit.
+    #[prost(string, tag = "5")]
+    pub operation_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListRowsRequest {
+    const NAME: &'static str = "ListRowsRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListRowsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListRowsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRowsResponse {
+    /// One line for each row, as in an export.
+    #[prost(string, repeated, tag = "1")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListRowsResponse {
+    const NAME: &'static str = "ListRowsResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListRowsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListRowsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallGrainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(string, tag = "2")]
+    pub method: ::prost::alloc::string::String,
+    /// A JSON object. The audit has only its length.
+    #[prost(string, tag = "3")]
+    pub arguments_json: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CallGrainRequest {
+    const NAME: &'static str = "CallGrainRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.CallGrainRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.CallGrainRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CallGrainResponse {
+    #[prost(string, tag = "1")]
+    pub result_json: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CallGrainResponse {
+    const NAME: &'static str = "CallGrainResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.CallGrainResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.CallGrainResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod console_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// What the console needs besides the other services. Any node answers for the whole cluster.
+    #[derive(Debug, Clone)]
+    pub struct ConsoleServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ConsoleServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ConsoleServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ConsoleServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ConsoleServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Who asks, and what they may do.
+        pub async fn get_caller(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCallerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCallerResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/GetCaller",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "GetCaller"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Calls, errors and latency of the last 15 minutes, and the hot and slow grains of the last one. It scans no grains.
+        pub async fn get_activity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetActivityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/GetActivity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ConsoleService", "GetActivity"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// ListGrains, for the grains whose key contains a text. A page may be empty although more follow.
+        pub async fn search_grains(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SearchGrainsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGrainsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/SearchGrains",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ConsoleService", "SearchGrains"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The newest 200 events of WatchEvents.
+        pub async fn list_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/ListEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListEvents"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list_methods(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListMethodsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMethodsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/ListMethods",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ConsoleService", "ListMethods"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// A grain's stored tables. The grain is not activated.
+        pub async fn list_tables(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/ListTables",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListTables"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Up to 50 rows of a table. It has the permission and the audit record of an export.
+        pub async fn list_rows(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRowsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/ListRows",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "ListRows"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Calls a method that is open to outside callers. Each request is a new call.
+        pub async fn call_grain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CallGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CallGrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ConsoleService/CallGrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.ConsoleService", "CallGrain"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod console_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ConsoleServiceServer.
+    #[async_trait]
+    pub trait ConsoleService: std::marker::Send + std::marker::Sync + 'static {
+        /// Who asks, and what they may do.
+        async fn get_caller(
+            &self,
+            request: tonic::Request<super::GetCallerRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCallerResponse>,
+            tonic::Status,
+        >;
+        /// Calls, errors and latency of the last 15 minutes, and the hot and slow grains of the last one. It scans no grains.
+        async fn get_activity(
+            &self,
+            request: tonic::Request<super::GetActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetActivityResponse>,
+            tonic::Status,
+        >;
+        /// ListGrains, for the grains whose key contains a text. A page may be empty although more follow.
+        async fn search_grains(
+            &self,
+            request: tonic::Request<super::SearchGrainsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGrainsResponse>,
+            tonic::Status,
+        >;
+        /// The newest 200 events of WatchEvents.
+        async fn list_events(
+            &self,
+            request: tonic::Request<super::ListEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListEventsResponse>,
+            tonic::Status,
+        >;
+        async fn list_methods(
+            &self,
+            request: tonic::Request<super::ListMethodsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMethodsResponse>,
+            tonic::Status,
+        >;
+        /// A grain's stored tables. The grain is not activated.
+        async fn list_tables(
+            &self,
+            request: tonic::Request<super::ListTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        >;
+        /// Up to 50 rows of a table. It has the permission and the audit record of an export.
+        async fn list_rows(
+            &self,
+            request: tonic::Request<super::ListRowsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRowsResponse>,
+            tonic::Status,
+        >;
+        /// Calls a method that is open to outside callers. Each request is a new call.
+        async fn call_grain(
+            &self,
+            request: tonic::Request<super::CallGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CallGrainResponse>,
+            tonic::Status,
+        >;
+    }
+    /// What the console needs besides the other services. Any node answers for the whole cluster.
+    #[derive(Debug)]
+    pub struct ConsoleServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ConsoleServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ConsoleServiceServer<T>
+    where
+        T: ConsoleService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.ConsoleService/GetCaller" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCallerSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::GetCallerRequest>
+                    for GetCallerSvc<T> {
+                        type Response = super::GetCallerResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCallerRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::get_caller(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetCallerSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/GetActivity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetActivitySvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::GetActivityRequest>
+                    for GetActivitySvc<T> {
+                        type Response = super::GetActivityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetActivityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::get_activity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetActivitySvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/SearchGrains" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchGrainsSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::SearchGrainsRequest>
+                    for SearchGrainsSvc<T> {
+                        type Response = super::ListGrainsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SearchGrainsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::search_grains(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchGrainsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/ListEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListEventsSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::ListEventsRequest>
+                    for ListEventsSvc<T> {
+                        type Response = super::ListEventsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::list_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListEventsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/ListMethods" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListMethodsSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::ListMethodsRequest>
+                    for ListMethodsSvc<T> {
+                        type Response = super::ListMethodsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListMethodsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::list_methods(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListMethodsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/ListTables" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTablesSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::ListTablesRequest>
+                    for ListTablesSvc<T> {
+                        type Response = super::ListTablesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTablesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::list_tables(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTablesSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/ListRows" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRowsSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::ListRowsRequest>
+                    for ListRowsSvc<T> {
+                        type Response = super::ListRowsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRowsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::list_rows(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListRowsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ConsoleService/CallGrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct CallGrainSvc<T: ConsoleService>(pub Arc<T>);
+                    impl<
+                        T: ConsoleService,
+                    > tonic::server::UnaryService<super::CallGrainRequest>
+                    for CallGrainSvc<T> {
+                        type Response = super::CallGrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CallGrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ConsoleService>::call_grain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CallGrainSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ConsoleServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.ConsoleService";
+    impl<T> tonic::server::NamedService for ConsoleServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListStoredRequest {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub page: ::core::option::Option<Page>,
+}
+impl ::prost::Name for ListStoredRequest {
+    const NAME: &'static str = "ListStoredRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListStoredRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListStoredRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListStoredResponse {
+    /// May be empty although more follow.
+    #[prost(message, repeated, tag = "1")]
+    pub grains: ::prost::alloc::vec::Vec<StoredGrain>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// Stores that cannot be searched, by name.
+    #[prost(string, repeated, tag = "3")]
+    pub skipped_stores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ListStoredResponse {
+    const NAME: &'static str = "ListStoredResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListStoredResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListStoredResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoredGrain {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    /// The names of its stored states and tables.
+    #[prost(string, repeated, tag = "2")]
+    pub states: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for StoredGrain {
+    const NAME: &'static str = "StoredGrain";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.StoredGrain".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.StoredGrain".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportDataRequest {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// Only this grain.
+    #[prost(string, optional, tag = "2")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+    /// The same for all requests of one export, which have one record in the audit.
+    #[prost(string, tag = "4")]
+    pub operation_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ExportDataRequest {
+    const NAME: &'static str = "ExportDataRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ExportDataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ExportDataRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportDataResponse {
+    /// Whole lines. May be empty although more follow.
+    #[prost(string, tag = "1")]
+    pub lines: ::prost::alloc::string::String,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// The states and tables that end in these lines.
+    #[prost(uint64, tag = "3")]
+    pub states: u64,
+    #[prost(uint64, tag = "4")]
+    pub rows: u64,
+    /// Tables that changed while they were read.
+    #[prost(string, repeated, tag = "5")]
+    pub changed_tables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Stores that cannot be searched, by name.
+    #[prost(string, repeated, tag = "6")]
+    pub skipped_stores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ExportDataResponse {
+    const NAME: &'static str = "ExportDataResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ExportDataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ExportDataResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportDataRequest {
+    /// Whole lines.
+    #[prost(string, tag = "1")]
+    pub lines: ::prost::alloc::string::String,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+    /// The file ends with these lines.
+    #[prost(bool, tag = "3")]
+    pub last: bool,
+    /// Also replaces what is stored.
+    #[prost(bool, tag = "4")]
+    pub overwrite: bool,
+    /// Also stores what the grain does not declare or cannot load.
+    #[prost(bool, tag = "5")]
+    pub unread: bool,
+    /// The same for all requests of one import, which have one record in the audit.
+    #[prost(string, tag = "6")]
+    pub operation_id: ::prost::alloc::string::String,
+    /// Only checks and counts.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
+}
+impl ::prost::Name for ImportDataRequest {
+    const NAME: &'static str = "ImportDataRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ImportDataRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ImportDataRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportDataResponse {
+    /// So many bytes of the lines are done. The next request begins with the others.
+    #[prost(uint64, tag = "1")]
+    pub taken_bytes: u64,
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// Grains that were written.
+    #[prost(uint64, tag = "3")]
+    pub written: u64,
+    /// Grains that had these values already.
+    #[prost(uint64, tag = "4")]
+    pub unchanged: u64,
+    /// Grains that have other values, and keep them.
+    #[prost(message, repeated, tag = "5")]
+    pub kept: ::prost::alloc::vec::Vec<GrainName>,
+}
+impl ::prost::Name for ImportDataResponse {
+    const NAME: &'static str = "ImportDataResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ImportDataResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ImportDataResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseGrainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<WriteOptions>,
+}
+impl ::prost::Name for EraseGrainRequest {
+    const NAME: &'static str = "EraseGrainRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.EraseGrainRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.EraseGrainRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EraseGrainResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+}
+impl ::prost::Name for EraseGrainResponse {
+    const NAME: &'static str = "EraseGrainResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.EraseGrainResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.EraseGrainResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod data_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// What the stores have of grains. docs/operate/data.md describes the lines of an export.
+    #[derive(Debug, Clone)]
+    pub struct DataServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DataServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DataServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DataServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DataServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// The grains of a type that have a stored state, in the order of their keys. None is activated.
+        pub async fn list_stored(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListStoredRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListStoredResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ListStored",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ListStored"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The next lines of a type's export. No grain is activated.
+        pub async fn export_data(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportDataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ExportData",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ExportData"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores the next lines of a file. The activations of the grains that change end first.
+        pub async fn import_data(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportDataResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ImportData",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportData"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
+        pub async fn erase_grain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseGrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/EraseGrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "EraseGrain"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod data_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DataServiceServer.
+    #[async_trait]
+    pub trait DataService: std::marker::Send + std::marker::Sync + 'static {
+        /// The grains of a type that have a stored state, in the order of their keys. None is activated.
+        async fn list_stored(
+            &self,
+            request: tonic::Request<super::ListStoredRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListStoredResponse>,
+            tonic::Status,
+        >;
+        /// The next lines of a type's export. No grain is activated.
+        async fn export_data(
+            &self,
+            request: tonic::Request<super::ExportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportDataResponse>,
+            tonic::Status,
+        >;
+        /// Stores the next lines of a file. The activations of the grains that change end first.
+        async fn import_data(
+            &self,
+            request: tonic::Request<super::ImportDataRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportDataResponse>,
+            tonic::Status,
+        >;
+        /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
+        async fn erase_grain(
+            &self,
+            request: tonic::Request<super::EraseGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EraseGrainResponse>,
+            tonic::Status,
+        >;
+    }
+    /// What the stores have of grains. docs/operate/data.md describes the lines of an export.
+    #[derive(Debug)]
+    pub struct DataServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DataServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DataServiceServer<T>
+    where
+        T: DataService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.DataService/ListStored" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListStoredSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ListStoredRequest>
+                    for ListStoredSvc<T> {
+                        type Response = super::ListStoredResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListStoredRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::list_stored(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListStoredSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/ExportData" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportDataSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ExportDataRequest>
+                    for ExportDataSvc<T> {
+                        type Response = super::ExportDataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportDataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::export_data(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportDataSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/ImportData" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportDataSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ImportDataRequest>
+                    for ImportDataSvc<T> {
+                        type Response = super::ImportDataResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportDataRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::import_data(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportDataSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/EraseGrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct EraseGrainSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::EraseGrainRequest>
+                    for EraseGrainSvc<T> {
+                        type Response = super::EraseGrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseGrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::erase_grain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseGrainSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DataServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.DataService";
+    impl<T> tonic::server::NamedService for DataServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -7940,8 +7940,6 @@ pub struct InspectGrainsRequest {
     pub token: ::prost::alloc::string::String,
     #[prost(bool, tag = "6")]
     pub count_only: bool,
-    #[prost(string, tag = "7")]
-    pub key_contains: ::prost::alloc::string::String,
 }
 impl ::prost::Name for InspectGrainsRequest {
     const NAME: &'static str = "InspectGrainsRequest";
@@ -8525,6 +8523,23 @@ impl ::prost::Name for InspectActivityResponse {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectSearchRequest {
+    #[prost(message, optional, tag = "1")]
+    pub list: ::core::option::Option<InspectGrainsRequest>,
+    #[prost(string, tag = "2")]
+    pub key_contains: ::prost::alloc::string::String,
+}
+impl ::prost::Name for InspectSearchRequest {
+    const NAME: &'static str = "InspectSearchRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectSearchRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectSearchRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InspectEventsRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
@@ -8547,9 +8562,6 @@ pub struct InspectMethodsRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub r#type: ::prost::alloc::string::String,
-    /// The node that asks allows only methods that are marked for outside callers.
-    #[prost(bool, tag = "3")]
-    pub secured: bool,
 }
 impl ::prost::Name for InspectMethodsRequest {
     const NAME: &'static str = "InspectMethodsRequest";
@@ -8601,9 +8613,15 @@ pub struct InspectCallRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub request: ::core::option::Option<super::admin::v1::CallGrainRequest>,
-    /// As in InspectMethodsRequest.
+    /// The node that asks allows only methods that are open to outside callers.
     #[prost(bool, tag = "3")]
     pub secured: bool,
+    /// Absent if the operator needed no token.
+    #[prost(string, optional, tag = "4")]
+    pub token_name: ::core::option::Option<::prost::alloc::string::String>,
+    /// The token's role is destroy, not operate.
+    #[prost(bool, tag = "5")]
+    pub token_destroys: bool,
 }
 impl ::prost::Name for InspectCallRequest {
     const NAME: &'static str = "InspectCallRequest";
@@ -10079,6 +10097,30 @@ pub mod inspect_console_client {
                 .insert(GrpcMethod::new("millet.v1.InspectConsole", "Activity"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn search(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectSearchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectConsole/Search",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectConsole", "Search"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn events(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectEventsRequest>,
@@ -10219,6 +10261,13 @@ pub mod inspect_console_server {
             request: tonic::Request<super::InspectActivityRequest>,
         ) -> std::result::Result<
             tonic::Response<super::InspectActivityResponse>,
+            tonic::Status,
+        >;
+        async fn search(
+            &self,
+            request: tonic::Request<super::InspectSearchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::InspectGrainsResponse>,
             tonic::Status,
         >;
         async fn events(
@@ -10364,6 +10413,51 @@ pub mod inspect_console_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ActivitySvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectConsole/Search" => {
+                    #[allow(non_camel_case_types)]
+                    struct SearchSvc<T: InspectConsole>(pub Arc<T>);
+                    impl<
+                        T: InspectConsole,
+                    > tonic::server::UnaryService<super::InspectSearchRequest>
+                    for SearchSvc<T> {
+                        type Response = super::InspectGrainsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectSearchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectConsole>::search(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SearchSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,9 +1,10 @@
 //! A node for the tests of clients in other languages. It reads its settings from the environment, makes the cluster
 //! with `--init`, prints its addresses as one line of JSON when it is ready, and leaves on SIGTERM.
-//! The variable `CONFIRMED_PUSHES` turns those on.
+//! The variable `CONFIRMED_PUSHES` turns those on, and `HEROES` adds the grains for the test of the console.
 
 #[path = "../tests/edge/grains.rs"]
 mod grains;
+mod heroes;
 
 use std::time::Duration;
 
@@ -94,6 +95,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut builder = Node::builder();
     if std::env::var_os("CONFIRMED_PUSHES").is_some() {
         builder = builder.confirmed_pushes();
+    }
+    if std::env::var_os("HEROES").is_some() {
+        builder = builder.reminders().grain::<heroes::Hero>().grain::<heroes::Monster>();
     }
     let node = builder
         .config(Config::from_env()?)

@@ -35,7 +35,7 @@ fn admin(dir: &std::path::Path) -> Config {
 }
 
 /// Says this over plain TCP and hears everything until the node closes the connection.
-async fn say(addr: SocketAddr, request: &str) -> String {
+pub async fn say(addr: SocketAddr, request: &str) -> String {
     let mut io = TcpStream::connect(addr).await.expect("connects");
     io.write_all(request.as_bytes()).await.expect("said");
     let mut heard = String::new();
@@ -320,7 +320,7 @@ async fn only_gets_of_pages_are_answered_and_only_on_the_admin_port() {
     config.node.api_listen = "127.0.0.1:0".into();
     let node = builder(config).start().await.expect("starts");
     let admin = addr(&node);
-    let (status, text) = page(admin, "/").await;
+    let (status, text) = page(admin, "/nothing").await;
     assert!(status == 404 && text.contains("/metrics"), "{status} {text}");
     let head = say(admin, "HEAD /livez HTTP/1.1\r\nhost: node\r\n\r\n").await;
     assert!(head.starts_with("HTTP/1.1 200") && head.ends_with("\r\n\r\n"), "{head:?}");

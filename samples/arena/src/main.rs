@@ -46,8 +46,8 @@ async fn cluster() -> Result<()> {
     let (dir, listener) = (tempfile::tempdir()?, TcpListener::bind("127.0.0.1:0").await?);
     let origin = format!("http://{}", listener.local_addr()?);
     let (_held, addresses): (Vec<_>, Vec<_>) =
-        (0..2 * NODES).map(|_| reserve_port()).collect::<Result<_>>()?;
-    let (peers, gateways) = addresses.split_at(NODES);
+        (0..3 * NODES).map(|_| reserve_port()).collect::<Result<_>>()?;
+    let [peers, gateways, admins] = [0, 1, 2].map(|n| &addresses[n * NODES..][..NODES]);
     let (pids, mut tasks) = (Pids::default(), JoinSet::new());
     for n in 0..NODES {
         let mut node = Command::new(env::current_exe()?);
@@ -58,12 +58,12 @@ async fn cluster() -> Result<()> {
             ("MILLET_NODE_PEER_LISTEN", &peers[n]),
             ("MILLET_NODE_CLIENT_LISTEN", &gateways[n]),
             ("MILLET_NODE_CLIENT_ORIGINS", &origin),
-            ("MILLET_NODE_API_LISTEN", ""),
-            ("MILLET_NODE_ADMIN_LISTEN", ""),
+            ("MILLET_NODE_API_LISTEN", "127.0.0.1:0"),
+            ("MILLET_NODE_ADMIN_LISTEN", &admins[n]),
         ]);
         tasks.spawn(supervise(node, n, pids.clone()));
     }
-    tasks.spawn(web::serve(listener, gateways.to_vec(), pids));
+    tasks.spawn(web::serve(listener, gateways.to_vec(), admins[0].clone(), pids));
     let outcome = tokio::select! {
         Some(failed) = tasks.join_next() => failed?,
         _ = tokio::signal::ctrl_c() => Ok(()),

@@ -89,12 +89,7 @@ async fn client(node: &Node) -> Client {
 }
 
 async fn list(client: &Client, filter: GrainFilter, order: GrainOrder, page: Page) -> ListGrainsResponse {
-    let ask = ListGrainsRequest {
-        filter: Some(filter),
-        order: order.into(),
-        page: Some(page),
-        ..Default::default()
-    };
+    let ask = ListGrainsRequest { filter: Some(filter), order: order.into(), page: Some(page) };
     client.clone().list_grains(ask).await.expect("answered").into_inner()
 }
 
@@ -172,7 +167,7 @@ async fn lists_and_counts_cover_all_nodes_page_by_page() {
         (bumpers.clone(), Page { size: 10_001, token: String::new() }, Code::InvalidArgument),
         (bumpers.clone(), Page { size: 1, token: "made up".into() }, Code::InvalidArgument),
     ] {
-        let ask = ListGrainsRequest { filter: Some(filter), page: Some(page), ..Default::default() };
+        let ask = ListGrainsRequest { filter: Some(filter), order: 0, page: Some(page) };
         let refused = client.clone().list_grains(ask).await.expect_err("refused");
         assert_eq!(refused.code(), code, "{refused}");
     }

@@ -1,6 +1,7 @@
 //! The admin services, asked over real sockets of whole nodes. One file a service.
 
 mod clients;
+mod console;
 mod grains;
 mod labels;
 mod members;

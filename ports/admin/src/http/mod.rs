@@ -2,7 +2,9 @@
 //!
 //! - `pages`: the paths and their responses. `signs`: the state behind the probes.
 //! - `scrape_cache`: one metrics text for all scrapes within a second.
+//! - `console`: the web page for operators.
 
+mod console;
 mod pages;
 mod scrape_cache;
 
@@ -12,6 +14,8 @@ use std::{
 };
 
 use bytes::Bytes;
+#[doc(hidden)]
+pub use console::{PortService, with_console};
 use futures::future::{BoxFuture, FutureExt as _, ready};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 pub use pages::{Answer, Pages};

@@ -15,7 +15,7 @@ use super::{Admin, Answer, ask_members::type_of, inspect::name_of, write::WriteR
 /// A batch of lines, the last of which has the largest value in base64.
 pub(super) const IMPORT_BYTES: usize = 2 * limits::STATE_BYTES;
 /// A step of an export, with a page of rows whose keys are all escapes.
-const EXPORT_BYTES: usize = 8 * limits::STATE_BYTES;
+pub(super) const EXPORT_BYTES: usize = 8 * limits::STATE_BYTES;
 /// The grains of a list's page, unless the request says otherwise.
 const PAGE_GRAINS: usize = 100;
 

@@ -62,7 +62,7 @@ pub struct Guard {
 
 impl Guard {
     /// Authorizes a request. Returns the bearer if a token was required.
-    fn decide<B>(&self, request: &http::Request<B>) -> Result<Option<Bearer>, Status> {
+    pub(crate) fn decide<B>(&self, request: &http::Request<B>) -> Result<Option<Bearer>, Status> {
         let path = request.uri().path();
         if path.starts_with(HEALTH) {
             return Ok(None);

@@ -7,6 +7,7 @@
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes.
 //! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `data`, `store`: one service each.
+//! - `console`: what only the console asks for.
 //! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
 //! - `ask_members`: asking the metadata members.
@@ -16,6 +17,7 @@ mod ask_members;
 mod check;
 mod client;
 mod cluster;
+mod console;
 mod data;
 mod events;
 mod evict;
@@ -41,6 +43,9 @@ mod write;
 
 use std::sync::{Arc, OnceLock, Weak};
 
+#[doc(hidden)]
+pub use console::GrainCalls;
+pub(crate) use console::REQUEST_ID;
 pub use guard::{Guard, Guarded, Level};
 pub use inbox::ArgumentsToJson;
 use millet_core::{BootTime, NodeId, store::Database};
@@ -48,13 +53,14 @@ use millet_directory::Directory;
 use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
-        data_service_server::DataServiceServer, grain_service_server::GrainServiceServer,
-        inbox_service_server::InboxServiceServer, node_service_server::NodeServiceServer,
-        placement_service_server::PlacementServiceServer, reminder_service_server::ReminderServiceServer,
-        store_service_server::StoreServiceServer,
+        console_service_server::ConsoleServiceServer, data_service_server::DataServiceServer,
+        grain_service_server::GrainServiceServer, inbox_service_server::InboxServiceServer,
+        node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
+        reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
     },
     wire::{
-        inspect_data_server::InspectDataServer, inspect_server::InspectServer, members_server::MembersServer,
+        inspect_console_server::InspectConsoleServer, inspect_data_server::InspectDataServer,
+        inspect_server::InspectServer, members_server::MembersServer,
     },
 };
 use millet_raft_meta::{Dial, Member, opaque::Opaque};
@@ -91,6 +97,8 @@ pub struct Admin {
     expiry: Option<Expiry>,
     database: Opaque<OnceLock<Option<Arc<dyn Database>>>>,
     arguments_to_json: OnceLock<ArgumentsToJson>,
+    calls: Opaque<OnceLock<GrainCalls>>,
+    history: OnceLock<Mutex<console::History>>,
 }
 
 impl Admin {
@@ -120,6 +128,8 @@ impl Admin {
             expiry,
             database: Opaque::new(OnceLock::new()),
             arguments_to_json: OnceLock::new(),
+            calls: Opaque::new(OnceLock::new()),
+            history: OnceLock::new(),
             world: world.clone(),
         })
     }
@@ -132,6 +142,19 @@ impl Admin {
     /// Records how this node reads the arguments of messages, during its assembly.
     pub fn set_arguments_to_json(&self, to_json: ArgumentsToJson) {
         let _again = self.arguments_to_json.set(to_json);
+    }
+
+    /// Records how the console calls grains, during the node's assembly.
+    #[doc(hidden)]
+    pub fn set_calls(&self, calls: GrainCalls) {
+        let _again = self.calls.set(calls);
+    }
+
+    /// Adds `ConsoleService`, and starts to record this node's activity. `level` is that of callers without a token.
+    #[doc(hidden)]
+    pub fn console_routes(self: &Arc<Self>, routes: Routes, level: Level) -> Routes {
+        self.history();
+        routes.add_service(ConsoleServiceServer::new(console::Service { admin: self.clone(), level }))
     }
 
     /// Records the cluster's id once the node has joined.
@@ -147,7 +170,10 @@ impl Admin {
     /// Like [`Admin::add_inspect`], for `Routes`.
     #[doc(hidden)]
     pub fn inspect_routes(self: &Arc<Self>, routes: Routes) -> Routes {
-        routes.add_service(self.inspect()).add_service(InspectDataServer::new(inspect::Service(self.clone())))
+        routes
+            .add_service(self.inspect())
+            .add_service(InspectConsoleServer::new(inspect::Service(self.clone())))
+            .add_service(InspectDataServer::new(inspect::Service(self.clone())))
     }
 
     fn inspect(self: &Arc<Self>) -> InspectServer<inspect::Service> {

@@ -67,7 +67,12 @@ impl WriteRequest {
         let digest = xxh3_64(&message.encode_to_vec());
         let data = take(&mut message);
         let mut request = format!("{message:?}");
-        request.truncate(request.floor_char_boundary(LOGGED_BYTES));
+        if request.len() > LOGGED_BYTES {
+            // The end stays, so that a long key does not hide the fields behind it.
+            let kept = (LOGGED_BYTES - "…".len()) / 2;
+            let middle = request.floor_char_boundary(kept)..request.ceil_char_boundary(request.len() - kept);
+            request.replace_range(middle, "…");
+        }
         (message, data, Self { method, request, digest, from, is_private: false, options })
     }
 

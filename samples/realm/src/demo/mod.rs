@@ -129,6 +129,8 @@ async fn play(o: &Options, cluster: &mut Cluster) -> Result<Report> {
     }
     let ready_ms = cluster.started.elapsed().as_millis() as u64;
     println!("{} nodes ready in {ready_ms} ms; {} players log in", o.nodes, o.players);
+    let scheme = if authority.is_some() { "https" } else { "http" };
+    println!("console: {scheme}://{}/console/", cluster.admins()[0]);
     let ca = authority.map_or_else(String::new, |file| format!("--ca {} ", file.display()));
     println!("look around: milletctl {ca}--admin {} status", cluster.admins().join(","));
     bots.enter().await;

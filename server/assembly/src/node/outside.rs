@@ -3,9 +3,9 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use millet_admin::{
-    http::Pages,
+    http::{Pages, PortService, with_console},
     metrics::{ClientSources, Front, GatewaySources, Sources},
-    service::{Admin, Guard},
+    service::{Admin, GrainCalls, Guard},
 };
 use millet_config::ports::{Door, PortId};
 use millet_core::limits;
@@ -60,6 +60,7 @@ impl Outside {
         node: &Assembly<'_>,
         ports: &mut Listeners,
     ) -> Result<Vec<Reporter>, StartError> {
+        self.0.set_calls(grain_calls(node, ports));
         let mut reporters = Vec::new();
         match ports.take(PortId::Api) {
             Some(bound) => reporters.push(serve_api(node, bound, ports.address(PortId::Api))?),
@@ -93,7 +94,15 @@ impl Outside {
         let database = node.stores.database.clone();
         let pages = pages.with_database(move |out| database.iter().for_each(|database| database.show(out)));
         let routes = self.0.routes(Routes::new(service)).map_err(StartError::Reflection)?;
-        let service = millet_admin::serving::admin(&pages.layer(), &guard, routes);
+        let serve = |routes| PortService::new(millet_admin::serving::admin(&pages.layer(), &guard, routes));
+        let service = match ports.address(PortId::Admin).filter(|_| node.config.node.console) {
+            Some(address) => {
+                let scheme = if node.security.expiry(&world.clock).is_some() { "https" } else { "http" };
+                tracing::info!("the console is at {scheme}://{address}/console/");
+                with_console(serve(self.0.console_routes(routes, guard.level)), guard.clone())
+            }
+            None => serve(routes),
+        };
         let (name, stop) = (port.name(), node.stop.clone().cancelled_owned());
         world.io.spawn(
             name,
@@ -134,6 +143,18 @@ fn serve_api(
     };
     world.io.spawn("api listener", Box::pin(serving));
     Ok(Reporter::Grpc(health))
+}
+
+/// Without a token, the console calls only what its callers could call at the port `api`.
+fn grain_calls(&Assembly { config, security, parts, .. }: &Assembly<'_>, ports: &Listeners) -> GrainCalls {
+    let api = ports.address(PortId::Api);
+    let is_api_outside = is_outside(&config.node.api_advertise, api);
+    GrainCalls {
+        caller: Arc::downgrade(&parts.caller),
+        interfaces: parts.interfaces.clone(),
+        is_secured: security.tokens().is_some() || is_api_outside,
+        needs_token: api.is_none() || (!is_api_outside && is_outside("", ports.address(PortId::Admin))),
+    }
 }
 
 /// Whether other machines reach a listener, at its bound or its advertised address.

@@ -10,7 +10,7 @@ use millet_proto::{
         CountGrainsRequest, CountGrainsResponse, GrainFilter, GrainOrder, GrainState, ListGrainsRequest,
         ListGrainsResponse, Page,
     },
-    wire::{InspectGrainsRequest, InspectGrainsResponse},
+    wire::{InspectGrainsRequest, InspectGrainsResponse, InspectSearchRequest},
 };
 use prost::Message;
 use tonic::Status;
@@ -28,7 +28,12 @@ const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 type NodeAnswers = Vec<(SessionInfo, Result<InspectGrainsResponse, Status>)>;
 
-pub(super) async fn list(admin: &Admin, request: ListGrainsRequest) -> Result<ListGrainsResponse, Status> {
+/// Lists the grains whose key contains `text`.
+pub(in crate::service) async fn list(
+    admin: &Admin,
+    request: ListGrainsRequest,
+    text: &str,
+) -> Result<ListGrainsResponse, Status> {
     let Page { size, token } = request.page.unwrap_or_default();
     let size = match size {
         0 => DEFAULT_ROWS,
@@ -41,11 +46,10 @@ pub(super) async fn list(admin: &Admin, request: ListGrainsRequest) -> Result<Li
         .map_err(|_| Status::invalid_argument(format!("{} is no order of grains", request.order)))?;
     let filter = request.filter.unwrap_or_default();
     check(admin, &filter)?;
-    if order != GrainOrder::Unspecified && !request.key_contains.is_empty() {
+    if order != GrainOrder::Unspecified && !text.is_empty() {
         return Err(Status::invalid_argument("a search by key has no order: leave one of them out"));
     }
     let ask = InspectGrainsRequest {
-        key_contains: request.key_contains,
         cluster: admin.cluster()?.into(),
         order: order.into(),
         limit: size,
@@ -53,7 +57,7 @@ pub(super) async fn list(admin: &Admin, request: ListGrainsRequest) -> Result<Li
         ..InspectGrainsRequest::default()
     };
     match order {
-        GrainOrder::Unspecified => page(admin, ask, size as usize, &token).await,
+        GrainOrder::Unspecified => page(admin, ask, size as usize, &token, text).await,
         GrainOrder::Mailbox | GrainOrder::Running | GrainOrder::Idle if token.is_empty() => {
             ordered(admin, ask, size as usize, order).await
         }
@@ -142,13 +146,14 @@ async fn page(
     ask: InspectGrainsRequest,
     size: usize,
     token: &str,
+    text: &str,
 ) -> Result<ListGrainsResponse, Status> {
     let (first, cursor) = cursor(token)?;
     let only = ask.filter.as_ref().map_or("", |f| f.node.as_str());
     let nodes = if only.is_empty() { admin.nodes()? } else { vec![admin.node_named(only)?] };
     let mut response = ListGrainsResponse::default();
     let (mut bytes, mut asks) = (0, 0);
-    let (text, until) = (&ask.key_contains, admin.world.clock.boottime().after(SEARCH_TIME));
+    let until = admin.world.clock.boottime().after(SEARCH_TIME);
     for node in nodes.iter().filter(|s| s.node.id.0 >= first) {
         let mut cursor = if node.node.id.0 == first { cursor.clone() } else { String::new() };
         loop {
@@ -161,15 +166,13 @@ async fn page(
             asks += 1;
             let limit = u32::try_from(rows_left).unwrap_or(MAX_ROWS);
             let ask = InspectGrainsRequest { limit, token: cursor, ..ask.clone() };
-            let mut answer = match admin.ask(node, |mut c| async move { c.grains(ask).await }).await {
+            let answer = match page_of(admin, node, ask, text).await {
                 Ok(answer) => answer,
                 Err(_) => {
                     response.missing.push(node.node.name.clone());
                     break;
                 }
             };
-            // An older node ignores the text.
-            answer.grains.retain(|grain| grain.name.as_ref().is_some_and(|name| name.key.contains(text)));
             bytes += answer.grains.iter().map(Message::encoded_len).sum::<usize>();
             response.grains.extend(named(answer.grains, node));
             cursor = answer.next_token;
@@ -179,6 +182,20 @@ async fn page(
         }
     }
     Ok(response)
+}
+
+async fn page_of(
+    admin: &Admin,
+    node: &SessionInfo,
+    ask: InspectGrainsRequest,
+    text: &str,
+) -> Result<InspectGrainsResponse, Status> {
+    if text.is_empty() {
+        return admin.ask(node, |mut c| async move { c.grains(ask).await }).await;
+    }
+    let ask = InspectSearchRequest { list: Some(ask), key_contains: text.into() };
+    let mut peer = admin.console_at(&node.node.peer_addr);
+    admin.ask(node, |_| async move { peer.search(ask).await }).await
 }
 
 /// Splits a page token into node id and cursor.

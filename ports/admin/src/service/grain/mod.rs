@@ -9,6 +9,7 @@ mod list;
 mod state;
 mod writes;
 
+pub(super) use list::list;
 pub(super) use state::MESSAGE_BYTES;
 
 use std::sync::Arc;
@@ -44,7 +45,7 @@ impl GrainService for Service {
         &self,
         request: Request<admin::ListGrainsRequest>,
     ) -> Answer<admin::ListGrainsResponse> {
-        list::list(&self.0, request.into_inner()).await.map(Response::new)
+        list(&self.0, request.into_inner(), "").await.map(Response::new)
     }
 
     async fn count_grains(

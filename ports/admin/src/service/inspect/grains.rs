@@ -23,9 +23,11 @@ const SORTED_BYTES: usize = 3 * 1024 * 1024;
 /// How long to wait for a busy grain to report its states.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) async fn grains(
+/// `text` narrows an unsorted list to the keys that contain it.
+pub(in crate::service) async fn grains(
     admin: &Admin,
     request: InspectGrainsRequest,
+    text: &str,
 ) -> Result<InspectGrainsResponse, Status> {
     let runtime = admin.runtime()?;
     let order = order(request.order)?;
@@ -53,8 +55,7 @@ pub(super) async fn grains(
             true => None,
             false => Some(token.parse().map_err(|e| Status::invalid_argument(format!("{e}")))?),
         };
-        let page =
-            runtime.search(&filter, &request.key_contains, after.as_ref(), limit.clamp(1, PAGE_ROWS)).await;
+        let page = runtime.search(&filter, text, after.as_ref(), limit.clamp(1, PAGE_ROWS)).await;
         answer.grains = page.rows.iter().map(state).collect();
         answer.next_token = page.next.map_or_else(String::new, |next| next.to_string());
     }

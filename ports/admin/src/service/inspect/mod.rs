@@ -12,7 +12,7 @@ use millet_proto::{admin, wire, wire::inspect_server::Inspect};
 use tonic::{Request, Status};
 
 use super::{Admin, Answer};
-pub(super) use grains::name_of;
+pub(super) use grains::{grains, name_of};
 pub(super) use leases::NAMES;
 pub(super) use node::ownership;
 
@@ -44,7 +44,7 @@ impl Inspect for Service {
     ) -> Answer<wire::InspectGrainsResponse> {
         let request = request.into_inner();
         self.check(&request.cluster)?;
-        grains::grains(&self.0, request).await.map(tonic::Response::new)
+        grains(&self.0, request, "").await.map(tonic::Response::new)
     }
 
     async fn grain(&self, request: Request<wire::InspectGrainRequest>) -> Answer<wire::InspectGrainResponse> {

@@ -1,0 +1,85 @@
+// The nodes, and the members of the metadata store.
+
+import { drainButton } from "../acts.js";
+import { status } from "../api.js";
+import { count, duration, megabytes } from "../format.js";
+import { panel } from "../panels.js";
+import { badge, card, heading, link, note, table } from "../widgets.js";
+
+/** @type {View} */
+export const nodes = () => [
+  heading("Nodes", "Nodes run grains. Members keep the metadata, and a majority of them must answer."),
+  panel(3000, async () => {
+    const cluster = await status();
+    return [
+      cluster.warnings.map(note),
+      card(
+        "Nodes",
+        table(
+          cluster.nodes.toSorted((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
+          NODES,
+        ),
+      ),
+      card("Members", members(cluster)),
+      card("Raft groups", table(cluster.groups, GROUPS)),
+    ];
+  }),
+];
+
+/** @type {Listing<Admin.NodeState>} */
+const NODES = {
+  key: (node) => node.id,
+  empty: "No node has a session.",
+  columns: [
+    ["Node", (node) => link(node.name, "grains", { node: node.name })],
+    ["State", state, "wide"],
+    ["Address", (node) => node.peerAddr],
+    ["Version", (node) => node.version],
+    ["Up for", (node) => node.answers && duration(node.uptimeMs), "number"],
+    ["Grains", (node) => node.answers && count(node.activations), "number"],
+    ["Turns", (node) => node.answers && count(node.turns), "number"],
+    ["Memory", (node) => megabytes(node.memoryBytes), "number"],
+    ["Action", drainButton, "number"],
+  ],
+};
+
+/** @type {Listing<Admin.GroupState>} */
+const GROUPS = {
+  key: (group) => group.name,
+  empty: "No member answers.",
+  columns: [
+    ["Group", (group) => group.name],
+    ["Leader", (group) => (group.leader === "0" ? badge("none", "bad") : `member ${group.leader}`)],
+    ["Term", (group) => group.term, "number"],
+    ["Committed", (group) => count(group.committed), "number"],
+    ["Applied", (group) => count(group.applied), "number"],
+  ],
+};
+
+/** @param {Admin.NodeState} node */
+function state(node) {
+  if (!node.answers) return badge("no answer", "bad");
+  if (node.state !== "alive") return badge(node.state, "warn");
+  return node.ready ? badge("ready", "good") : [badge("not ready", "warn"), ` ${node.waitsFor}`];
+}
+
+/** @param {Admin.GetStatusResponse} cluster */
+function members({ members, nodes, groups }) {
+  return table(members, {
+    key: (member) => member.id,
+    empty: "No member answers.",
+    columns: [
+      ["Member", (member) => member.id],
+      ["State", (member) => (member.answers ? badge("answers", "good") : badge("no answer", "bad"))],
+      ["Node", ({ addr }) => nodes.find((node) => node.peerAddr === addr)?.name],
+      ["Address", (member) => member.addr],
+      ["Role", (member) => (member.voter ? "voter" : "learner")],
+      ["Leads", ({ id }) => groups.flatMap((group) => (group.leader === id ? group.name : [])).join(", ")],
+      [
+        "Entries behind",
+        ({ lag, answers }) => answers && lag.map((n, at) => `${groups[at]?.name} ${count(n)}`).join(", "),
+        "number",
+      ],
+    ],
+  });
+}
