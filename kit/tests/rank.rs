@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use millet::testing::*;
 use millet_kit::{
     Code, Kit,
@@ -149,11 +150,33 @@ async fn a_score_that_splits_a_leaf_counts_once_whichever_node_crashes() {
         .await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn updates_of_cached_rows_share_commits_and_outlive_their_node() {
+    const TRIP: Duration = Duration::from_millis(50);
+    let mut cluster = start(|node| Kit::new().board("b", Board::last()).install(node)).await;
+    let board = &cluster.get::<RankService>(key("b"));
+    let mut model = Model((0..50).map(|n| (format!("u{n}"), -n)).collect());
+    board.import(model.0.clone()).await.unwrap();
+
+    cluster.slow_store(TRIP);
+    let began = Instant::now();
+    join_all((0..50).map(|n| async move { board.submit(format!("u{n}"), n + 1).await.unwrap() })).await;
+    assert!((TRIP..5 * TRIP).contains(&began.elapsed()), "{:?} on the paused clock", began.elapsed());
+    cluster.slow_store(Duration::ZERO);
+    (0..50).for_each(|n| model.set(&format!("u{n}"), n + 1));
+    for host in 1..=3 {
+        cluster.crash(host);
+        cluster.add().await.unwrap();
+        assert_eq!(all_lines(board).await, model.lines());
+    }
+}
+
 /// The clock is paused, so the time of a call counts its trips to the store.
 #[tokio::test(start_paused = true)]
 async fn a_large_board_reads_few_rows_and_stores_no_half_update() {
     const TRIP: Duration = Duration::from_millis(200);
-    let cluster = start(|node| Kit::new().board("b", Board::last()).install(node)).await;
+    let cluster =
+        start(|node| Kit::new().board("b", Board::last().cache_bytes(128 << 10)).install(node)).await;
     let (board, user) = (cluster.get::<RankService>(key("b")), |n: i64| format!("u{n:05}"));
     for first in [1, 4_001] {
         assert_eq!(board.import((first..first + 4_000).map(|n| (user(n), -n)).collect()).await, Ok(4_000));

@@ -8,6 +8,8 @@ use super::{Rank, standings::Place};
 
 /// Every kept season has its root in the activation's memory.
 const MAX_ARCHIVE: u64 = 60;
+/// Enough for the top of a board and 2,000 active users. A node may host a thousand boards, and nothing bounds their sum.
+const CACHE_BYTES: usize = 2 << 20;
 
 /// The rules of a leaderboard. By default the highest score is first, and the board never resets.
 #[derive(Clone)]
@@ -15,11 +17,12 @@ const MAX_ARCHIVE: u64 = 60;
 pub struct Board {
     scoring: Scoring,
     pub(super) is_lowest_first: bool,
-    pub(super) cron: Option<(String, String)>,
+    pub(crate) cron: Option<(String, String)>,
     pub(super) archive: u64,
     pub(super) rewarded_places: u64,
     pub(super) reward: Reward,
     pub(super) fanout: usize,
+    pub(super) cache_bytes: usize,
 }
 
 /// A final place that earns a reward.
@@ -55,6 +58,7 @@ impl Board {
             rewarded_places: 0,
             reward: Arc::new(|_, _| Ok(())),
             fanout: 64,
+            cache_bytes: CACHE_BYTES,
         }
     }
 
@@ -74,7 +78,7 @@ impl Board {
     }
 
     /// Begins a new season at the times of a cron text, such as `("0 0 * * MON", "UTC")`. A board takes a changed
-    /// schedule with its next score, and refuses scores while the text is wrong.
+    /// schedule with its next score. A wrong text or zone fails the node's start.
     pub fn resets(self, cron: &str, zone: &str) -> Self {
         Self { cron: Some((cron.to_owned(), zone.to_owned())), ..self }
     }
@@ -105,6 +109,12 @@ impl Board {
     pub fn fanout(self, fanout: usize) -> Self {
         assert!((8..=64).contains(&fanout), "a board's fanout is 8 to 64");
         Self { fanout, ..self }
+    }
+
+    /// Caches up to so many bytes of scores and leaves for each key of this board, instead of 2 MiB. With 1 KiB for each
+    /// entry, a board stops reading the store, and calls of `submit` share commits.
+    pub fn cache_bytes(self, bytes: usize) -> Self {
+        Self { cache_bytes: bytes, ..self }
     }
 
     pub(super) fn combine(&self, old: i64, new: i64, is_lowest_first: bool) -> i64 {

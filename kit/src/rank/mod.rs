@@ -65,16 +65,17 @@ pub(crate) struct Calendar {
 impl Grain for Rank {
     type Service = RankService;
     fn options() -> GrainOptions {
-        sharded()
+        sharded().hot()
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         let (key, boards) = (c.key().to_string(), c.resource::<Boards>());
         let board = key.split(':').next().and_then(|name| boards.get(name)).cloned();
+        let cache_bytes = board.as_ref().map_or(0, |board| board.cache_bytes);
         Self {
             board,
             calendar: c.state(CALENDAR),
             seasons: c.table("seasons"),
-            standings: Standings::declare(c),
+            standings: Standings::declare(c, cache_bytes),
         }
     }
     fn persist(&mut self, p: &mut Persist<'_>) {
@@ -116,7 +117,6 @@ impl Rank {
 
     /// Replaces the scores of up to 4,000 users, and returns how many from the start of the list it has taken. Call it
     /// again with the rest. A list that is sorted by score loads fastest.
-    #[outside]
     async fn import(
         &mut self,
         ctx: &Ctx<Self>,
@@ -129,7 +129,6 @@ impl Rank {
     }
 
     /// Removes a user from all seasons.
-    #[outside]
     async fn remove(&mut self, _: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
         user_key(&user)?;
         let numbers: Vec<u64> = self.seasons.iter().map(|(number, _)| *number).collect();
@@ -230,7 +229,6 @@ impl Rank {
     }
 
     /// Ends this season now. False if it is not the current one, so a repeat ends no second season.
-    #[outside]
     #[idempotent]
     async fn reset(&mut self, ctx: &Ctx<Self>, season: u64) -> Result<bool, CallError<KitError>> {
         declared(&self.board)?;

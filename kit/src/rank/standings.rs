@@ -11,8 +11,6 @@ use super::tree::{Entry, Nodes, Position, Root};
 
 /// Holds all branches of 10 million entries, which take about 10 MB. A small board uses only what it has.
 const BRANCH_CACHE_BYTES: usize = 32 << 20;
-/// For scores, and again for leaves: enough for the top of the board and the latest users.
-const ROW_CACHE_BYTES: usize = 64 << 10;
 /// An import reads the old scores of so many users together.
 const IMPORT_CHUNK: usize = 100;
 /// It stops after the chunk that passes so many changed leaves, to stay within one commit.
@@ -76,11 +74,11 @@ impl Season {
 }
 
 impl Standings {
-    pub fn declare(c: &mut Create<'_, impl Grain>) -> Self {
+    pub fn declare(c: &mut Create<'_, impl Grain>, cache_bytes: usize) -> Self {
         let branches = c.paged_table("branches").cache_bytes(BRANCH_CACHE_BYTES);
-        let leaves = c.paged_table("leaves").cache_bytes(ROW_CACHE_BYTES);
+        let leaves = c.paged_table("leaves").cache_bytes(cache_bytes / 2);
         Self {
-            scores: c.paged_table("scores").cache_bytes(ROW_CACHE_BYTES),
+            scores: c.paged_table("scores").cache_bytes(cache_bytes / 2),
             nodes: Nodes { branches, leaves },
         }
     }
@@ -140,10 +138,17 @@ impl Standings {
         season: &mut Season,
         scores: &[(String, i64)],
     ) -> Result<usize, PlatformError> {
-        let (mut taken, mut leaves) = (0, BTreeSet::new());
+        let are_new = self.are_new(season, scores).await?;
+        if are_new {
+            self.nodes.prepare_leaves(&season.root, scores.len()).await?;
+        }
+        let (mut taken, mut leaves, mut rows) = (0, BTreeSet::new(), BTreeMap::new());
         for chunk in scores.chunks(IMPORT_CHUNK) {
-            let keys = chunk.iter().map(|(user, _)| season.key(user)).collect();
-            let mut rows = self.read_scores(keys).await?;
+            if !are_new {
+                // A failed read keeps the turn's changes, so the scores must agree with the tree before it.
+                self.scores.insert_all(rows).await?;
+                rows = self.read_scores(season, chunk).await?;
+            }
             for (user, score) in chunk {
                 match rows.get(&season.key(user)).map(|old| (old.0, season.position(*old))) {
                     Some((old, _)) if old == *score => continue,
@@ -157,12 +162,12 @@ impl Standings {
                 let entry = Entry(season.position(new), user.clone());
                 leaves.insert(self.nodes.insert(&mut season.root, entry).await?.leaf);
             }
-            self.scores.insert_all(rows).await?;
             taken += chunk.len();
             if leaves.len() > IMPORT_LEAVES {
                 break;
             }
         }
+        self.scores.insert_all(rows).await?;
         Ok(taken)
     }
 
@@ -183,16 +188,20 @@ impl Standings {
         Ok(scores + leaves + branches > 0)
     }
 
-    /// One read is enough if no stored user lies between these, as when a new board is filled in the order of ids.
+    /// True if no stored user lies between these, as when a new board is filled in the order of ids.
+    async fn are_new(&self, season: &Season, scores: &[(String, i64)]) -> Result<bool, PlatformError> {
+        let (Some((first, _)), Some((last, _))) = (scores.iter().min(), scores.iter().max()) else {
+            return Ok(true);
+        };
+        Ok(self.scores.range(season.key(first)..=season.key(last), 1).await?.is_empty())
+    }
+
     async fn read_scores(
         &self,
-        keys: BTreeSet<(u64, String)>,
+        season: &Season,
+        scores: &[(String, i64)],
     ) -> Result<BTreeMap<(u64, String), Score>, PlatformError> {
-        if let (Some(first), Some(last)) = (keys.first().cloned(), keys.last().cloned())
-            && self.scores.range(first..=last, 1).await?.is_empty()
-        {
-            return Ok(BTreeMap::new());
-        }
+        let keys: BTreeSet<_> = scores.iter().map(|(user, _)| season.key(user)).collect();
         let found = try_join_all(keys.iter().map(|key| self.scores.get(key))).await?;
         Ok(keys.into_iter().zip(found).filter_map(|(key, score)| Some((key, score?))).collect())
     }

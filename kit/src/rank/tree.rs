@@ -3,10 +3,13 @@
 
 use std::mem::take;
 
+use futures::future::try_join_all;
 use millet::{PagedTable, RowValue, prelude::*};
 use serde::{Deserialize, Serialize};
 
 const DAMAGED: &str = "the board's tables disagree; restore the board from a backup, or erase it";
+/// Reads that `prepare_leaves` has under way.
+const PREPARED_LEAVES: usize = 128;
 
 /// An entry's sort key: its score in ascending form, then the number of its update. No two are equal.
 pub(super) type Position = (i64, u64);
@@ -81,6 +84,14 @@ impl Nodes {
         }
         entries.truncate(limit);
         Ok(entries)
+    }
+
+    /// A table reads a key before it adds the row. This caches those reads for the leaves of so many new entries, all at
+    /// once, so that their splits do not wait for the store one by one.
+    pub async fn prepare_leaves(&self, root: &Root, entry_count: usize) -> Result<(), PlatformError> {
+        let count = (entry_count / (root.fanout / 2)).min(PREPARED_LEAVES);
+        let keys: Vec<NodeKey> = (root.last_id + 1..).take(count).map(|id| (root.season, id)).collect();
+        try_join_all(keys.iter().map(|key| self.leaves.contains_key(key))).await.map(drop)
     }
 
     pub async fn insert(&mut self, root: &mut Root, entry: Entry) -> Result<Edited, PlatformError> {
