@@ -35,8 +35,8 @@ const USAGE: [&str; 15] = [
     "       cargo xtask tidy [--save]
        cargo xtask features
        cargo xtask paths [--save]
-       cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank] [--json] [--keep]
-       cargo xtask torture --controls [--bank | --players]
+       cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank | --all] [--dist] [--json] [--keep]
+       cargo xtask torture --controls [--bank | --players | --all]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
        cargo xtask sbom",
     tables::USAGE,

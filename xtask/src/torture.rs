@@ -1,5 +1,6 @@
 //! `cargo xtask torture` and `cargo xtask bank`: build the torture binary in the profile that tests share, and run a
 //! driver with the options given. The driver says which there are: `cargo xtask torture --help`.
+//! `cargo xtask torture --dist` builds the profile that ships, which a long run needs to read all its grains in time.
 
 use std::{
     path::Path,
@@ -27,21 +28,27 @@ const BANK_CONTROLS: [(&str, &str, &str, &str); 4] = [
 /// The same for the players, who are in every run.
 const PLAYER_CONTROLS: [(&str, &str, &str, &str); 2] =
     [("E19", "reset_links", "5", "C3"), ("C7Lent", "reset_links", "5", "C7")];
+/// The same for the kit.
+const KIT_CONTROLS: [(&str, &str, &str, &str); 1] = [("G11", "reset_links", "10", "K1")];
 /// Real processes do not repeat, so a control has this many runs to show its harm.
 const TRIES: usize = 6;
 
 /// Runs; true if nothing was violated and every kind of fault took effect, or with `--controls` if each was caught.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
-    let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &crate::AS_TESTS)?;
+    let (dist, options): (Vec<&str>, Vec<&str>) = options.iter().partition(|option| **option == "--dist");
+    let flags =
+        if dist.is_empty() { crate::AS_TESTS } else { ["--package=millet-torture", "--profile=dist"] };
+    let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &flags)?;
     let command = || {
         let mut command = Command::new(&torture);
         command.arg("run").current_dir(root);
         command
     };
-    let (controls, load) = match options {
+    let (controls, load) = match options[..] {
         ["--controls"] => (&CONTROLS[..], None),
         ["--controls", "--bank"] | ["--bank", "--controls"] => (&BANK_CONTROLS[..], Some("--bank")),
         ["--controls", "--players"] | ["--players", "--controls"] => (&PLAYER_CONTROLS[..], None),
+        ["--controls", "--all"] | ["--all", "--controls"] => (&KIT_CONTROLS[..], Some("--all")),
         _ => return Ok(succeeds(command().args(options))?),
     };
     let mut all_caught = true;

@@ -6,6 +6,7 @@
 mod bank;
 mod cluster;
 mod host;
+mod kit;
 mod nemesis;
 mod net;
 mod node;

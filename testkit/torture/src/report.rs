@@ -33,8 +33,10 @@ pub struct Report {
     seed: u64,
     seconds: u64,
     only: Option<String>,
-    /// Whether it has the bank's load.
-    pub has_bank: bool,
+    /// The flag that has added load, after a space.
+    pub load_flag: &'static str,
+    /// What was checked of the kit.
+    pub kit: Option<String>,
     /// Where its files are.
     pub dir: PathBuf,
     skipped: Vec<Skipped>,
@@ -92,6 +94,13 @@ impl Report {
         self.violations.is_empty() && self.verdict.grade() == Grade::Pass
     }
 
+    /// Whether the check with this number, such as `I6`, has failed.
+    pub fn has_broken(&self, check: &str) -> bool {
+        let is_named = |text: &str| text.split(' ').next() == Some(check);
+        self.verdict.violations.iter().any(|v| is_named(v.invariant.title()))
+            || self.violations.iter().any(|text| is_named(text))
+    }
+
     /// Prints it all; `removed`: its files are gone.
     pub fn print(&self, json_only: bool, removed: bool) {
         if !json_only {
@@ -111,6 +120,9 @@ impl Report {
             self.lateness.as_millis()
         );
         print!("{}", self.verdict.screen());
+        if let Some(checked) = &self.kit {
+            println!("K1  the kit is exact: {checked}");
+        }
         println!("probes answered {} times", self.answered);
         let stalled = &self.failovers.stalled;
         if !stalled.is_empty() {
@@ -146,8 +158,7 @@ impl Report {
 
     fn command(&self) -> String {
         let only = self.only.as_ref().map_or(String::new(), |o| format!(" --only {o}"));
-        let bank = if self.has_bank { " --bank" } else { "" };
-        format!("cargo xtask torture --seconds {} --seed {}{only}{bank}", self.seconds, self.seed)
+        format!("cargo xtask torture --seconds {} --seed {}{only}{}", self.seconds, self.seed, self.load_flag)
     }
 
     fn json(&self) -> serde_json::Value {

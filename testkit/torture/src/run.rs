@@ -35,8 +35,11 @@ pub struct Options {
     #[arg(long)]
     pub json: bool,
     /// Adds the bank's load: transactions, sends, repeated requests, a topic and hot grains.
-    #[arg(long)]
+    #[arg(long, default_value_if("all", "true", "true"))]
     bank: bool,
+    /// Adds the bank's load, and the kit's: boards, seasons, wallets, mail and treasuries.
+    #[arg(long)]
+    all: bool,
     /// Keeps logs, data and history of a good run too.
     #[arg(long)]
     keep: bool,
@@ -70,8 +73,12 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
         skipped.iter().map(|s| s.needs.as_str()).collect::<Vec<_>>().join(", ")
     );
     let mut report = Report::new(seed, options.seconds, options.only.clone(), dir.clone(), skipped);
-    report.has_bank = options.bank;
-    let hosts = if options.bank { Hosts::All } else { Hosts::Workload };
+    let (hosts, load_flag) = match options {
+        Options { all: true, .. } => (Hosts::All, " --all"),
+        Options { bank: true, .. } => (Hosts::WorkloadAndBank, " --bank"),
+        Options { .. } => (Hosts::Workload, ""),
+    };
+    report.load_flag = load_flag;
     let cluster: Shared = Arc::new(Cluster::new(&dir, equipment, hosts).await?);
     let outcome = tokio::select! {
         outcome = under_fire(&options, seed, &kinds, &cluster, &mut report) => outcome,
@@ -84,9 +91,7 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
     }
     let good = match &options.must_break {
         None => report.is_good(),
-        Some(name) => {
-            report.verdict.violations.iter().any(|v| v.invariant.title().split(' ').next() == Some(name))
-        }
+        Some(name) => report.has_broken(name),
     };
     if good && !options.keep {
         std::fs::remove_dir_all(&dir).context("removing the files of a good run")?;
@@ -118,6 +123,7 @@ async fn under_fire(
     let prober = Arc::new(Prober::start(&cluster.apis)?);
     until_all_answer(&prober, Instant::now(), WARM).await.context("before any fault")?;
     let traffic = Traffic::start(cluster, seed, recorder.clone(), file, options.bank)?;
+    let kit = options.all.then(|| traffic.add_kit(seed));
     let stage =
         Stage { cluster: cluster.clone(), prober, failovers: Arc::default(), recorder, watch, ttl: TTL };
     let start = Instant::now();
@@ -131,6 +137,12 @@ async fn under_fire(
         report.violations.push(format!("after the last fault: {error:#}"));
     }
     let judged = traffic.judge().await;
+    if let Some(kit) = kit {
+        match kit.await.context("the kit's load")? {
+            Ok(checked) => report.kit = Some(checked),
+            Err(violation) => report.violations.push(format!("K1 the kit: {violation}")),
+        }
+    }
     report.tell(&stage);
     let (unread, verdict) = judged?;
     if unread > 0 {

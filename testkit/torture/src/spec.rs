@@ -16,6 +16,8 @@ pub enum Hosts {
     /// The bank's.
     Bank,
     /// Both.
+    WorkloadAndBank,
+    /// Both, and the kit.
     All,
 }
 

@@ -25,9 +25,12 @@ use millet_raft_meta::client::ClientOptions;
 use millet_workload::{
     Bank, Players, Recorder, Settings, StoreRegisters, client, converge, read_back, store_client,
 };
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{
+    sync::watch,
+    task::{JoinHandle, JoinSet},
+};
 
-use crate::{cluster::Cluster, host::clocks::true_time, nemesis::Kind, node::routes::Routed};
+use crate::{cluster::Cluster, host::clocks::true_time, kit, nemesis::Kind, node::routes::Routed};
 
 /// A call that has no answer for so long is unknown to its client, who goes on.
 const DEADLINE: Duration = Duration::from_secs(6);
@@ -145,6 +148,11 @@ impl Traffic {
         };
         clients.spawn(players.run(ways.clone(), stopped));
         Ok(Self { ways, stores, recorder, stop, clients, file })
+    }
+
+    /// Starts [the kit's load](kit::run), which ends with the clients.
+    pub fn add_kit(&self, seed: u64) -> JoinHandle<Result<String, String>> {
+        tokio::spawn(kit::run(self.ways.clone(), seed, RECOVERY, self.stop.subscribe()))
     }
 
     /// After the last fault: every grain must answer within the bound. Returns how many did not.

@@ -17,6 +17,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
     host::clocks::true_time,
+    kit,
     probe::Probe,
     spec::{DATABASE_VARIABLE, Hosts, LOOK_MS, Line, NodeSpec, Stats},
 };
@@ -51,7 +52,8 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
         builder = match spec.hosts {
             Hosts::Workload => workload(builder),
             Hosts::Bank => Bank::install(builder.resource(host.clone()), true_time()?),
-            Hosts::All => Bank::install(workload(builder), true_time()?),
+            Hosts::WorkloadAndBank => Bank::install(workload(builder), true_time()?),
+            Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
         };
     }
     let io = tokio::runtime::Handle::current();
