@@ -236,6 +236,8 @@ fn group_name(group: u32) -> &'static str {
 }
 
 fn process(out: &mut Exposition) {
+    // Each reading differs a little, and alerts take any change for a restart.
+    static STARTED: std::sync::OnceLock<f64> = std::sync::OnceLock::new();
     let Some(figures) = os::process() else { return };
     out.number(Metric::ProcessMemory, figures.resident_bytes);
     out.number(Metric::ProcessFiles, figures.open_files);
@@ -244,5 +246,5 @@ fn process(out: &mut Exposition) {
     }
     out.number(Metric::ProcessThreads, figures.threads);
     out.seconds(Metric::ProcessCpu, figures.cpu.as_secs_f64());
-    out.seconds(Metric::ProcessStart, figures.started.as_secs_f64());
+    out.seconds(Metric::ProcessStart, *STARTED.get_or_init(|| figures.started.as_secs_f64()));
 }
