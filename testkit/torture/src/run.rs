@@ -63,7 +63,7 @@ const WARM: Duration = Duration::from_secs(30);
 pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
     let seed = options.seed.unwrap_or_else(fresh_seed);
     let dir = folder(&options.dir, seed)?;
-    let equipment = Equipment::look(&dir, &room);
+    let equipment = Equipment::look(&dir, &room, options.seconds);
     let (kinds, skipped) = choose(options.only.as_deref(), &equipment)?;
     let forbidden: Vec<_> = skipped.iter().filter(|s| s.is_forbidden()).map(|s| s.fault).collect();
     ensure!(

@@ -46,8 +46,8 @@ const STALE: Duration = Duration::from_millis(600);
 pub struct Equipment {
     /// Network namespaces per node, with packet filters.
     pub netns: Need<()>,
-    /// An ext4 image per member.
-    pub images: Need<()>,
+    /// An ext4 image per member, of so many bytes.
+    pub images: Need<u64>,
     /// The shim's library.
     pub shim: Need<PathBuf>,
     /// The path of libfaketime, which gives a process wrong clocks.
@@ -58,9 +58,9 @@ pub struct Equipment {
 
 impl Equipment {
     /// Looks, and compiles the shim into this folder. `room`: whether we have namespaces of our own.
-    pub fn look(dir: &Path, room: &Need<()>) -> Self {
+    pub fn look(dir: &Path, room: &Need<()>, seconds: u64) -> Self {
         let netns = room.clone().and_then(|()| crate::host::find("nft").map(drop));
-        let images = room.clone().and_then(|()| Image::can());
+        let images = room.clone().and_then(|()| Image::can()).map(|()| Image::bytes_for(seconds));
         Self { netns, images, shim: shim::build(dir), clocks: clocks::library(), database: None }
     }
 
@@ -96,9 +96,9 @@ impl Cluster {
         let layout = Layout::new(apart)?;
         let links = Links::start(layout.routes()).await.context("starting the proxies")?;
         let mut images = Vec::new();
-        if equipment.images.is_ok() {
+        if let Ok(bytes) = equipment.images {
             for i in MEMBERS {
-                images.push(Image::make(dir.join(format!("{}.img", name(i))), dir.join(name(i)))?);
+                images.push(Image::make(dir.join(format!("{}.img", name(i))), dir.join(name(i)), bytes)?);
             }
         }
         let mut nodes = Vec::new();

@@ -9,6 +9,8 @@ use super::{Need, find, text, tool};
 
 /// Of one member: several log segments of each group, snapshots and the state engine's files.
 const BYTES: u64 = 320 * 1024 * 1024;
+/// The load removes no data, so a longer run needs a larger disk.
+const BYTES_A_SECOND: u64 = 64 * 1024;
 /// The name of what fills a disk.
 const FILLER: &str = "filler";
 /// Written at once.
@@ -28,9 +30,14 @@ impl Image {
         find("losetup").map(drop)
     }
 
+    /// The size for a run of this length.
+    pub fn bytes_for(seconds: u64) -> u64 {
+        BYTES + seconds * BYTES_A_SECOND
+    }
+
     /// Makes and mounts one.
-    pub fn make(file: PathBuf, at: PathBuf) -> Result<Self> {
-        File::create(&file).and_then(|f| f.set_len(BYTES)).context("making an image")?;
+    pub fn make(file: PathBuf, at: PathBuf, bytes: u64) -> Result<Self> {
+        File::create(&file).and_then(|f| f.set_len(bytes)).context("making an image")?;
         tool("mkfs.ext4", &["-q", "-F", "-m", "0", text(&file)?])?;
         std::fs::create_dir_all(&at).context("making the folder to mount an image at")?;
         let image = Self { file, at };

@@ -161,8 +161,8 @@ impl Kind {
             | Self::SlowLink => Ok(()),
             Self::PacketDrop | Self::PacketReset => e.netns.clone(),
             Self::SyncError => of(&e.shim),
-            Self::DiskFull => e.images.clone().or_else(|_| of(&e.shim)),
-            Self::PowerCut => e.images.clone(),
+            Self::DiskFull => e.images.clone().map(drop).or_else(|_| of(&e.shim)),
+            Self::PowerCut => e.images.clone().map(drop),
             Self::ClockRate | Self::ClockJump => of(&e.clocks),
         }
     }
