@@ -164,6 +164,8 @@ pub(crate) mod tests {
     fn method(types: Types) -> Method {
         Method {
             key_of: None,
+            callers: Default::default(),
+            code_of: None,
             info: MethodInfo { name: "Strike", id: MethodId::of("Strike"), shared: false, idempotent: false },
             types,
             outside: false,
