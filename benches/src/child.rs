@@ -58,6 +58,11 @@ impl Child {
         Ok(words.collect())
     }
 
+    /// `kill -9`.
+    pub fn kill(&mut self) {
+        self.process.kill();
+    }
+
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()

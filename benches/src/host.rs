@@ -24,6 +24,7 @@ use crate::{
     rows::commit::grain::Account,
     spread::Spread,
     stored::{Leased, LeasedCounters},
+    sweeps::install_boards,
 };
 
 /// A member that hosts counters; forms the cluster if told to.
@@ -34,6 +35,8 @@ const WORKER: &str = "worker";
 const HOST: &str = "host";
 /// A node of accounts that joins members.
 const ACCOUNTS: &str = "accounts";
+/// A node of leaderboards that joins members.
+const BOARDS: &str = "boards";
 /// Runs the rest of its words under a launcher.
 const LAUNCH: &str = "launch";
 
@@ -51,6 +54,9 @@ pub fn run(words: &[&str]) -> Result<()> {
         [ACCOUNTS, dir, members] => {
             serve(joining(Path::new(dir), &list(members), "").grain::<Account>(), false)
         }
+        [BOARDS, dir, members, store] => {
+            serve(install_boards(joining(Path::new(dir), &list(members), store)), false)
+        }
         #[cfg(target_os = "linux")]
         [LAUNCH, rest @ ..] => {
             let mut command = vec![std::env::current_exe()?.into_os_string(), "child".into()];
@@ -59,7 +65,8 @@ pub fn run(words: &[&str]) -> Result<()> {
         }
         _ => {
             bail!(
-                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER}, {HOST} or {ACCOUNTS} FOLDER MEMBERS, {LAUNCH} …"
+                "a child is told: {NODE} FOLDER PEER MEMBERS FIRST STORE, {WORKER}, {HOST} or {ACCOUNTS} FOLDER MEMBERS, \
+                 {BOARDS} FOLDER MEMBERS STORE, {LAUNCH} …"
             )
         }
     }
@@ -232,6 +239,12 @@ impl Members {
         Child::start(&["child", ACCOUNTS, &dir, &self.addresses.join(",")])
     }
 
+    /// A ready node of leaderboards, in a process of its own.
+    pub fn boards_process(&self, name: &str) -> Result<Child> {
+        let dir = self.folder.path().join(name).display().to_string();
+        Child::start(&["child", BOARDS, &dir, &self.addresses.join(","), &self.store])
+    }
+
     /// How often they have synced their logs, together.
     pub fn syncs(&mut self) -> Result<u64> {
         let syncs = |child: &mut Child| {
@@ -246,6 +259,13 @@ impl Members {
         let mut child = self.children.pop().context("a member")?;
         child.tell("leave")?;
         child.hears().map(drop)
+    }
+
+    /// Kills the member with this peer address, for good.
+    pub fn kill(&mut self, address: &str) -> Result<()> {
+        let member = self.addresses.iter().position(|own| own == address);
+        self.children[member.with_context(|| format!("{address} is no member"))?].kill();
+        Ok(())
     }
 
     /// Kills the last member.

@@ -48,7 +48,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const USAGE: &str = "usage: millet-benches list
        millet-benches run ROW SIDE [--smoke] [--callers N] [--seconds N]
        millet-benches sweeps
-       millet-benches sweep NAME POINT [--smoke]
+       millet-benches sweep NAME POINT [--smoke] [--callers N] [--seconds N]
        millet-benches counts
        millet-benches count NAME OPS
        millet-benches reminders kill|idle COUNT
@@ -175,7 +175,7 @@ mod tests {
         let mut names = BTreeSet::new();
         for sweep in SWEEPS {
             assert!(names.insert(sweep.name), "{} twice", sweep.name);
-            assert!(sweep.points.len() >= 2 && sweep.points[0] > 0, "{}", sweep.name);
+            assert!(sweep.points.first().is_some_and(|first| *first > 0), "{}", sweep.name);
             assert!(sweep.points.is_sorted_by(|a, b| a < b), "{}", sweep.name);
         }
     }

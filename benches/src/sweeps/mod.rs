@@ -9,6 +9,7 @@ mod nodes;
 mod payload;
 mod shards;
 
+pub use self::data::rank::install as install_boards;
 use crate::sweep::Sweep;
 
 /// Every sweep, in the order in which they are printed.
@@ -25,4 +26,6 @@ pub const SWEEPS: &[Sweep] = &[
     data::table::BUILT_IN,
     data::table::POSTGRES,
     data::pgbench::SWEEP,
+    data::rank::BUILT_IN,
+    data::rank::POSTGRES,
 ];

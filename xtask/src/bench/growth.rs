@@ -95,7 +95,14 @@ impl<'a> SweepReport<'a> {
     }
 
     /// The table: what grows, then a column for each figure. Two points also get a line with their ratios.
+    /// A single point has a line for each figure instead.
     fn lines(&self) -> Vec<Vec<String>> {
+        if let [point] = &self.points[..] {
+            let head = vec![self.axis.to_owned(), grouped(point.at)];
+            let figures = point.figures.iter().map(|(name, spread)| vec![name.clone(), spread.show()]);
+            let missing = point.missing.iter().map(|why| vec!["missing".into(), why.clone()]);
+            return std::iter::once(head).chain(figures).chain(missing).collect();
+        }
         let figures = self.figures();
         let head = std::iter::once(self.axis.to_owned()).chain(figures.iter().map(|name| (*name).clone()));
         let mut lines = vec![head.collect::<Vec<_>>()];
@@ -118,15 +125,32 @@ impl<'a> SweepReport<'a> {
         lines
     }
 
-    /// Fills the manual's table with medians. Its head names the figures.
-    fn fill(&self, table: &str) -> String {
+    /// Fills the tables of a block of the manual with medians.
+    fn fill(&self, block: &str) -> String {
+        block.split("\n\n").map(|table| self.fill_table(table)).collect::<Vec<_>>().join("\n")
+    }
+
+    /// The head names the figures, and each point gets a line. If the lines have names too, they stay, and show the
+    /// figures `LINE/FIGURE` of the last point.
+    fn fill_table(&self, table: &str) -> String {
         let head = page::cells(table.lines().next().unwrap_or_default());
-        let line = |point: &PointReport| {
-            let figures = head.iter().skip(1).map(|title| point.figures.get(page::quoted(title)));
-            let cells = figures.map(|spread| spread.map_or("–".into(), |spread| short(spread.median)));
-            std::iter::once(grouped(point.at)).chain(cells).collect()
+        let line = |first: String, prefix: &str, point: &PointReport| {
+            let figure = |title: &String| point.figures.get(&format!("{prefix}{}", page::quoted(title)));
+            let cells = head
+                .iter()
+                .skip(1)
+                .map(|title| figure(title).map_or("–".into(), |spread| short(spread.median)));
+            std::iter::once(first).chain(cells).collect()
         };
-        page::table(std::iter::once(head.clone()).chain(self.points.iter().map(line)))
+        let titles: Vec<_> = table.lines().skip(2).map(|line| page::cells(line).remove(0)).collect();
+        let lines: Vec<Vec<String>> = match self.points.last() {
+            Some(last) if titles.iter().any(|title| title.contains('`')) => titles
+                .iter()
+                .map(|title| line(title.clone(), &format!("{}/", page::quoted(title)), last))
+                .collect(),
+            _ => self.points.iter().map(|point| line(grouped(point.at), "", point)).collect(),
+        };
+        page::table(std::iter::once(head.clone()).chain(lines))
     }
 }
 
@@ -140,6 +164,21 @@ mod tests {
             [1, 16, 128, 1024, 16_384, 10_000_000].map(grouped),
             ["1", "16", "128", "1,024", "16,384", "10,000,000"]
         );
+    }
+
+    #[test]
+    fn named_lines_stay_and_show_their_own_figures() {
+        let sweep =
+            Sweep { name: "rank".into(), work: String::new(), axis: "entries".into(), points: vec![9] };
+        let mut measured = Measured::default();
+        measured
+            .samples
+            .entry(("rank".into(), 9))
+            .or_default()
+            .add(0, BTreeMap::from([("a/us".into(), 1.0)]));
+        let block = ["| side | `us` |\n|---|---|\n| ours, `a` | X |\n| `b` | Y |\n"; 2].join("\n");
+        let filled = SweepReport::new(&sweep, &measured).fill(&block);
+        assert_eq!(filled, block.replace('X', "1.00").replace('Y', "–"));
     }
 
     /// Every point has a line: with medians, or with the reason why there are none.

@@ -45,7 +45,8 @@ pub const USAGE: &str =
   --no-peers neither builds nor runs benches/peers
   --save     overwrites the results in benches/results and the tables of the manual; with FILTER only those
   --binary   runs this build of millet-benches, and builds none
-  --callers, --seconds  of the rows commit-* and edge-*, which run for a time (by row)
+  --callers, --seconds  of the rows commit-* and edge-* and the sweeps rank-*, which run for a time
+  --point    runs the chosen sweeps at this size only
   --smoke    every row and the smallest points of every sweep once in small form: shows that they run,
              measures nothing; and the counts";
 
@@ -62,6 +63,8 @@ struct Options {
     binary: Option<PathBuf>,
     /// Options that are passed on to every side.
     size: Vec<String>,
+    /// The one size at which sweeps run, if the command line gives one.
+    point: Option<u64>,
     mimalloc: bool,
     no_peers: bool,
     json: bool,
@@ -128,6 +131,9 @@ impl Chosen {
             chosen.rows.iter_mut().for_each(|row| row.sides.retain(|side| !side.is_peer));
         }
         chosen.sweeps.retain(|sweep| options.takes(Kind::Sweeps) && options.wants(&sweep.name));
+        if let Some(point) = options.point {
+            chosen.sweeps.iter_mut().for_each(|sweep| sweep.points = vec![point]);
+        }
         chosen.counts.retain(|count| options.takes(Kind::Counts) && options.wants(&count.name));
         let Self { rows, sweeps, counts } = &chosen;
         let none = rows.is_empty() && sweeps.is_empty() && counts.is_empty();
@@ -172,7 +178,7 @@ fn compare(root: &Path, options: &Options, binary: &Path, rows: &[rows::Row]) ->
 fn grow(root: &Path, options: &Options, binary: &Path, sweeps: &[sweeps::Sweep]) -> Result<bool> {
     let machine = machine::Machine::look(root, options.profile(), options.allocator())?;
     let runs = options.runs();
-    let measured = sweeps::measure(binary, sweeps, runs);
+    let measured = sweeps::measure(binary, sweeps, runs, &options.size);
     let result = growth::Growth::new(machine, sweeps, &measured, runs);
     tell(options, &result, || result.print(), || result.save(root, options.scope()))?;
     Ok(measured.failures == 0)
@@ -253,6 +259,7 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--profile" => options.profile = Some(value()?.into()),
             "--binary" => options.binary = Some(std::path::absolute(value()?)?),
             "--callers" | "--seconds" => options.size.extend([word.into(), value()?.into()]),
+            "--point" => options.point = Some(value()?.parse().context("--point needs a number")?),
             "--sweeps" => options.sweeps = true,
             "--mimalloc" => options.mimalloc = true,
             "--system-allocator" => options.mimalloc = false,

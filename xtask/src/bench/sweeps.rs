@@ -42,11 +42,11 @@ struct Missing {
     missing: String,
 }
 
-/// Points of the small form. It never takes the largest.
+/// Points of the small form. It takes the largest only if there is no other.
 const SMALLEST: usize = 2;
 
 /// Runs every point `runs` times; a point that does not fit is asked once.
-pub fn measure(binary: &Path, sweeps: &[Sweep], runs: usize) -> Measured {
+pub fn measure(binary: &Path, sweeps: &[Sweep], runs: usize, size: &[String]) -> Measured {
     let mut measured = Measured::default();
     for pass in 0..runs {
         for sweep in sweeps {
@@ -54,7 +54,7 @@ pub fn measure(binary: &Path, sweeps: &[Sweep], runs: usize) -> Measured {
             for point in &sweep.points {
                 let at = (sweep.name.clone(), *point);
                 if !measured.missing.contains_key(&at) {
-                    measured.keep(pass, at, one(binary, sweep, *point, false));
+                    measured.keep(pass, at, one(binary, sweep, *point, size, false));
                 }
             }
         }
@@ -82,9 +82,9 @@ impl Measured {
 pub fn smoke(binary: &Path, sweeps: &[Sweep]) -> bool {
     let (start, mut measured, mut points) = (Instant::now(), Measured::default(), 0);
     for sweep in sweeps {
-        for point in sweep.points.iter().take(SMALLEST.min(sweep.points.len() - 1)) {
+        for point in sweep.points.iter().take((sweep.points.len() - 1).clamp(1, SMALLEST)) {
             points += 1;
-            measured.keep(0, (sweep.name.clone(), *point), one(binary, sweep, *point, true));
+            measured.keep(0, (sweep.name.clone(), *point), one(binary, sweep, *point, &[], true));
         }
     }
     println!(
@@ -98,8 +98,11 @@ pub fn smoke(binary: &Path, sweeps: &[Sweep]) -> bool {
 }
 
 /// One point's work, once.
-fn one(binary: &Path, sweep: &Sweep, point: u64, smoke: bool) -> Result<Said> {
-    read(&passes::said(binary, &["sweep", &sweep.name, &point.to_string()], smoke)?)
+fn one(binary: &Path, sweep: &Sweep, point: u64, size: &[String], smoke: bool) -> Result<Said> {
+    let point = point.to_string();
+    let words: Vec<_> =
+        ["sweep", &sweep.name, &point].into_iter().chain(size.iter().map(String::as_str)).collect();
+    read(&passes::said(binary, &words, smoke)?)
 }
 
 fn read(said: &str) -> Result<Said> {

@@ -4,7 +4,7 @@
 use std::{ffi::OsString, fs, sync::Arc, time::Instant};
 
 use anyhow::{Context, Result};
-use millet::prelude::*;
+use millet::{NodeBuilder, prelude::*};
 use millet_test_postgres::{Server, program};
 
 use super::{load::Load, usage::Usage};
@@ -68,11 +68,21 @@ impl Rig {
         size: Size,
         work: impl FnOnce(&mut Self) -> Result<Figures> + Send + 'static,
     ) -> Result<Figures> {
+        Self::run_with(store, size, NodeBuilder::grain::<G>, work)
+    }
+
+    /// As [`run`](Self::run), with a worker that hosts what `describe` adds.
+    pub fn run_with(
+        store: Store,
+        size: Size,
+        describe: fn(NodeBuilder) -> NodeBuilder,
+        work: impl FnOnce(&mut Self) -> Result<Figures> + Send + 'static,
+    ) -> Result<Figures> {
         let start = || program("pgbench").and_then(|_| Server::start_with(SETTINGS));
         let server =
             (store == Store::Postgres).then(|| start().context(Missing("PostgreSQL"))).transpose()?;
         let members = Members::three_on(&server.as_ref().map(Server::url).unwrap_or_default())?;
-        with_node(members.worker("grains").grain::<G>(), move |node| async move {
+        with_node(describe(members.worker("grains")), move |node| async move {
             tokio::task::spawn_blocking(move || work(&mut Self { node, members, server, size })).await?
         })
     }
