@@ -99,6 +99,7 @@ async fn p5_after_the_loss_of_all_disks_a_new_cluster_adopts_every_state_and_rem
         node(config).reminders()
     };
     let old = start(|| on_disk("old")).await;
+    assert!(old.stats().database().expect("set").is_up, "a new node is ready only once it has connected");
     let formed = Instant::now();
     for key in 1..=8 {
         assert_eq!(total(&old, key).await, 0);

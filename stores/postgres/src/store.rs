@@ -1,7 +1,7 @@
 //! The store of a node that has a database. The built-in store serves until it is sealed, and then the database.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -30,6 +30,8 @@ use crate::{
 
 /// How soon an idle node notices a failover, and any node the end of an outage.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
+/// How soon the first look begins once the node knows its cluster. Its readiness waits for that look.
+const JOIN_PERIOD: Duration = Duration::from_millis(20);
 /// How often an operation follows a change of phase or server before it is `Unavailable`.
 const ROUTES: usize = 6;
 
@@ -74,6 +76,11 @@ impl PostgresStore {
     /// Why the database cannot be used. The store goes on trying.
     pub async fn connect(&self) -> Result<MovePhase, Error> {
         Ok(self.watch.look().await?.phase())
+    }
+
+    /// Whether the first attempt to connect has ended, also with an error. Operations wait until then.
+    pub fn has_tried(&self) -> bool {
+        self.watch.has_looked.load(Ordering::SeqCst)
     }
 
     /// Rises when all activations of this store must end: after a failover, a loss, or an adoption (P5, P6).
@@ -318,8 +325,9 @@ async fn commit(link: Arc<Link>, commit: Commit) -> Result<(), StoreError> {
 async fn keep_looking(store: Weak<PostgresStore>) {
     while let Some(store) = store.upgrade() {
         let _logged_there = store.watch.look().await.is_ok();
+        let period = if store.has_tried() { LOOK_PERIOD } else { JOIN_PERIOD };
         drop(store);
-        tokio::time::sleep(LOOK_PERIOD).await;
+        tokio::time::sleep(period).await;
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::{
     Arc, OnceLock,
-    atomic::{AtomicU64, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use millet_core::{
@@ -42,6 +42,8 @@ pub(crate) struct Watch {
     /// Locked for the whole of a look.
     pub(crate) connection: tokio::sync::Mutex<Option<Connection>>,
     looks: AtomicU64,
+    /// Whether any look has ended, also with an error.
+    pub(crate) has_looked: AtomicBool,
     /// The target that the built-in store is known to be sealed for.
     sealed_for: OnceLock<String>,
 }
@@ -68,6 +70,7 @@ impl Watch {
             route,
             connection,
             looks,
+            has_looked: AtomicBool::new(false),
             sealed_for,
         }
     }
@@ -108,6 +111,7 @@ impl Watch {
         route.is_built_in =
             found.as_ref().map_or(route.is_built_in, |link| link.phase() == MovePhase::Waiting);
         route.link = Some(found.clone());
+        self.has_looked.store(true, Ordering::SeqCst);
         found
     }
 

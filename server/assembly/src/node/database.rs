@@ -3,7 +3,7 @@
 #[cfg(not(feature = "postgres"))]
 mod absent;
 #[cfg(feature = "postgres")]
-mod postgres;
+pub(crate) mod postgres;
 
 #[cfg(not(feature = "postgres"))]
 pub(super) use absent::{Checked, Postgres};

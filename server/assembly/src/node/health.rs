@@ -1,5 +1,6 @@
 //! Reports readiness. A node is ready with a valid session. A metadata member must also be reached by every group's
-//! leader and have caught up, so that a rolling upgrade never restarts the next one too early.
+//! leader and have caught up, so that a rolling upgrade never restarts the next one too early. A node with a database
+//! must have tried to connect to it.
 //!
 //! A ready node stays ready for ten seconds after it loses its leader or session, so that a metadata failover takes no
 //! node out of service (R4).
@@ -13,7 +14,7 @@ use millet_core::clock::Clock;
 use millet_directory::Directory;
 use tokio_util::sync::CancellationToken;
 
-use super::stores::Member;
+use super::{database::Postgres, stores::Member};
 
 /// How long a frozen node still counts as ready.
 const FROZEN_READY: Duration = Duration::from_secs(10);
@@ -50,11 +51,12 @@ pub(super) struct Conditions {
     pub(super) directory: Weak<Directory>,
     /// If it is a metadata member.
     pub(super) member: Option<Weak<Member>>,
+    pub(super) database: Option<Postgres>,
 }
 
 /// Keeps the health service's answer right until the node is gone or leaves.
 pub(super) async fn report(
-    Conditions { directory, member }: Conditions,
+    Conditions { directory, member, database }: Conditions,
     clock: Arc<dyn Clock>,
     reporters: Vec<Reporter>,
     leaving: CancellationToken,
@@ -66,6 +68,7 @@ pub(super) async fn report(
         let member = member.as_ref().and_then(Weak::upgrade);
         let (now, waits) = (clock.boottime(), waits_for(&here, member.as_deref()));
         drop((here, member));
+        let waits = waits.or_else(|| database.as_ref()?.waits_for());
         let ready = readiness.look(waits.is_none(), now) && !leaving.is_cancelled();
         let waits =
             if leaving.is_cancelled() { "the node is leaving".into() } else { waits.unwrap_or_default() };

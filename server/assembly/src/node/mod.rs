@@ -16,7 +16,7 @@ mod assemble;
 mod blocked;
 mod builder;
 mod clients;
-mod database;
+pub(crate) mod database;
 mod error;
 mod files;
 mod health;
@@ -202,7 +202,8 @@ impl Node {
     }
 
     /// Whether the node answers calls: its session is valid, and is in its view. A metadata member must also be reached
-    /// by the leaders and have caught up, so that the next member can be restarted.
+    /// by the leaders and have caught up, so that the next member can be restarted. A node with a database
+    /// must have tried to connect to it.
     pub fn is_ready(&self) -> bool {
         self.waits_for().is_none()
     }
@@ -210,6 +211,7 @@ impl Node {
     /// Why the node is not ready, in words for people; `None` if it is ready.
     pub fn waits_for(&self) -> Option<String> {
         waits_for(&self.directory, self.member().map(|member| &**member))
+            .or_else(|| self.stores.database.as_ref()?.waits_for())
     }
 
     /// Waits until [`Node::is_ready`]; says every few seconds in the log what it waits for.

@@ -161,6 +161,7 @@ impl Parts {
         health::Conditions {
             directory: Arc::downgrade(&self.directory),
             member: stores.member().map(Arc::downgrade),
+            database: stores.database.clone(),
         }
     }
 }

@@ -39,6 +39,10 @@ impl Postgres {
         match *self {}
     }
 
+    pub(crate) fn waits_for(&self) -> Option<String> {
+        match *self {}
+    }
+
     pub(crate) fn joined(&self, _: &str) {}
 
     pub(crate) fn follow(

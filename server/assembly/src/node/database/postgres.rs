@@ -46,6 +46,7 @@ pub(crate) struct Checked {
     deps: Deps,
     /// Every server was a replica: a wrong URL, or the middle of a failover.
     replica: Option<Error>,
+    was_up: bool,
 }
 
 impl Checked {
@@ -56,6 +57,7 @@ impl Checked {
         }
         let (settings, deps) = (settings(config)?, deps(world));
         let checked = tokio::time::timeout(CHECK_WITHIN, millet_postgres::check(&settings, &deps)).await;
+        let was_up = matches!(checked, Ok(Ok(())));
         let replica = match checked {
             Ok(Ok(())) => None,
             Ok(Err(error @ Error::Replica(_))) => Some(error),
@@ -69,7 +71,7 @@ impl Checked {
                 None
             }
         };
-        Ok(Some(Self { settings, deps, replica }))
+        Ok(Some(Self { settings, deps, replica, was_up }))
     }
 
     /// A member of a formed cluster starts even if it has found only replicas: the quorum may need it.
@@ -79,26 +81,36 @@ impl Checked {
             Some(error) => return Err(refused(error)),
             None => {}
         }
-        Ok(Postgres(PostgresStore::new(self.settings, self.deps, built_in)))
+        Ok(Postgres { store: PostgresStore::new(self.settings, self.deps, built_in), was_up: self.was_up })
     }
 }
 
 /// A node's PostgreSQL store.
 #[derive(Clone)]
-pub(crate) struct Postgres(Arc<PostgresStore>);
+pub(crate) struct Postgres {
+    store: Arc<PostgresStore>,
+    /// Whether the database has passed the check at the start.
+    was_up: bool,
+}
 
 impl Postgres {
     pub(crate) fn store(&self) -> Arc<dyn StateStore> {
-        self.0.clone()
+        self.store.clone()
     }
 
     pub(crate) fn database(&self) -> Arc<dyn Database> {
-        self.0.clone()
+        self.store.clone()
+    }
+
+    /// A node is not ready during its first attempt to connect. In a new cluster that takes several rounds of the
+    /// built-in store, in which calls would run out of time. A database that is down keeps no node out of service.
+    pub(crate) fn waits_for(&self) -> Option<String> {
+        (self.was_up && !self.store.has_tried()).then(|| "it is connecting to its database".into())
     }
 
     /// A restored or forced cluster has a new id, so it must adopt the data (P5, R16).
     pub(crate) fn joined(&self, cluster: &str) {
-        self.0.set_cluster(cluster);
+        self.store.set_cluster(cluster);
     }
 
     /// The node's duties towards the store. `registered` is this store as the runtime knows it.
@@ -109,18 +121,18 @@ impl Postgres {
         registered: Arc<dyn StateStore>,
     ) -> BoxFuture<'static, ()> {
         let weak = Arc::downgrade(directory);
-        self.0.set_generation(move || lowest_generation(&*weak.upgrade()?));
-        let dropping = drop_after_resets(self.0.resets(), Arc::downgrade(runtime), registered);
-        Box::pin(join(dropping, sweep(self.0.clone(), Arc::downgrade(directory))).map(drop))
+        self.store.set_generation(move || lowest_generation(&*weak.upgrade()?));
+        let dropping = drop_after_resets(self.store.resets(), Arc::downgrade(runtime), registered);
+        Box::pin(join(dropping, sweep(self.store.clone(), Arc::downgrade(directory))).map(drop))
     }
 
     pub(crate) fn figures(&self) -> DatabaseFigures {
-        let stats = self.0.stats();
+        let stats = self.store.stats();
         DatabaseFigures { is_up: stats.is_up, resets: stats.resets, losses: stats.losses }
     }
 
     pub(crate) fn show(&self, out: &mut Exposition) {
-        let stats = self.0.stats();
+        let stats = self.store.stats();
         for (metric, value) in [
             (Metric::DatabaseUp, stats.is_up.into()),
             (Metric::DatabaseConnections, stats.connections),
@@ -196,7 +208,7 @@ fn settings(config: &Config) -> Result<Settings, StartError> {
     Ok(settings)
 }
 
-fn deps(world: &World) -> Deps {
+pub(crate) fn deps(world: &World) -> Deps {
     let World { net, disk, io, clock, entropy, .. } = world.clone();
     let dial: Dial = Arc::new(move |address: String| {
         let net = net.clone();
@@ -213,6 +225,6 @@ fn starts_without(settings: &Settings, why: &str) {
     );
 }
 
-fn refused(error: Error) -> StartError {
+pub(crate) fn refused(error: Error) -> StartError {
     StartError::Database(error.to_string())
 }
