@@ -1,5 +1,7 @@
 //! Turns the outcome of a call into what its client is told.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytes::Bytes;
 use millet_core::{CallError, ErrorKind, Outcome, Ran};
 use serde_json::{Value, json};
@@ -23,10 +25,21 @@ impl Link {
             }
             Err(CallError::Platform(error)) => {
                 tracing::debug!(connection = %self.id, %error, "a client's call failed");
+                self.log_abort(&call, error.kind());
                 platform_error(error.kind())
             }
         };
         self.deliver(call, Err(error), ran, now);
+    }
+
+    /// An abort is often a mistake in the program, and the client is not told its reason.
+    fn log_abort(&self, call: &Call, kind: &ErrorKind) {
+        if matches!(kind, ErrorKind::Aborted { .. }) {
+            let count = self.policy.aborts.fetch_add(1, Relaxed) + 1;
+            if count.is_power_of_two() {
+                tracing::warn!(route = %call.route.name, why = kind.to_string(), count, "a client's transaction was aborted");
+            }
+        }
     }
 
     /// Shows the middleware an answer, and writes it.

@@ -167,6 +167,8 @@ pub(crate) struct Policy {
     addresses: Vec<Mutex<Strangers>>,
     pub(super) figures: Counters,
     refusals: Vec<AtomicU64>,
+    /// Counts the transactions of clients that were aborted.
+    pub(super) aborts: AtomicU64,
 }
 
 impl Policy {
@@ -193,6 +195,7 @@ impl Policy {
             addresses,
             figures: Counters::default(),
             refusals,
+            aborts: AtomicU64::new(0),
         }
     }
 
