@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use millet::CallError;
+use millet::{CallError, core::Refusal};
 use serde::{Deserialize, Serialize};
 
 /// A refusal. A client finds it in the `details` of the error `refused`.
@@ -50,6 +50,21 @@ impl Code {
 impl From<KitError> for CallError<KitError> {
     fn from(error: KitError) -> Self {
         Self::App(error)
+    }
+}
+
+/// The gRPC status of a refusal. Over HTTP each is 4xx, and none is 429, which callers would repeat.
+impl From<KitError> for Refusal {
+    fn from(KitError { code, message }: KitError) -> Self {
+        const ALREADY_EXISTS: i32 = 6;
+        const PERMISSION_DENIED: i32 = 7;
+        match code {
+            Code::Invalid => Self::invalid(message),
+            Code::NotFound => Self::not_found(message),
+            Code::Forbidden => Self::new(PERMISSION_DENIED, message),
+            Code::Conflict => Self::new(ALREADY_EXISTS, message),
+            Code::Limit | Code::Insufficient => Self::failed_precondition(message),
+        }
     }
 }
 

@@ -5,15 +5,17 @@ use std::{num::NonZeroU32, time::SystemTime};
 use millet::{
     KeyKind, NodeBuilder,
     core::{Method, Service},
+    prelude::Grain,
     reminders::Schedule,
 };
 
 use crate::{
+    KitError,
     accounts::{Account, Credential, Hasher, Login, MaxSignups, Rounds, Signups},
     gm::{self, Gm, UserData},
     mail::{Bulletin, Mailbox},
     matchmaking::{Mode, Modes, Queue, Seeker},
-    names::Names,
+    names::{Names, NamesService},
     org::{MaxMembers, Member, Org},
     rank::{Board, Boards, Rank, rank},
     wallet::{Wallet, wallet},
@@ -153,32 +155,43 @@ impl Kit {
         if self.data.has_boards {
             let boards = self.boards.clone();
             node = node.check_at_start(move |now| check_schedules(&boards, now));
-            node = node.reminders().resource(self.boards).grain::<Rank>();
+            node = node.reminders().resource(self.boards).kit_grain::<Rank>();
             node =
                 node.open_to::<rank::Import>(&gms).open_to::<rank::Remove>(&gms).open_to::<rank::Reset>(&gms);
         }
         if self.data.has_queues {
-            node = node.resource(self.modes).grain::<Queue>().grain::<Seeker>();
+            node = node.resource(self.modes).kit_grain::<Queue>().kit_grain::<Seeker>();
         }
         if self.has_wallets {
-            node = node.grain::<Wallet>().open_to::<wallet::Redeem>(&shops);
+            node = node.kit_grain::<Wallet>().open_to::<wallet::Redeem>(&shops);
         }
         if self.data.has_orgs {
-            node = node.resource(MaxMembers(self.max_members)).grain::<Org>().grain::<Member>();
+            node = node.resource(MaxMembers(self.max_members)).kit_grain::<Org>().kit_grain::<Member>();
             node = node.ensure_grain::<Names>();
         }
         if self.has_mail {
-            node = node.grain::<Mailbox>().grain::<Bulletin>();
+            node = node.kit_grain::<Mailbox>().kit_grain::<Bulletin>();
         }
         if self.data.has_accounts {
-            node = node.resource(self.rounds).grain::<Hasher>().grain::<Credential>();
-            node = node.resource(self.max_signups).grain::<Signups>();
-            node = node.grain::<Login>().grain::<Account>().ensure_grain::<Names>();
+            node = node.resource(self.rounds).kit_grain::<Hasher>().kit_grain::<Credential>();
+            node = node.resource(self.max_signups).kit_grain::<Signups>();
+            node = node.kit_grain::<Login>().kit_grain::<Account>().ensure_grain::<Names>();
         }
         if self.has_gm {
-            node = gm::open_to(node.resource(self.data).grain::<Gm>(), &gms);
+            node = gm::open_to(node.resource(self.data).kit_grain::<Gm>(), &gms);
         }
-        node
+        node.error_codes::<NamesService, KitError>()
+    }
+}
+
+trait HostsKit {
+    /// Hosts `G`, and gives its refusals their status codes.
+    fn kit_grain<G: Grain>(self) -> Self;
+}
+
+impl HostsKit for NodeBuilder {
+    fn kit_grain<G: Grain>(self) -> Self {
+        self.grain::<G>().error_codes::<G::Service, KitError>()
     }
 }
 

@@ -20,7 +20,10 @@ use millet::{
 use millet_kit::gm::{GM, GmService};
 use millet_testkit::{SLOWDOWN, until_ok, until_some};
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 
 use crate::game::*;
 
@@ -51,11 +54,12 @@ async fn tokens_decide_who_acts_and_who_logs_in() {
         *port = "127.0.0.1:0".into();
     }
     let node = describe(Node::builder().config(config)).identify_callers::<HeroService>();
-    let node = node.start().await.unwrap();
+    let node = node.open_to::<hero::Give>(&[]).start().await.unwrap();
 
     only_named_tokens_and_the_role_destroy_act(&node).await;
     let further = call(&node, &listed("ann"), "game.Hero/bob/caller_of", &json!({ "hero": "cy" })).await;
     assert_eq!(further, Some(Value::Null), "a grain's call has no token");
+    only_the_kits_refusals_are_4xx(&node).await;
     a_signed_token_has_the_rights_of_its_whole_name(&node).await;
     an_issuers_user_has_a_profile_until_the_erasure(&node, &issuer).await;
 }
@@ -81,6 +85,31 @@ async fn only_named_tokens_and_the_role_destroy_act(node: &Node) {
     let log = until_ok("the log", async || node.get::<GmService>(GM).audit(None, None).await, LIMIT).await;
     let names = Vec::from_iter(log.iter().map(|record| (&*record.by.operator, record.token.as_deref())));
     assert_eq!(names, [("eve", Some("ann")), ("eve", Some("back-office"))]);
+}
+
+async fn only_the_kits_refusals_are_4xx(node: &Node) {
+    for (path, args, status, code) in [
+        ("kit.Wallet/bob/redeem", json!({ "receipt": "", "goods": {} }), "400", "invalid"),
+        ("kit.Rank/nowhere/top", json!({ "limit": 1 }), "404", "not_found"),
+        ("game.Hero/bob/give", json!({ "to": "bob", "goods": {} }), "500", "invalid"),
+    ] {
+        let (token, args) = (listed("ann"), args.to_string());
+        let request = format!(
+            "POST /{path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\nauthorization: Bearer {token}\r\n\
+             content-type: application/json\r\ncontent-length: {}\r\n\r\n{args}",
+            args.len()
+        );
+        let post = async || {
+            let (mut socket, mut answer) =
+                (TcpStream::connect(node.addresses().api?).await.ok()?, String::new());
+            socket.write_all(request.as_bytes()).await.ok()?;
+            socket.read_to_string(&mut answer).await.ok()?;
+            answer.contains(r#""kind":"App""#).then_some(answer)
+        };
+        let answer = until_some(path, post, LIMIT).await;
+        let body: Value = answer.lines().last().unwrap().parse().unwrap();
+        assert_eq!((answer.split(' ').nth(1), body["error"]["code"].as_str()), (Some(status), Some(code)));
+    }
 }
 
 async fn a_signed_token_has_the_rights_of_its_whole_name(node: &Node) {

@@ -37,7 +37,7 @@ use tonic::{Code, Status, body::Body};
 use crate::{
     byte_budget::{API_BYTES, MEMORY_DIVISOR, Reservation, overloaded},
     headers::{Form, HOW, KEY, KEY_BIN},
-    interfaces::{Interface, Interfaces, KeyOf, Method, Types},
+    interfaces::{CodeOf, Interface, Interfaces, KeyOf, Method, Types},
     json,
     protocol::Protocol,
     streaming::{Ends, Opened, Streams},
@@ -204,10 +204,11 @@ impl Inner {
         let mut call = Call { target, method: method.info.id, args, request, deadline, context };
         method.callers.identify(token, &mut call);
         if method.streams && protocol.carries_streams() {
+            let code_of = method.code_of;
             let opened = Opened { call, method: method.clone(), form, headers: head.headers };
             return self
                 .streams
-                .open(opened, move |e| failure(e, protocol, form, false).status)
+                .open(opened, move |e| failure(e, code_of, protocol, form, false).status)
                 .map_err(early);
         }
 
@@ -308,14 +309,24 @@ impl Method {
                 .result_to_json(&result)
                 .map(Bytes::from)
                 .map_err(|e| tell(CallError::Platform(e.into()), late, None)),
-            (Err(e), _) => Err(failure(e, protocol, form, late)),
+            (Err(e), _) => Err(failure(e, self.code_of, protocol, form, late)),
         }
     }
 }
 
 /// How a call's error is told.
-fn failure(error: CallError<AppError>, protocol: Protocol, form: Form, late: bool) -> Told {
-    match (error, form) {
+fn failure(
+    error: CallError<AppError>,
+    code_of: Option<CodeOf>,
+    protocol: Protocol,
+    form: Form,
+    late: bool,
+) -> Told {
+    let code = match (&error, code_of) {
+        (CallError::App(e @ AppError::Encoded(_)), Some(code_of)) => code_of(json::error_to_json(e)),
+        _ => None,
+    };
+    let mut told = match (error, form) {
         // The response to a POST carries the complete error in its body.
         (e @ CallError::App(_), _) if protocol == Protocol::Post => {
             Told { status: to_status(e.clone(), late), cut: Some(e) }
@@ -328,7 +339,11 @@ fn failure(error: CallError<AppError>, protocol: Protocol, form: Form, late: boo
             Told { cut: cut.map(shown), status }
         }
         (e, _) => tell(e, late, None),
+    };
+    if let Some(code) = code.map(Code::from).filter(|code| *code != Code::Ok) {
+        told.status = Status::with_metadata(code, told.status.message(), told.status.metadata().clone());
     }
+    told
 }
 
 /// A refusal by gRPC's own rules: there was no call yet.

@@ -50,7 +50,11 @@ pub(crate) struct Method {
     pub(crate) streams: bool,
     /// Finds the key of a call that names none.
     pub(crate) key_of: Option<KeyOf>,
+    pub(crate) code_of: Option<CodeOf>,
 }
+
+/// Finds the gRPC status code of a Rust method's own error, which it gets as JSON.
+pub type CodeOf = fn(serde_json::Value) -> Option<i32>;
 
 /// Finds a grain's key in the encoded arguments of a call.
 pub type KeyOf = fn(Bytes) -> Result<Key, ErrorKind>;
@@ -117,6 +121,11 @@ impl Interfaces {
         self.methods_mut(interface).for_each(|m| m.callers.is_identified = true);
     }
 
+    /// Gives the own errors of an interface's methods a status code other than `UNKNOWN`.
+    pub fn set_error_codes(&mut self, interface: &str, code_of: CodeOf) {
+        self.methods_mut(interface).for_each(|m| m.code_of = Some(code_of));
+    }
+
     fn methods_mut(&mut self, interface: &str) -> impl Iterator<Item = &mut Method> {
         self.by_name.get_mut(interface).into_iter().flat_map(|interface| &mut interface.methods)
     }
@@ -132,6 +141,7 @@ impl Interfaces {
                 .map(|(n, &info)| Method {
                     info,
                     key_of: None,
+                    code_of: None,
                     callers: Callers::default(),
                     streams: false,
                     outside: service.outside.contains(&info.name),
@@ -158,6 +168,7 @@ impl Interfaces {
                 info,
                 types,
                 key_of: None,
+                code_of: None,
                 callers: Callers::default(),
                 streams: m.is_server_streaming(),
                 outside: service.outside.contains(&info.name),

@@ -27,7 +27,7 @@ mod validate;
 pub use api::{API_CALLS, Api};
 pub use byte_budget::API_BYTES;
 pub use callers::{TOKEN_ENTRY, token_in};
-pub use interfaces::{Interface, InterfaceError, Interfaces, KeyOf};
+pub use interfaces::{CodeOf, Interface, InterfaceError, Interfaces, KeyOf};
 pub use json_caller::{JsonCall, JsonCaller};
 pub use json_form::{JsonMessage, JsonMethod};
 #[cfg(feature = "reflection")]

@@ -3,7 +3,7 @@
 use std::{any::TypeId, path::Path, sync::Arc, time::SystemTime};
 
 use millet_config::Config;
-use millet_core::{Method, Service, labels, store::StateStore};
+use millet_core::{Method, Refusal, Service, labels, store::StateStore};
 use millet_edge::middleware::Middleware;
 use millet_runtime::{BuildError, Grain, Routed, RuntimeBuilder, hooks::TurnHook};
 use millet_world::{
@@ -85,6 +85,16 @@ impl NodeBuilder {
     pub fn identify_callers<S: Service>(mut self) -> Self {
         self.plan.hosting.identified.push(S::NAME);
         self.offer::<S>()
+    }
+
+    /// On this node's `api` port, an error of `S` that reads as an `E` gets the status code of its [`Refusal`], instead
+    /// of `UNKNOWN` and HTTP 500. The error itself stays as it is. This neither hosts nor offers `S`.
+    #[must_use]
+    pub fn error_codes<S: Service, E: serde::de::DeserializeOwned + Into<Refusal>>(mut self) -> Self {
+        let code_of: millet_gateway::CodeOf =
+            |json| serde_json::from_value(json).ok().map(E::into).map(|it: Refusal| it.code);
+        self.plan.hosting.error_codes.push((S::NAME, code_of));
+        self
     }
 
     /// Runs `check` with the node's wall clock before any port is opened. Its error is [`StartError::Check`].

@@ -44,6 +44,8 @@ pub(super) struct Hosting {
     pub(super) opened: Vec<(&'static str, &'static str, Vec<String>)>,
     /// The interfaces whose methods learn who calls.
     pub(super) identified: Vec<&'static str>,
+    /// Interface, and the function that gives its errors their status codes.
+    pub(super) error_codes: Vec<(&'static str, millet_gateway::CodeOf)>,
     /// The versions that this node's calls need of interfaces whose grains it was not given.
     pub(super) versions: Vec<(&'static str, u32)>,
     /// Interface, method, and the function that finds the key in a call's arguments.
@@ -110,6 +112,7 @@ impl Hosting {
         self.marks.iter().for_each(|(service, marks)| interfaces.mark(service, marks));
         self.opened.iter().for_each(|(service, method, names)| interfaces.open_to(service, method, names));
         self.identified.iter().for_each(|service| interfaces.identify_callers(service));
+        self.error_codes.iter().for_each(|&(service, code_of)| interfaces.set_error_codes(service, code_of));
         Ok(interfaces)
     }
 
