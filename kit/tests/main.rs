@@ -1,4 +1,5 @@
-//! The kit's services on clusters in memory, under a paused clock. `tokens` has a node with real ports.
+//! The kit's services on clusters in memory, under a paused clock. `tokens` has a node with real ports,
+//! and `postgres` a real database.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
 
@@ -10,8 +11,11 @@ mod mail;
 mod matchmaking;
 mod org;
 mod platform;
+mod postgres;
 mod rank;
 mod reach;
 mod seasons;
 mod tokens;
+#[expect(dead_code, reason = "the manual shows it as a program, with its `main`")]
+mod trade;
 mod wallet;

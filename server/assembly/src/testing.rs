@@ -7,6 +7,8 @@ mod calendar;
 mod crashes;
 mod fault;
 mod player;
+#[cfg(feature = "postgres")]
+mod postgres;
 mod random;
 mod store;
 mod trap;
@@ -26,7 +28,7 @@ use millet_world::{World, in_process, in_process::RuntimeClock};
 pub use player::{Player, WatchedView};
 use random::Seeded;
 pub use serde_json::json;
-use store::{Faults, NodeStore};
+use store::{Backing, Faults, NodeStore};
 pub use trap::{Trap, TrappedWrite};
 
 use crate::{Memory, Node, NodeBuilder, StartError, node::Departure};
@@ -47,6 +49,8 @@ pub struct Cluster {
     world: World,
     clock: Arc<RuntimeClock>,
     random: Arc<Seeded>,
+    /// Dropped last, when the nodes are gone.
+    _backing: Option<Backing>,
 }
 
 type Describe = Arc<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
@@ -60,7 +64,7 @@ impl Cluster {
         nodes: usize,
         describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
-        Self::start_in(in_process::shared(None), nodes, Arc::new(describe)).await
+        Self::start_in(in_process::shared(None), None, nodes, Arc::new(describe)).await
     }
 
     /// As [`start`](Self::start), with the nodes' wall clocks set to `date`.
@@ -73,11 +77,27 @@ impl Cluster {
         describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
         let wall_ms = calendar::millis(date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
-        Self::start_in(in_process::shared(Some(wall_ms)), nodes, Arc::new(describe)).await
+        Self::start_in(in_process::shared(Some(wall_ms)), None, nodes, Arc::new(describe)).await
+    }
+
+    /// As [`start`](Self::start), with all state in a new schema of this PostgreSQL database. Dropping the cluster drops
+    /// the schema. A paused clock waits for the database.
+    ///
+    /// # Errors
+    /// As [`NodeBuilder::start`], and also if the database is down.
+    #[cfg(feature = "postgres")]
+    pub async fn start_on_postgres(
+        url: &str,
+        nodes: usize,
+        describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
+    ) -> Result<Self, StartError> {
+        let backing = postgres::new_schema(url).await?;
+        Self::start_in(in_process::shared(None), Some(backing), nodes, Arc::new(describe)).await
     }
 
     async fn start_in(
         (world, clock): (World, Arc<RuntimeClock>),
+        backing: Option<Backing>,
         nodes: usize,
         describe: Describe,
     ) -> Result<Self, StartError> {
@@ -87,12 +107,13 @@ impl Cluster {
         let memory = Memory::start(&world, &config);
         let failover = 2 * Duration::from_millis(config.cluster.session_ttl_ms);
         let faults = Arc::new(Faults {
-            store: memory.store.clone(),
+            store: backing.as_ref().map_or(&memory.store, |backing| &backing.store).clone(),
             tasks: world.io.clone(),
             failover,
             state: Default::default(),
         });
-        let mut cluster = Self { nodes: Vec::new(), faults, describe, memory, world, clock, random };
+        let mut cluster =
+            Self { nodes: Vec::new(), faults, describe, memory, world, clock, random, _backing: backing };
         for _ in 0..nodes {
             cluster.add().await?;
         }

@@ -14,7 +14,7 @@ const CONFIG: &str = "docs/config.md";
 const WALKS: &[&str] = &["docs/architecture.md"];
 const README: &str = "README.md";
 const README_SOURCE: &str = "samples/hello/src/main.rs";
-/// Pages with Rust code, and the compiled file or folder that it is taken from.
+/// Pages with Rust code, and the compiled files or folders that it is taken from.
 const SAMPLES: &[(&str, &str)] = &[
     (README, README_SOURCE),
     ("docs/clients/README.md", "samples/chat/src/grains.rs"),
@@ -23,7 +23,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/clients/traffic.md", "server/tests/edge"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
-    ("docs/testing.md", "samples/"),
+    ("docs/testing.md", "samples/ or kit/tests"),
     ("docs/sends.md", "samples/bank/src"),
     ("docs/transactions.md", "samples/bank/src"),
     ("docs/reminders.md", "samples/guide/src"),
@@ -32,6 +32,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/hooks.md", "runtime/hooks/tests"),
     ("docs/kit/README.md", "kit/tests"),
     ("docs/kit/rank.md", "kit/tests"),
+    ("docs/kit/trade.md", "kit/tests/trade.rs"),
     ("docs/kit/gm.md", "kit/tests"),
     ("docs/kit/matchmaking.md", "kit/tests"),
 ];
@@ -128,7 +129,8 @@ fn readme(tree: &Tree) -> Vec<Finding> {
     let text = |path| tree.get(path).map_or("", String::as_str);
     let strays = |&(page, sample): &(&'static str, &'static str)| {
         let has = move |block: &str| {
-            tree.iter().any(|(path, code)| path.starts_with(sample) && code.contains(block))
+            let is_source = |path: &str| sample.split(" or ").any(|source| path.starts_with(source));
+            tree.iter().any(|(path, code)| is_source(path) && code.contains(block))
         };
         crate::markdown::blocks(text(page), "rust")
             .filter(move |block| !has(block.trim_end()))

@@ -49,7 +49,7 @@ impl Cluster {
     async fn next_message_ms(&self, from_ms: u64, end_ms: u64) -> u64 {
         let (from, mut next_ms) = (MessageId { due_ms: from_ms, number: 0 }, u64::MAX);
         for grain in self.receivers(end_ms).await {
-            let page = self.faults.store.inbox(&grain, from, 1).await.expect("memory can be read");
+            let page = self.faults.store.inbox(&grain, from, 1).await.expect("the store can be read");
             next_ms = page.items.iter().map(|message| message.id.due_ms).fold(next_ms, u64::min);
         }
         next_ms
@@ -59,7 +59,7 @@ impl Cluster {
         let mut all = Vec::new();
         loop {
             let page =
-                self.faults.store.due(due_ms, all.last(), usize::MAX).await.expect("memory can be read");
+                self.faults.store.due(due_ms, all.last(), usize::MAX).await.expect("the store can be read");
             all.extend(page.items);
             if !page.has_more {
                 return all;

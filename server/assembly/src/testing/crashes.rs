@@ -2,8 +2,8 @@
 
 use std::{fmt, ops::Deref, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use futures::FutureExt as _;
-use millet_core::world::Entropy;
+use futures::{FutureExt as _, future::OptionFuture};
+use millet_core::{BoxFuture, world::Entropy};
 use millet_world::{World, in_process};
 use parking_lot::Mutex;
 
@@ -12,9 +12,10 @@ use super::{
     fault::{CrashAt, StoreFault, Writes},
     pass,
     random::SplitMix,
+    store::Backing,
     trap::{Trap, TrappedWrite},
 };
-use crate::NodeBuilder;
+use crate::{NodeBuilder, StartError};
 
 /// Names the one crash point that is to run.
 const VARIABLE: &str = "MILLET_CRASH";
@@ -32,7 +33,11 @@ pub struct Crashes {
     seed: u64,
     sample: usize,
     only: Option<String>,
+    new_store: Option<NewStore>,
 }
+
+/// Makes the store of one run.
+type NewStore = Box<dyn Fn() -> BoxFuture<'static, Result<Backing, StartError>> + Send + Sync>;
 
 /// One run of a scenario, and its cluster.
 pub struct Trial {
@@ -65,13 +70,24 @@ impl Crashes {
     pub fn new(hosts: usize, describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static) -> Self {
         assert!(hosts >= 2, "a search for crashes needs two nodes or more, so that one is left");
         let only = std::env::var(VARIABLE).ok().filter(|point| !point.is_empty());
-        Self { hosts, describe: Arc::new(describe), seed: 0, sample: usize::MAX, only }
+        Self { hosts, describe: Arc::new(describe), seed: 0, sample: usize::MAX, only, new_store: None }
     }
 
     /// The seed decides where grains run, their random numbers, and what [`sample`](Self::sample) picks.
     /// The default is 0.
     pub fn seed(self, seed: u64) -> Self {
         Self { seed, ..self }
+    }
+
+    /// Keeps each run's state in a new schema of this database, as [`Cluster::start_on_postgres`] does.
+    #[cfg(feature = "postgres")]
+    pub fn on_postgres(self, url: &str) -> Self {
+        let url = url.to_owned();
+        let new_store = move || {
+            let url = url.clone();
+            async move { super::postgres::new_schema(&url).await }.boxed()
+        };
+        Self { new_store: Some(Box::new(new_store)), ..self }
     }
 
     /// Tries only so many of the crash points.
@@ -162,7 +178,8 @@ impl Crashes {
         let (world, clock) = in_process::shared(None);
         let world = World { entropy: Arc::new(SplitMix(self.seed.into())), ..world };
         let started = async {
-            let mut cluster = Cluster::start_in((world, clock), 0, self.describe.clone()).await?;
+            let backing = OptionFuture::from(self.new_store.as_ref().map(|new| new())).await.transpose()?;
+            let mut cluster = Cluster::start_in((world, clock), backing, 0, self.describe.clone()).await?;
             cluster.seed_random(self.seed);
             cluster.add_caller().await?;
             for _ in 0..self.hosts {
@@ -170,7 +187,7 @@ impl Crashes {
             }
             // The first host has all shards until they are spread.
             pass(cluster.faults.failover).await;
-            Ok::<_, crate::StartError>(cluster)
+            Ok::<_, StartError>(cluster)
         };
         started.await.unwrap_or_else(|error| panic!("a node cannot start: {error}"))
     }

@@ -28,6 +28,13 @@ use super::{
     trap::{Armed, TrappedWrite},
 };
 
+/// A store in place of the one in memory.
+pub(super) struct Backing {
+    pub(super) store: Arc<dyn StateStore>,
+    /// Dropping it removes the store's data.
+    pub(super) _guard: Box<dyn Send + Sync>,
+}
+
 /// What the nodes of a cluster share.
 pub(super) struct Faults {
     pub(super) store: Arc<dyn StateStore>,

@@ -1,0 +1,78 @@
+//! A back end in which players trade the goods in their wallets.
+
+use millet::{NodeBuilder, config::Config, prelude::*};
+use millet_kit::{Code, Goods, Kit, KitError, wallet::WalletService};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Offer {
+    to: String,
+    give: Goods,
+    want: Goods,
+}
+
+/// One for each user. A client reaches only its own.
+pub struct Trader {
+    offer: Persistent<Option<Offer>>,
+}
+
+impl Grain for Trader {
+    type Service = TraderService;
+    fn create(c: &mut Create<'_, Self>) -> Self {
+        Self { offer: c.state("offer") }
+    }
+    millet::states!(offer);
+}
+
+#[millet::grain(name = "game.Trader", key = text)]
+impl Trader {
+    /// Replaces this user's open offer.
+    #[client]
+    #[once]
+    async fn offer(&mut self, _: &Ctx<Self>, to: String, give: Goods, want: Goods) {
+        *self.offer = Some(Offer { to, give, want });
+    }
+
+    /// The buyer names the terms, so the seller cannot change them meanwhile. An error takes back every step.
+    #[client]
+    #[once]
+    #[transaction]
+    async fn accept(
+        &mut self,
+        ctx: &Ctx<Self>,
+        from: String,
+        get: Goods,
+        pay: Goods,
+    ) -> Result<(), CallError<KitError>> {
+        // A call of this very grain would be a call cycle.
+        Code::Invalid.unless(from != ctx.text_key(), "you cannot trade with yourself")?;
+        let offer = Offer { to: ctx.text_key().to_owned(), give: get.clone(), want: pay.clone() };
+        ctx.get::<TraderService>(Key::text(&from)?).take(offer).await?;
+
+        let seller = ctx.get::<WalletService>(Key::text(&from)?);
+        let buyer = ctx.get::<WalletService>(ctx.key().clone());
+        seller.debit(get.clone()).await?;
+        buyer.debit(pay.clone()).await?;
+        seller.credit(pay).await?;
+        buyer.credit(get).await
+    }
+
+    #[transaction(join)]
+    async fn take(&mut self, _: &Ctx<Self>, offer: Offer) -> Result<(), KitError> {
+        Code::NotFound.unless(*self.offer == Some(offer), "there is no such offer")?;
+        *self.offer = None;
+        Ok(())
+    }
+}
+
+pub fn grains(node: NodeBuilder) -> NodeBuilder {
+    Kit::new().accounts().wallets().install(node).grain::<Trader>()
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let config = Config::from_env()?;
+    let _logging = millet::logs::start(&config);
+    grains(Node::builder()).config(config).run().await?;
+    Ok(())
+}
