@@ -113,7 +113,8 @@ fn run(row: &str, side: &str, size: Size) -> Result<()> {
 fn sweep(name: &str, point: &str, size: Size) -> Result<()> {
     let sweep = named("sweep", SWEEPS, |s| s.name, name)?;
     let point = point.parse().with_context(|| format!("{point:?} is no point of {name}"))?;
-    match memory::shortage((sweep.memory)(point))? {
+    let needed = if size.smoke { sweep::SMALL } else { sweep.memory };
+    match memory::shortage(needed(point))? {
         Some(why) => println!("{}", serde_json::json!({ MISSING: why })),
         None => match (sweep.run)(point, size) {
             Err(why) if why.is::<sweep::Missing>() => {

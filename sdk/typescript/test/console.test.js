@@ -251,6 +251,7 @@ test("without tokens, another site neither acts, reads nor frames", async (t) =>
 
   await page.goto(address);
   await shows(page.locator(".tiles"), "1 of 1");
+  await insist(page, "earn", { gold: 0 });
   equal(await post("cors"), '{"resultJson":"1"}');
   match(await page.evaluate("document.body.innerHTML = '<b>'").catch(String), /TrustedHTML/);
   await open(page, "Parked messages");

@@ -32,6 +32,8 @@ async fn ask(node: &Node, line: &str, headers: &str, body: &str, status: u16) ->
 #[tokio::test(flavor = "multi_thread")]
 async fn without_tokens_only_the_consoles_own_page_acts() {
     let (node, _dir) = start(|_| {}).await;
+    // The first activation may take longer than the console waits.
+    assert_eq!(node.get::<CounterService>(1).add(0).await, Ok(0));
     let page = ask(&node, "GET /console/", OWN, "", 200).await;
     assert!(page.contains("frame-ancestors 'none'") && page.contains("trusted-types 'none'"), "{page}");
     let call = "POST /console/api/CallGrain";

@@ -15,7 +15,7 @@ use super::{figures::Samples, machine::bounded, rows::Row};
 /// A run that takes longer has hung. The longest ones load ten million rows.
 const LIMIT: Duration = Duration::from_secs(2_400);
 /// The small form is done in a moment, but its machine may be busy.
-const SMOKE_LIMIT: Duration = Duration::from_secs(60);
+const SMOKE_LIMIT: Duration = Duration::from_secs(300);
 
 /// What the passes gave.
 #[derive(Default)]
