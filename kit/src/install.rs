@@ -35,6 +35,7 @@ pub struct Kit {
     max_signups: MaxSignups,
     gm_tokens: Vec<String>,
     shop_tokens: Vec<String>,
+    score_tokens: Vec<String>,
     has_wallets: bool,
     has_mail: bool,
     has_gm: bool,
@@ -104,6 +105,12 @@ impl Kit {
         self
     }
 
+    /// Lets the tokens with this name call a board's `submit_once`.
+    pub fn score_token(mut self, name: &str) -> Self {
+        self.score_tokens.push(name.to_owned());
+        self
+    }
+
     /// Lets the GM's `inspect` show the answer of `M`: a method without arguments, of a grain whose key is the user's id.
     pub fn inspects<M: Method>(mut self) -> Self {
         self.data.inspected.push((<M::Service as Service>::NAME, M::INFO.name));
@@ -150,12 +157,13 @@ impl Kit {
                 "a queue is rated by {board}; declare it with Kit::board"
             );
         }
-        let [gms, shops] = [&self.gm_tokens, &self.shop_tokens]
+        let [gms, shops, scorers] = [&self.gm_tokens, &self.shop_tokens, &self.score_tokens]
             .map(|names| Vec::from_iter(names.iter().map(String::as_str)));
         if self.data.has_boards {
             let boards = self.boards.clone();
             node = node.check_at_start(move |now| check_schedules(&boards, now));
             node = node.reminders().resource(self.boards).kit_grain::<Rank>();
+            node = node.open_to::<rank::SubmitOnce>(&scorers);
             node =
                 node.open_to::<rank::Import>(&gms).open_to::<rank::Remove>(&gms).open_to::<rank::Reset>(&gms);
         }

@@ -3,7 +3,7 @@
 
 use millet::{PagedTable, prelude::*};
 
-use crate::{Goods, KitError, error::check_size, keys::sharded};
+use crate::{Code, Goods, KitError, error::check_size, keys::sharded};
 
 /// A receipt is the key of a row. Pass the shop's transaction id, not its whole document.
 const RECEIPT_BYTES: usize = 255;
@@ -64,6 +64,8 @@ impl Wallet {
         goods: Goods,
     ) -> Result<bool, CallError<KitError>> {
         check_size("the bytes of a receipt", receipt.len(), 1..=RECEIPT_BYTES)?;
+        Code::Invalid
+            .unless(!goods.is_empty(), "a purchase needs goods; this call has not used the receipt")?;
         if self.receipts.contains_key(&receipt).await? {
             return Ok(false);
         }

@@ -23,7 +23,7 @@ pub fn describe(node: NodeBuilder) -> NodeBuilder {
         .orgs(3)
         .gm();
     let kit = kit.inspects::<hero::Matches>().erases::<HeroService>();
-    let kit = kit.gm_token("back-office").shop_token("shop");
+    let kit = kit.gm_token("back-office").shop_token("shop").score_token("game-server");
     kit.password_rounds(2).install(node).grain::<Hero>()
 }
 

@@ -29,8 +29,13 @@ use crate::game::*;
 
 const LIMIT: Duration = Duration::from_secs(120);
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
-const CALLERS: [(&str, &str); 5] =
-    [("call", "partner"), ("call", "shop"), ("call", "back-office"), ("destroy", "ann"), ("operate", "otto")];
+const CALLERS: [(&str, &str); 5] = [
+    ("call", "game-server"),
+    ("call", "shop"),
+    ("call", "back-office"),
+    ("destroy", "ann"),
+    ("operate", "otto"),
+];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_decide_who_acts_and_who_logs_in() {
@@ -71,10 +76,11 @@ async fn only_named_tokens_and_the_role_destroy_act(node: &Node) {
         ("kit.Gm/0/audit", json!({ "user": null, "before": null }), gms),
         ("kit.Gm/0/carry_out", json!({ "id": 1, "after_board": null }), ""),
         ("kit.Wallet/bob/redeem", json!({ "receipt": "r", "goods": gold(1) }), "shop ann"),
+        ("kit.Rank/rating/submit_once", json!({ "id": "1", "user": "bob", "score": 1 }), "game-server ann"),
         ("kit.Rank/rating/import", json!({ "scores": [["bob", 1]] }), gms),
         ("kit.Rank/rating/remove", json!({ "user": "bob" }), gms),
         ("kit.Rank/rating/reset", json!({ "season": 1 }), gms),
-        ("kit.Rank/rating/top", json!({ "limit": 1 }), "partner shop back-office ann otto"),
+        ("kit.Rank/rating/top", json!({ "limit": 1 }), "game-server shop back-office ann otto"),
     ] {
         let mut admitted = Vec::new();
         for (_, name) in CALLERS {

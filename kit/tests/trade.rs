@@ -51,7 +51,11 @@ impl Trader {
 
         let seller = ctx.get::<WalletService>(Key::text(&from)?);
         let buyer = ctx.get::<WalletService>(ctx.key().clone());
-        seller.debit(get.clone()).await?;
+        // The wallet's own refusal would tell the buyer what the seller has.
+        seller.debit(get.clone()).await.map_err(|error| match error {
+            CallError::App(_) => Code::Insufficient.error("the seller lacks these goods").into(),
+            other => other,
+        })?;
         buyer.debit(pay.clone()).await?;
         seller.credit(pay).await?;
         buyer.credit(get).await

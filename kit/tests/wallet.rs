@@ -9,6 +9,7 @@ use crate::game::*;
 async fn a_receipt_counts_once_and_a_refused_gift_changes_nothing() {
     let cluster = start(describe).await;
     let (wallet, ada) = (cluster.get::<WalletService>(key("ada")), cluster.get::<HeroService>(key("ada")));
+    assert_eq!(code(wallet.redeem("r1".into(), gold(0)).await), Code::Invalid);
     assert_eq!(wallet.redeem("r1".into(), gold(10)).await, Ok(true));
     cluster.skip(WEEK).await;
     assert_eq!(wallet.redeem("r1".into(), gold(10)).await, Ok(false));
@@ -29,7 +30,6 @@ async fn a_receipt_counts_once_and_a_refused_gift_changes_nothing() {
 async fn a_player_accepts_an_offer_once_and_only_on_its_terms() {
     let cluster = start(|node| crate::trade::grains(node).grain::<Hero>()).await;
     let wallet = |user| cluster.get::<WalletService>(key(user));
-    wallet("ada").credit(Goods::from([("sword", 2)])).await.unwrap();
     let (ada, bob) = (enter(&cluster, "ada").await, enter(&cluster, "bob").await);
     let offer = json!({ "to": "bob", "give": { "sword": 1 }, "want": { "gold": 30 } });
     ada.call("game.Trader.offer", offer).await.unwrap();
@@ -38,6 +38,8 @@ async fn a_player_accepts_an_offer_once_and_only_on_its_terms() {
         player.call("game.Trader.accept", terms).await.map_err(|failure| failure.message)
     };
     assert_eq!(accept(&ada, 30).await.unwrap_err(), "you cannot trade with yourself");
+    assert_eq!(accept(&bob, 30).await.unwrap_err(), "the seller lacks these goods");
+    wallet("ada").credit(Goods::from([("sword", 2)])).await.unwrap();
     assert_eq!(accept(&bob, 30).await.unwrap_err(), "needs 30 of gold, and has 0");
     wallet("bob").credit(gold(60)).await.unwrap();
     assert_eq!(accept(&bob, 1).await.unwrap_err(), "there is no such offer");

@@ -102,7 +102,6 @@ impl Rank {
     }
 
     /// As `submit`, for callers that cannot send. For 24 hours, a repeat with the same `id` gets the first answer.
-    #[outside]
     #[once(id)]
     async fn submit_once(
         &mut self,
@@ -318,7 +317,9 @@ impl Rank {
 }
 
 fn declared(board: &Option<Board>) -> Result<&Board, KitError> {
-    board.as_ref().ok_or_else(|| Code::NotFound.error("there is no such board; declare it with Kit::board"))
+    board.as_ref().ok_or_else(|| {
+        Code::NotFound.error("there is no such board; call kit.Rank/NAME with a name given to Kit::board")
+    })
 }
 
 /// Makes the board's reminder agree with `cron`, in the turn's commit.
