@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use crate::hooks::{TurnHook, run::Hooks};
 use millet_core::{
     Clock, GrainType, ServiceInfo, labels, limits,
     model::TypeDecl,
@@ -15,7 +16,6 @@ use millet_core::{
     world::{Entropy, Spawner},
 };
 use millet_directory::{Known, Owners, Placement};
-use millet_hooks::{TurnHook, run::Hooks};
 use tokio::sync::Semaphore;
 
 use crate::{

@@ -40,7 +40,7 @@ pub(crate) struct Deps {
     pub(crate) commits: Arc<millet_commit::Node>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
-    pub(crate) hooks: Option<Arc<millet_hooks::run::Hooks>>,
+    pub(crate) hooks: Option<Arc<crate::hooks::run::Hooks>>,
     pub(crate) slow_turn: Option<std::time::Duration>,
     pub(crate) site: Site,
     /// `None` on a node without bounds.

@@ -10,8 +10,8 @@ use std::{
     task::{Context, Poll},
 };
 
+pub(crate) use millet_commit::fields::stored::panic_message;
 use millet_core::PlatformError;
-pub(crate) use millet_table::stored::panic_message;
 
 /// Answers a caller whose turn panicked.
 pub(crate) type Orphan = Box<dyn FnOnce(PlatformError) + Send>;

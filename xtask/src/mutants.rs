@@ -47,9 +47,9 @@ const FILES: [(&str, &str); 19] = [
     ("millet-runtime", "runtime/src/state/loading.rs"),
     ("millet-runtime", "runtime/src/state/saving.rs"),
     ("millet-runtime", "runtime/src/activation/owner.rs"),
-    ("millet-table", "runtime/table/src/loading.rs"),
-    ("millet-table", "runtime/table/src/saving.rs"),
-    ("millet-table", "runtime/table/src/writing.rs"),
+    ("millet-commit", "runtime/commit/src/fields/loading.rs"),
+    ("millet-commit", "runtime/commit/src/fields/saving.rs"),
+    ("millet-commit", "runtime/commit/src/fields/writing.rs"),
 ];
 
 /// What is asked for.

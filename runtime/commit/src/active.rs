@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use crate::fields::Owner;
 use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, marks::Marks};
-use millet_table::Owner;
 use parking_lot::MutexGuard;
 
 use crate::{Commits, Lent, Node, Resident, errors::fail, state::State};

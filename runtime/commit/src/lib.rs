@@ -12,6 +12,7 @@
 mod active;
 mod answering;
 mod errors;
+pub mod fields;
 pub mod inbox;
 mod loan;
 mod message;
@@ -22,6 +23,7 @@ mod resident;
 pub mod rules;
 mod state;
 mod storing;
+pub mod sweeps;
 pub mod transaction;
 mod upgrade;
 pub mod watch;

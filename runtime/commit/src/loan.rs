@@ -1,12 +1,12 @@
 //! A borrowed grain: runs turns that can be taken back, and collects what they change.
 
+use crate::fields::{
+    field::{StateOrTable as _, Visitor},
+    staging::Undo,
+};
 use millet_core::{
     BoxFuture, ErrorKind,
     store::{MessageId, Part},
-};
-use millet_table::{
-    field::{StateOrTable as _, Visitor},
-    staging::Undo,
 };
 use tokio::sync::oneshot;
 

@@ -4,17 +4,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
-use millet_core::{
-    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, limits, sabotage, store::MessageId,
-};
-use millet_table::{
+use crate::fields::{
     Owner,
     field::{StateOrTable as _, Visitor},
     loading,
     slots::Slot,
     staging::Undo,
     stored::panic_as_error,
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
+use millet_core::{
+    BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, limits, sabotage, store::MessageId,
 };
 
 use crate::{

@@ -6,11 +6,11 @@
 
 use std::collections::VecDeque;
 
+use crate::fields::field::Fields;
 use millet_core::{
     BoxFuture, ErrorKind, limits, sabotage,
     store::{Part, StoreError},
 };
-use millet_table::field::Fields;
 use tokio::sync::oneshot;
 
 use crate::{

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use crate::fields::{Owner, field::Visitor};
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, Envelope, ErrorKind, MethodId, Outcome,
     marks::{Fingerprint, Marks},
 };
-use millet_table::{Owner, field::Visitor};
 
 use crate::Node;
 

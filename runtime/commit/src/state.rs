@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
+use crate::fields::PagedTable;
 use millet_core::{
     BootTime, BoxFuture, Envelope, ErrorKind, Outcome, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
 };
-use millet_table::PagedTable;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot, watch};

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use millet_core::{
-    BootTime, ErrorKind,
-    control::{Point, reached},
-    limits,
-    store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StoreError, Version},
-};
-use millet_table::{
+use crate::fields::{
     STORE_BACKOFF,
     field::Fields,
     loading,
     slots::Slot,
     staging::{self, Changed, Undo},
     writing::{answered, is_definite},
+};
+use millet_core::{
+    BootTime, ErrorKind,
+    control::{Point, reached},
+    limits,
+    store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StoreError, Version},
 };
 
 use crate::{Active, Counter, rules::is_change};

@@ -3,11 +3,11 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::fields::{Owner, STORE_BACKOFF, writing::answered};
 use millet_core::{
     BootTime, BoxFuture,
     store::{Change, Commit, INBOX_SLOT, Part, StoreError, Version},
 };
-use millet_table::{Owner, STORE_BACKOFF, writing::answered};
 
 use crate::Node;
 

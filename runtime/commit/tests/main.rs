@@ -2,6 +2,7 @@
 
 mod controls;
 mod gifts;
+mod hooks;
 mod hot;
 mod requests;
 mod sends;

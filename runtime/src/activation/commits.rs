@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millet_commit::fields::Owner as _;
 use millet_commit::{Active, Commits, Node, Resident, Settings};
 use millet_core::{
     ErrorKind, MethodId,
     marks::{Fingerprint, Marks},
 };
-use millet_table::Owner as _;
 
 use super::{Activation, Runnable, cold::System, flags::Flag, phase::Phase};
 use crate::{EndReason, Hosted as _};

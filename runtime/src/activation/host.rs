@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
+use crate::hooks::run::Hooks;
+use crate::metrics::slow::SlowTurns;
 use millet_core::{BootTime, ErrorKind, GrainId, GrainType, Key, MethodId, MethodInfo, Service};
-use millet_hooks::run::Hooks;
-use millet_metrics::slow::SlowTurns;
 use parking_lot::Mutex;
 
 use super::{

@@ -46,11 +46,11 @@ use flags::Flags;
 use host::Host;
 use millet_collections::mailbox;
 use millet_collections::slab::SlabKey;
+pub(crate) use millet_commit::fields::slots;
 use millet_core::{
     BoxFuture, Epoch, GrainId, Grant, Key, SessionLease, ShardId, store::Token, world::Spawner,
 };
 use millet_directory::Claim;
-pub(crate) use millet_table::slots;
 use parking_lot::Mutex;
 use phase::{Event, Illegal, Phase};
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use millet_commit::fields::Owner;
 use millet_core::{
     BootTime, BoxFuture, ErrorKind, GrainId, ShardId,
     control::{Point, reached},
     store::Token,
 };
-use millet_table::Owner;
 
 use super::Runnable;
 use crate::{

@@ -2,11 +2,11 @@
 
 use std::{collections::VecDeque, fmt, sync::Arc, time::Duration};
 
-use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
-use millet_hooks::{
+use crate::hooks::{
     Cause, Turn,
     run::{HookedTurn, Hooks},
 };
+use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
 
 use super::receipt::Receipt;
 use crate::{

@@ -6,15 +6,15 @@ use std::{
     task::{Context, Poll},
 };
 
+use crate::hooks::{End, run::HookedTurn};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_commit::Commits;
+use millet_commit::fields::Owner as _;
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome,
     PlatformError, Sender, envelope::no_context, marks::Marks, passed,
 };
-use millet_hooks::{End, run::HookedTurn};
-use millet_table::Owner as _;
 
 use crate::{
     Ctx, Grain, Reply,

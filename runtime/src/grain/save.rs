@@ -1,11 +1,11 @@
 //! Saves that a turn asks for before its end.
 
-use millet_core::PlatformError;
-use millet_table::{
+use millet_commit::fields::{
     field::Field as _,
     saving::save_now,
     writing::{failed, write},
 };
+use millet_core::PlatformError;
 
 use crate::{
     Ctx, Grain, Persistent, Storable,

@@ -5,10 +5,10 @@ use std::{any::TypeId, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use millet_commit::fields::field::Visitor;
 use millet_core::{
     BoxFuture, Envelope, ErrorKind, GrainId, MethodId, PlatformError, Service as _, store::StateStore,
 };
-use millet_table::field::Visitor;
 use tokio::sync::oneshot;
 
 use super::AnyHost;

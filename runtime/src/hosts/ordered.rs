@@ -1,8 +1,8 @@
 //! What a host does for an operator who reads or replaces a stored state.
 
 use bytes::Bytes;
+use millet_commit::fields::field::Visitor;
 use millet_core::{BoxFuture, ErrorKind, GrainId, Key, store::Version};
-use millet_table::field::Visitor;
 
 use crate::{
     Grain,

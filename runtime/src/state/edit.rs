@@ -3,11 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use millet_commit::fields::Owner as _;
 use millet_core::{
     BootTime, ErrorKind, Sender,
     store::{TableHeader, Version, Write, remove_rows},
 };
-use millet_table::Owner as _;
 
 use super::{
     Stateful, loading,

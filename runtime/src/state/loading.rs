@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use millet_commit::fields::loading;
+pub(crate) use millet_commit::fields::loading::open;
 use millet_core::{ErrorKind, limits, model::Ownership};
-use millet_table::loading;
-pub(crate) use millet_table::loading::open;
 
 use super::{Stateful, saving::fields};
 use crate::activation::{Activation, slots::Slot};

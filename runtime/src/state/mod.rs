@@ -1,4 +1,4 @@
-//! Persistent state: the field that a grain declares (`persistent`), `loading` and `saving`. `millet_table` talks to
+//! Persistent state: the field that a grain declares (`persistent`), `loading` and `saving`. `millet_commit::fields` talks to
 //! the stores.
 //! `show` and `edit` let operators read and replace it.
 
@@ -8,7 +8,7 @@ pub(crate) mod persistent;
 pub(crate) mod saving;
 pub(crate) mod show;
 
-pub(crate) use millet_table::writing;
+pub(crate) use millet_commit::fields::writing;
 
 use crate::activation::Runnable;
 use persistent::Persist;

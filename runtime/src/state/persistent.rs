@@ -10,14 +10,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use millet_core::store::Version;
-use millet_json::Kept;
-use millet_table::{
+use millet_commit::fields::{
     Rows,
     field::{Digest, Field, Mode, StateOrTable},
     slots::Slot,
     stored::Storable,
 };
+use millet_core::store::Version;
+use millet_json::Kept;
 
 /// A named state of a grain. Dereferences to `T`; a mutable dereference marks it as changed. It is not written if its JSON
 /// is what the store has. The states that a turn saves are stored together or not at all (G8).
@@ -246,7 +246,7 @@ macro_rules! states {
 
 #[cfg(test)]
 mod tests {
-    use millet_table::stored::panic_as_error;
+    use millet_commit::fields::stored::panic_as_error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::*;

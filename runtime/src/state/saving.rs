@@ -1,15 +1,15 @@
-//! Decides which states of an activation are saved, and when. `millet_table` sends them to their stores.
+//! Decides which states of an activation are saved, and when. `millet_commit::fields` sends them to their stores.
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{BootTime, ErrorKind, limits};
-pub(crate) use millet_table::loading::load_into;
-use millet_table::{
+pub(crate) use millet_commit::fields::loading::load_into;
+use millet_commit::fields::{
     Owner,
     field::{Field, Mode, Visitor},
     purging::purge_some,
     saving::save_where,
 };
+use millet_core::{BootTime, ErrorKind, limits};
 
 use super::{Stateful, persistent::Persist};
 use crate::activation::{Activation, slots::Slot};

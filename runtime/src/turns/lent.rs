@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::hooks::{End, Turn, run::HookedTurn};
+use millet_commit::fields::{Owner as _, field::Visitor};
 use millet_commit::{Cause, Lent};
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
-use millet_hooks::{End, Turn, run::HookedTurn};
-use millet_table::{Owner as _, field::Visitor};
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
@@ -57,8 +57,8 @@ impl<G: Grain> LentGrain<'_, G> {
     fn ask_hooks(&self, call: &Envelope, cause: Cause) -> Result<Option<HookedTurn>, PlatformError> {
         let (hooks, cause) = match (&self.act.host.hooks, cause) {
             (None, _) | (_, Cause::Call) => return Ok(None),
-            (Some(hooks), Cause::Joined) => (hooks, millet_hooks::Cause::Joined),
-            (Some(hooks), Cause::Message) => (hooks, millet_hooks::Cause::Message),
+            (Some(hooks), Cause::Joined) => (hooks, crate::hooks::Cause::Joined),
+            (Some(hooks), Cause::Message) => (hooks, crate::hooks::Cause::Message),
         };
         let method = self.act.host.method(call.method).map_or("", |info| info.name);
         let turn = Turn::new(self.act.id(), method, cause, call.request, Some(call.context.clone()));

@@ -7,8 +7,8 @@ use std::{
     task::Poll,
 };
 
+use crate::hooks::End;
 use millet_core::{BootTime, ErrorKind};
-use millet_hooks::End;
 use tracing::{Instrument as _, Span};
 
 use super::{schedule::LastTurn, traced};

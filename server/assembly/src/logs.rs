@@ -20,7 +20,7 @@ use tracing_subscriber::{
 const DEFAULT: &str = "info,openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
 
 /// Public paths that a filter may name, each with the log target of the code that it re-exports.
-const TARGETS: [(&str, &str); 17] = [
+const TARGETS: [(&str, &str); 21] = [
     ("millet::adapters", "millet_assembly::adapters"),
     ("millet::adapters::access", "millet_security::access"),
     ("millet::adapters::admin", "millet_admin::service"),
@@ -35,9 +35,13 @@ const TARGETS: [(&str, &str); 17] = [
     ("millet::security", "millet_security"),
     ("millet::world", "millet_world"),
     ("millet_gateway", "millet_grpc"),
-    ("millet_runtime::state", "millet_table"),
+    ("millet_hooks", "millet_runtime::hooks"),
+    ("millet_inboxes", "millet_commit::sweeps"),
+    ("millet_metrics", "millet_runtime::metrics"),
+    ("millet_runtime::state", "millet_commit::fields"),
     ("millet_store::engine", "millet_state::engine"),
     ("millet_store::state", "millet_state::state"),
+    ("millet_table", "millet_commit::fields"),
 ];
 
 type Boxed = Box<dyn Layer<Registry> + Send + Sync>;

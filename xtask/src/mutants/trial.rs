@@ -129,7 +129,7 @@ impl<'a> Workspace<'a> {
                 package,
             ])
             // The runtime's tests are those of loading and saving.
-            .args((package == "millet-table").then_some("--package=millet-runtime"))
+            .args((package == "millet-commit").then_some("--package=millet-runtime"))
             .args(["--message-format", "json-render-diagnostics,json-diagnostic-short", "--color", "never"])
             .args(["--target-dir", "target"])
             .current_dir(&self.tree)

@@ -29,7 +29,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/reminders.md", "samples/guide/src"),
     ("docs/placement.md", "samples/guide/src"),
     ("docs/migration.md", "samples/guide/src"),
-    ("docs/hooks.md", "runtime/hooks/tests"),
+    ("docs/hooks.md", "runtime/commit/tests"),
     ("docs/kit/README.md", "kit/tests"),
     ("docs/kit/rank.md", "kit/tests"),
     ("docs/kit/trade.md", "kit/tests/trade.rs"),

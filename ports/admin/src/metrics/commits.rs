@@ -1,6 +1,6 @@
 //! Reads a node's counts of sends, transactions and requests with an id.
 
-use millet_inboxes::Report;
+use millet_runtime::commit::sweeps::Report;
 use millet_runtime::{Runtime, commit::Counter};
 
 use super::{Exposition, Metric};

@@ -2,12 +2,12 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
+use crate::fields::staging::Undo;
 use bytes::Bytes;
 use millet_core::{
     AppError, CallError, ErrorKind, MethodId, Ran, limits, sabotage,
     store::{MessageId, Outgoing, StoreError},
 };
-use millet_table::staging::Undo;
 use parking_lot::Mutex;
 
 use crate::{

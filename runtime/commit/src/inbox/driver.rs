@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use crate::fields::writing::answered;
 use millet_core::{
     ErrorKind, GrainId, limits,
     store::{Incoming, MessageId, Page},
 };
-use millet_table::writing::answered;
 use parking_lot::Mutex;
 
 use super::batch::{UNREADABLE, Work};

@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
+use crate::fields::writing::answered;
 use millet_core::{
     ErrorKind, GrainId, limits,
     store::{Commit, MessageId, StoreError},
 };
-use millet_table::writing::answered;
 
 use super::Node;
 

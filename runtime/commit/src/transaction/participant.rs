@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use crate::fields::staging::{self, Undo};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, limits, sabotage,
     store::{Change, Commit, MessageId, Part},
 };
-use millet_table::staging::{self, Undo};
 use tokio::{sync::oneshot, time::timeout};
 
 use super::Scope;

@@ -8,9 +8,9 @@ use millet_core::{BoxFuture, Caller, model::NodeInfo};
 use millet_directory::{Deps, Directory, DirectoryConfig, Owners, Residents, TypeConfig};
 use millet_edge::budget::Budget;
 use millet_gateway::Interfaces;
-use millet_inboxes::{Report, Sweeper};
 use millet_listen::Addresses;
 use millet_peer::Transport;
+use millet_runtime::commit::sweeps::{Report, Sweeper};
 use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
 use millet_security::Security;
 use millet_world::World;
@@ -92,7 +92,7 @@ impl Parts {
         let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
-        let sweeps = (!types.is_empty()).then(millet_inboxes::declaration);
+        let sweeps = (!types.is_empty()).then(millet_runtime::commit::sweeps::declaration);
         let name = &config.node.name;
         let info = NodeInfo {
             id: stores.node,

@@ -1,8 +1,8 @@
 //! Checks a piece of an import against what its grain declares.
 
 use millet_core::store::{INBOX_SLOT, Version};
+use millet_runtime::commit::fields::{field::Field, writing::panic_as_error};
 use millet_runtime::{RowKey as _, data::HostedGrain};
-use millet_table::{field::Field, writing::panic_as_error};
 use serde::Deserialize;
 
 use crate::{

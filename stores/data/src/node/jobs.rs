@@ -143,7 +143,9 @@ impl HeldGrain {
     async fn report_messages(&self) -> Result<(), DataError> {
         let (store, grain) = (&**self.stores.named(DEFAULT)?, &self.grain.id);
         if store.has_tables() {
-            let counts = millet_inboxes::count(store, grain, MessageId::default(), self.now_ms()).await?;
+            let counts =
+                millet_runtime::commit::sweeps::count(store, grain, MessageId::default(), self.now_ms())
+                    .await?;
             if counts.total() > 0 {
                 tracing::warn!(%grain, messages = counts.total(), "a grain is erased with messages that have not run");
             }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use millet_core::{GrainId, GrainType, store::MessageId};
-use millet_inboxes::{FIRST_PARKED, Reader};
 use millet_proto::admin::{GrainName, MessageFilter, WriteResult};
 use millet_runtime::commit::inbox::{Order, Verb};
+use millet_runtime::commit::sweeps::{FIRST_PARKED, Reader};
 use tonic::Status;
 
 use super::{ids, store};

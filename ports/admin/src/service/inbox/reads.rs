@@ -5,12 +5,12 @@ use millet_core::{
     GrainId,
     store::{Incoming, MessageId, Page},
 };
-use millet_inboxes::{Counts, FIRST_PARKED, Reader, count};
 use millet_proto::admin::{
     GrainName, InboxMessage, InboxState, ListInboxesRequest, ListInboxesResponse, ShowInboxRequest,
     ShowInboxResponse,
 };
 use millet_runtime::commit::inbox::Message;
+use millet_runtime::commit::sweeps::{Counts, FIRST_PARKED, Reader, count};
 use tonic::Response;
 
 use super::{ids, store};

@@ -17,7 +17,7 @@ use millet_core::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::{
+use crate::fields::{
     Owner, PagedTable, RowKey, Table,
     field::{Fields, StateOrTable},
     loading, purging, saving,

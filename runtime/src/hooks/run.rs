@@ -10,7 +10,7 @@ use std::{
 
 use millet_core::{BootTime, Clock, ErrorKind};
 
-use crate::turn::{Denial, End, Turn, TurnHook};
+use crate::hooks::turn::{Denial, End, Turn, TurnHook};
 
 /// The hooks of a node, in the order in which they were given.
 pub struct Hooks {

@@ -9,7 +9,7 @@ use std::{
 
 use millet_core::Key;
 
-use crate::stripe::{Apart, STRIPES, stripe};
+use crate::metrics::stripe::{Apart, STRIPES, stripe};
 
 /// The length of a stripe's lists. A grain with more than one in so many of the stripe's timed calls is always found.
 const KEPT: usize = 16;

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use crate::fields::writing::answered;
 use futures::future::try_join_all;
 use millet_core::{
     GrainType,
     store::{StateStore, StoreError},
 };
-use millet_table::writing::answered;
 
-use crate::{FIRST_PARKED, Sweeper, count, duty::Duty};
+use crate::sweeps::{FIRST_PARKED, Sweeper, count, duty::Duty};
 
 /// Between two counts while no session changes.
 const PERIOD: Duration = Duration::from_secs(30);

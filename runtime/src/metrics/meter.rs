@@ -10,7 +10,7 @@ use std::{
 
 use millet_core::{Distribution, GrainType, Histogram, Key, MethodId, MethodInfo};
 
-use crate::{
+use crate::metrics::{
     busiest::{Busiest, Recorder},
     pace::{LONG, Pace},
     stats::{Counter, RuntimeStats},

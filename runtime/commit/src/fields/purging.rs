@@ -11,7 +11,7 @@ use millet_core::{
     store::{Change, Part, RowRange, StoreError, TableHeader, Version},
 };
 
-use crate::{
+use crate::fields::{
     field::Fields,
     owner::{Owner, STORE_BACKOFF},
     slots::Slot,

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use self::bench::Bench;
-use crate::{RowKey as _, field::StateOrTable as _, key::encode};
+use crate::fields::{RowKey as _, field::StateOrTable as _, key::encode};
 
 type Key = (i8, String);
 

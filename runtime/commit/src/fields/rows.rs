@@ -17,7 +17,7 @@ use millet_core::{
 };
 use parking_lot::Mutex;
 
-use crate::{
+use crate::fields::{
     cache::Cache,
     key::{self, RowKey},
     owner::Owner,
@@ -34,7 +34,7 @@ pub(crate) const CLEARED_ROWS: usize = 1000;
 /// The rows that an operator is shown of an active table.
 const SHOWN_ROWS: usize = 20;
 
-/// The rows of a [`Table`](crate::Table) or [`PagedTable`](crate::PagedTable).
+/// The rows of a [`Table`](crate::fields::Table) or [`PagedTable`](crate::fields::PagedTable).
 pub struct Rows {
     pub(crate) slot: Arc<Slot>,
     decode: Decode,
@@ -329,7 +329,7 @@ impl Rows {
         self.is_cleared = false;
     }
 
-    /// Whether [`purge_some`](crate::purging::purge_some) has work.
+    /// Whether [`purge_some`](crate::fields::purging::purge_some) has work.
     pub fn needs_purge(&self) -> bool {
         self.purge_from.is_some()
     }

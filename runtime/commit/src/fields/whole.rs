@@ -2,7 +2,7 @@
 
 use std::{borrow::Borrow, fmt, marker::PhantomData, ops::RangeBounds, sync::Arc};
 
-use crate::{
+use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
     rows::Rows,
@@ -15,7 +15,7 @@ use crate::{
 ///
 /// A turn's changed rows and write-through states are stored together or not at all (G8), before its reply leaves.
 /// A turn may change 10,000 rows and 6 MiB. The table is loaded with the activation, and may have 100,000 rows and 64 MiB;
-/// a [`PagedTable`](crate::PagedTable) has no such bound. A turn that passes a limit stores nothing and ends the
+/// a [`PagedTable`](crate::fields::PagedTable) has no such bound. A turn that passes a limit stores nothing and ends the
 /// activation, and its caller is told why.
 pub struct Table<K, V> {
     pub(crate) rows: Rows,

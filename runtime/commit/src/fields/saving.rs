@@ -10,7 +10,7 @@ use millet_core::{
     store::{Change, Commit, Part, StoreError, Stored, TableHeader, Version},
 };
 
-use crate::{
+use crate::fields::{
     field::{Digest, Field, Fields, Mode},
     owner::Owner,
     purging::purge_all,
@@ -24,7 +24,7 @@ use crate::{
 const TURN: &str = "the turn's commit";
 
 /// Saves the changed fields that have one of these modes. Returns whether that has left work for
-/// [`purge_some`](crate::purging::purge_some).
+/// [`purge_some`](crate::fields::purging::purge_some).
 ///
 /// # Errors
 /// `TooLarge`, or `Unknown`, whose text says if nothing was stored.

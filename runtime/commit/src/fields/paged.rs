@@ -4,7 +4,7 @@ use std::{borrow::Borrow, fmt, ops::RangeBounds, sync::Arc};
 
 use millet_core::PlatformError;
 
-use crate::{
+use crate::fields::{
     cache::Cache,
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},

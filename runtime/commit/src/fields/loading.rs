@@ -10,7 +10,7 @@ use millet_core::{
     store::{StoreError, Stored, Version},
 };
 
-use crate::{
+use crate::fields::{
     field::{Field, Fields},
     key::Span,
     owner::{Owner, STORE_BACKOFF},

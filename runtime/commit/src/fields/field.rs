@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use millet_core::store::Version;
 
-use crate::{rows::Rows, slots::Slot};
+use crate::fields::{rows::Rows, slots::Slot};
 
 /// A state or a table.
 pub trait Field {

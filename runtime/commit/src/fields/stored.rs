@@ -10,7 +10,7 @@ use millet_core::store::TableHeader;
 use millet_json::{Error, Kept, Loaded};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::slots::Slot;
+use crate::fields::slots::Slot;
 
 /// What can be kept in a `Persistent`: stored as JSON, so fields may be added and removed over time
 /// (`#[serde(default)]`). What a build does not know of a stored value stays in it.

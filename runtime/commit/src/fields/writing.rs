@@ -14,8 +14,8 @@ use millet_core::{
     wait::Backoff,
 };
 
-pub use crate::stored::panic_as_error;
-use crate::{
+pub use crate::fields::stored::panic_as_error;
+use crate::fields::{
     owner::{Owner, STORE_BACKOFF},
     slots::Slot,
     stored::panic_message,

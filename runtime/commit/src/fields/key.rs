@@ -42,12 +42,12 @@ macro_rules! row_key {
         $crate::row_key!($name { 0 });
     };
     ($name:ty { $($field:tt),+ $(,)? }) => {
-        impl $crate::RowKey for $name {
-            fn write(&self, parts: &mut ::std::vec::Vec<$crate::KeyPart>) {
-                $( $crate::RowKey::write(&self.$field, parts); )+
+        impl $crate::fields::RowKey for $name {
+            fn write(&self, parts: &mut ::std::vec::Vec<$crate::fields::KeyPart>) {
+                $( $crate::fields::RowKey::write(&self.$field, parts); )+
             }
-            fn read(parts: &mut dyn ::std::iter::Iterator<Item = $crate::KeyPart>) -> ::std::option::Option<Self> {
-                ::std::option::Option::Some(Self { $( $field: $crate::RowKey::read(parts)? ),+ })
+            fn read(parts: &mut dyn ::std::iter::Iterator<Item = $crate::fields::KeyPart>) -> ::std::option::Option<Self> {
+                ::std::option::Option::Some(Self { $( $field: $crate::fields::RowKey::read(parts)? ),+ })
             }
         }
     };

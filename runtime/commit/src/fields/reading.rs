@@ -16,7 +16,7 @@ use millet_core::{
     store::{Page, RowRange, StoreError, Version},
 };
 
-use crate::{
+use crate::fields::{
     key::Span,
     owner::{Owner, STORE_BACKOFF},
     rows::{CLEARED_ROWS, HELD_BYTES, Paging, Pair, Rows},

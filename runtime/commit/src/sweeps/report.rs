@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 /// Between two warnings.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// The results of a node's [`Sweeper`](crate::Sweeper).
+/// The results of a node's [`Sweeper`](crate::sweeps::Sweeper).
 #[derive(Default)]
 pub struct Report(Mutex<Figures>);
 

@@ -2,21 +2,21 @@
 
 use std::{sync::Arc, time::Duration};
 
+use crate::fields::writing::answered;
+use crate::{Node, inbox::HORIZON};
 use futures::future::join3;
-use millet_commit::{Node, inbox::HORIZON};
 use millet_core::{
     BoxFuture, Clock, GrainId, SessionId, limits, sabotage,
     store::{Page, StateStore, StoreError},
     wait::Backoff,
 };
 use millet_directory::Directory;
-use millet_table::writing::answered;
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},
 };
 
-use crate::{Report, duty::Duty, wakes};
+use crate::sweeps::{Report, duty::Duty, wakes};
 
 /// The nodes that sweep for one type. One of them may be paused, or cut off from a receiver.
 const NODES: usize = 2;
@@ -34,7 +34,7 @@ const BACKOFF: Backoff = Backoff::from_millis(50, 500);
 /// A store that fails for longer is logged.
 const STORE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// What a node sweeps with. Its session must carry the [`declaration`](crate::declaration).
+/// What a node sweeps with. Its session must carry the [`declaration`](crate::sweeps::declaration).
 pub struct Sweeper {
     /// Has the store, and wakes receivers.
     pub node: Arc<Node>,

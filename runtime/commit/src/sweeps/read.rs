@@ -1,6 +1,6 @@
 //! Reads and counts the messages of one inbox, without its grain.
 
-use millet_commit::inbox::Message;
+use crate::inbox::Message;
 use millet_core::{
     GrainId, limits,
     store::{Incoming, MessageId, StateStore, StoreError},

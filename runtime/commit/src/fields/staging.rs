@@ -8,7 +8,7 @@ use millet_core::{
     store::{Change, Part, RowChange, StateStore, TableHeader, Version},
 };
 
-use crate::{
+use crate::fields::{
     field::{Digest, Field, Fields, Mode},
     owner::Owner,
     purging::purge_all,

@@ -1,3 +1,0 @@
-//! Hooks and the warning for slow turns, as a program sees them.
-
-mod turns;
