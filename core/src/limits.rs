@@ -67,6 +67,9 @@ pub const CHAIN_FRAMES: usize = 32;
 pub const CONTEXT_ENTRIES: usize = 16;
 /// Total bytes of a request's context.
 pub const CONTEXT_BYTES: usize = 4096;
+/// The one entry that a context may have beyond these limits. Millet adds it to the calls of work that may run again.
+#[doc(hidden)]
+pub const RETRY_ENTRY: &str = "millet.retry";
 /// A call without a deadline of its own gets this one.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(10);
 /// Longer deadlines are cut to this.

@@ -170,11 +170,21 @@ pub enum Rule {
     C7Fresh,
     /// Only members of its room see a room's view.
     C7Room,
+    /// An argument that names a request gives its turn the request id.
+    T13,
+    /// A nested call's id follows from callee and method, not from its position in the turn.
+    T14,
+    /// A message does not run on a host that is older than its version.
+    T15,
+    /// Only a message's own failure uses up its tries.
+    T16,
+    /// After a node's death, the try of stored work is counted in the store before it runs.
+    T17,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 83] = [
+    pub const ALL: [Rule; 88] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -258,6 +268,11 @@ impl Rule {
         Rule::C7Crash,
         Rule::C7Fresh,
         Rule::C7Room,
+        Rule::T13,
+        Rule::T14,
+        Rule::T15,
+        Rule::T16,
+        Rule::T17,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -89,6 +89,18 @@ impl Owners for Directory {
         Box::pin(self.end_of(session))
     }
 
+    fn deaths(&self) -> crate::neighbours::Deaths {
+        *self.deaths.lock()
+    }
+
+    fn has_old_nodes(&self) -> bool {
+        self.has_old_nodes.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
+    fn needed_version(&self, ty: &GrainType) -> Option<u32> {
+        self.known.get(ty)?.version
+    }
+
     fn until_valid(&self, session: &Arc<SessionLease>, until: BootTime) -> BoxFuture<'static, bool> {
         let (session, clock, mut changes) = (session.clone(), self.deps.clock.clone(), self.changes());
         Box::pin(async move {

@@ -9,7 +9,7 @@ use std::{
     ops::Deref,
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -32,6 +32,7 @@ use crate::{
     leases::LeaseBook,
     leaving::Leaving,
     metadata::Meta,
+    neighbours::{self, Deaths},
     owners::{HandedTo, Residents},
     peer::Peers,
     placement::{Known, Placement},
@@ -99,6 +100,8 @@ pub struct Directory {
     view: ArcSwap<View>,
     /// Held while the next view is made.
     changing: Mutex<()>,
+    pub(crate) deaths: Mutex<Deaths>,
+    pub(crate) has_old_nodes: AtomicBool,
     /// Bumped when the view's tables, the own session or a shard's stage changed: wakes the parked (R26).
     changed: watch::Sender<()>,
     /// How often: calls look at it, and subscribe only if they have to wait.
@@ -139,6 +142,7 @@ impl Directory {
 
     /// As [`Directory::new`], with what the build knows of the types that it calls.
     pub fn knowing(deps: Deps, config: DirectoryConfig, known: Vec<(GrainType, Known)>) -> Arc<Self> {
+        let deaths = Deaths { count: 0, last_ms: deps.clock.wall_ms() };
         let hosted =
             |t: &TypeConfig| (t.decl.ty.clone(), Known { placement: Some(t.placement), version: None });
         Arc::new_cyclic(|me| Self {
@@ -153,6 +157,8 @@ impl Directory {
             session: ArcSwapOption::empty(),
             view: ArcSwap::default(),
             changing: Mutex::default(),
+            deaths: Mutex::new(deaths),
+            has_old_nodes: AtomicBool::new(false),
             changed: watch::Sender::new(()),
             changes: AtomicU64::new(0),
             leases: Mutex::default(),
@@ -366,8 +372,16 @@ impl Directory {
     /// Replaces the published view. Readers are held up for the exchange of a pointer only.
     fn change_view(&self, change: impl FnOnce(&mut View) -> Delta) -> Delta {
         let one_at_a_time = self.changing.lock();
-        let mut view = View::clone(&self.view());
+        let before = self.view();
+        let mut view = View::clone(&before);
         let delta = change(&mut view);
+        for _ in delta.ended.iter().filter(|id| before.session(**id).is_some_and(neighbours::was_serving)) {
+            let mut deaths = self.deaths.lock();
+            *deaths = Deaths { count: deaths.count + 1, last_ms: self.deps.clock.wall_ms() };
+        }
+        if delta.changed {
+            self.has_old_nodes.store(neighbours::has_old_nodes(&view), Ordering::Relaxed);
+        }
         self.vitals.set_revision(view.revision());
         self.view.store(Arc::new(view));
         drop(one_at_a_time);

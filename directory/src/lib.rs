@@ -20,6 +20,8 @@ pub mod leases;
 mod leaving;
 mod locate;
 pub mod metadata;
+#[doc(hidden)]
+pub mod neighbours;
 mod node_call;
 pub mod owners;
 pub mod peer;

@@ -113,6 +113,24 @@ pub trait Owners: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// The nodes that have died, as far as this one has seen.
+    #[doc(hidden)]
+    fn deaths(&self) -> crate::neighbours::Deaths {
+        Default::default()
+    }
+
+    /// Whether a host of grains runs Millet 0.1.1 or older.
+    #[doc(hidden)]
+    fn has_old_nodes(&self) -> bool {
+        false
+    }
+
+    /// The version of a type's interface that this node's calls need, if it has named one.
+    #[doc(hidden)]
+    fn needed_version(&self, _ty: &GrainType) -> Option<u32> {
+        None
+    }
+
     /// Carries a call to wherever the grain is, this node included, and follows `Moved` and `Fenced`
     /// (R13, R30). Calls from the gateway and from grains both take this path. Ends by itself, at the
     /// latest shortly after the envelope's deadline (G5): callers set no timer of their own. It may leave before

@@ -231,7 +231,9 @@ pub fn context_to_wire(context: &[(String, String)]) -> Vec<wire::ContextEntry> 
 /// A context from wire form, within [`limits::CONTEXT_ENTRIES`] and [`limits::CONTEXT_BYTES`].
 pub fn context_from_wire(entries: Vec<wire::ContextEntry>) -> Result<Vec<(String, String)>, WireError> {
     let bytes: usize = entries.iter().map(|e| e.key.len() + e.value.len()).sum();
-    if entries.len() > limits::CONTEXT_ENTRIES || bytes > limits::CONTEXT_BYTES {
+    let own = entries.iter().find(|e| e.key == limits::RETRY_ENTRY && e.value.len() <= limits::CONTEXT_BYTES);
+    let (own_count, own_bytes) = own.map_or((0, 0), |e| (1, e.key.len() + e.value.len()));
+    if entries.len() - own_count > limits::CONTEXT_ENTRIES || bytes - own_bytes > limits::CONTEXT_BYTES {
         let why = format!(
             "{} entries of {bytes} bytes are over the limit of {} entries and {} bytes",
             entries.len(),

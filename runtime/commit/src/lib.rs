@@ -30,6 +30,8 @@ pub mod watch;
 pub mod wire;
 
 pub use active::Active;
+pub use millet_directory::neighbours::Deaths;
 pub use node::{Node, counters::Counter};
 pub use resident::{Cause, Lent, Resident, Settings};
+pub use rules::retry::Retry;
 pub use state::Commits;

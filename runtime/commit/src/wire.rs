@@ -57,6 +57,8 @@ pub enum Verb {
     Retry,
     /// They are removed.
     Drop,
+    /// As `Retry`, and they no longer ask for a version. For after a rollback.
+    RetryAnyVersion,
 }
 
 impl Request {

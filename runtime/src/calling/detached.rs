@@ -125,6 +125,24 @@ impl Detached {
         self.deps.owners.until_ended(session)
     }
 
+    /// The nodes that have died, as far as this one has seen (T17).
+    #[doc(hidden)]
+    pub fn deaths(&self) -> millet_commit::Deaths {
+        self.deps.owners.deaths()
+    }
+
+    /// See [`millet_commit::Node::alone`].
+    #[doc(hidden)]
+    pub async fn alone(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        self.deps.commits.alone().await
+    }
+
+    /// Whether a host of grains gives nested calls their ids by position (T14).
+    #[doc(hidden)]
+    pub fn has_old_nodes(&self) -> bool {
+        self.deps.owners.has_old_nodes()
+    }
+
     /// The node's clocks.
     pub fn clock(&self) -> &dyn Clock {
         &*self.deps.clock

@@ -69,6 +69,14 @@ impl<M: Method> Reply<M> {
         }
     }
 
+    /// A reply that gives a caller elsewhere the method's value as the method's error.
+    pub(crate) fn into_failing(mut self) -> Self {
+        Self(match self.take() {
+            ReplyTo::Wire(to) => ReplyTo::Wire(to.into_failing()),
+            other => other,
+        })
+    }
+
     /// Whether the reply has no receiver.
     #[inline]
     pub(crate) fn is_to_nobody(&self) -> bool {

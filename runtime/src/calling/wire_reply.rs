@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use millet_core::{ErrorKind, Outcome, PlatformError};
+use millet_core::{AppError, CallError, ErrorKind, Outcome, PlatformError};
 use millet_directory::Answers;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{
@@ -37,6 +38,11 @@ impl WireReply {
         Self(WireTo::Nobody)
     }
 
+    /// A reply that sends a value as the method's error.
+    pub(super) fn into_failing(self) -> Self {
+        Self(WireTo::Lane(Box::new((Arc::new(Failing(Mutex::new(self))), 0))))
+    }
+
     /// Sends the outcome of the call.
     pub fn send(mut self, outcome: Outcome) {
         match std::mem::replace(&mut self.0, WireTo::Nobody) {
@@ -45,6 +51,16 @@ impl WireReply {
             WireTo::Lane(to) => answer(&to, outcome),
             WireTo::Nobody => {}
         }
+    }
+}
+
+struct Failing(Mutex<WireReply>);
+
+impl Answers for Failing {
+    fn answer(&self, _: u64, outcome: Outcome) -> bool {
+        let to = std::mem::replace(&mut *self.0.lock(), WireReply::nobody());
+        to.send(outcome.and_then(|value| Err(CallError::App(AppError::Encoded(value)))));
+        false
     }
 }
 

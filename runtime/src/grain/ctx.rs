@@ -8,12 +8,13 @@ use std::{
     future::Future,
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicBool, AtomicU32, Ordering},
+        atomic::{AtomicU8, AtomicU32, Ordering},
     },
     time::{Duration, SystemTime},
 };
 
 use futures::future::{AbortHandle, Abortable};
+use millet_commit::Cause;
 use millet_core::{
     BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId, Sender,
     Service as _, SessionId,
@@ -48,10 +49,21 @@ pub struct Ctx<G: Grain> {
     pub(super) header: Header,
     pub(super) shared: bool,
     /// `millet-commit` runs the turn, and decides what becomes of its changes and its answer.
-    pub(super) is_lent: bool,
-    /// The turn has saved, or begun something beside its calls.
-    has_acted: AtomicBool,
+    pub(super) lent_for: Option<Cause>,
+    /// A bit for each [`Note`].
+    notes: AtomicU8,
     origin: OnceLock<Arc<Origin>>,
+}
+
+/// What has happened in a turn.
+#[derive(Clone, Copy)]
+pub(crate) enum Note {
+    /// It has saved, or begun something beside its calls.
+    Acted = 1,
+    /// One of its sends was refused.
+    SendFailed = 2,
+    /// Its method has returned an error.
+    Failed = 4,
 }
 
 /// Identifies one external effect of one request. It is the same on every retry, so receivers can detect duplicates
@@ -74,18 +86,11 @@ impl fmt::Display for EffectKey {
 
 impl<G: Grain> Ctx<G> {
     pub(crate) fn new(act: Arc<Activation<G>>, header: Header, shared: bool) -> Self {
-        Self {
-            act,
-            header,
-            shared,
-            is_lent: false,
-            has_acted: AtomicBool::new(false),
-            origin: OnceLock::new(),
-        }
+        Self { act, header, shared, lent_for: None, notes: AtomicU8::new(0), origin: OnceLock::new() }
     }
 
-    pub(crate) fn lent(act: Arc<Activation<G>>, header: Header) -> Self {
-        Self { is_lent: true, ..Self::new(act, header, false) }
+    pub(crate) fn lent(act: Arc<Activation<G>>, header: Header, cause: Cause) -> Self {
+        Self { lent_for: Some(cause), ..Self::new(act, header, false) }
     }
 
     /// Reuses this context for the activation's next exclusive turn.
@@ -93,7 +98,7 @@ impl<G: Grain> Ctx<G> {
     pub(crate) fn next(&mut self, header: Header) {
         self.header = header;
         self.shared = false;
-        *self.has_acted.get_mut() = false;
+        *self.notes.get_mut() = 0;
         self.origin.take();
     }
 
@@ -107,7 +112,15 @@ impl<G: Grain> Ctx<G> {
     }
 
     pub(super) fn note_act(&self) {
-        self.has_acted.store(true, Ordering::Relaxed);
+        self.note(Note::Acted);
+    }
+
+    pub(super) fn note(&self, note: Note) {
+        self.notes.fetch_or(note as u8, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has(&self, note: Note) -> bool {
+        self.notes.load(Ordering::Relaxed) & note as u8 != 0
     }
 
     /// As `note_act`, for what a transaction could not take back (T8).
@@ -123,7 +136,7 @@ impl<G: Grain> Ctx<G> {
             origin.calls.load(Ordering::Relaxed) > origin.refused.load(Ordering::Relaxed)
         };
         self.origin.get().is_some_and(has_called)
-            || self.has_acted.load(Ordering::Relaxed)
+            || self.has(Note::Acted)
             || self.act.has_called_detached_since(self.header.sent)
     }
 
@@ -221,6 +234,12 @@ impl<G: Grain> Ctx<G> {
 
     /// The request this turn serves, as its first caller numbered it.
     pub fn request_id(&self) -> RequestId {
+        self.header.request
+    }
+
+    /// The id that the caller gave this call. It differs from `request_id` where an argument names the request.
+    #[doc(hidden)]
+    pub fn call_id(&self) -> RequestId {
         self.header.request
     }
 

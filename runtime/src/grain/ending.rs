@@ -9,8 +9,8 @@ use std::{
 use crate::hooks::{End, run::HookedTurn};
 use bytes::Bytes;
 use futures::FutureExt as _;
-use millet_commit::Commits;
 use millet_commit::fields::Owner as _;
+use millet_commit::{Cause, Commits};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome,
     PlatformError, Sender, envelope::no_context, marks::Marks, passed,
@@ -21,6 +21,7 @@ use crate::{
     activation::{Activation, flags::Flag, panics::run_caught},
     calling::message::Header,
     checks::LeaseStatus,
+    grain::ctx::Note,
     metrics::pace::LONG,
     state::saving,
     tasks::DEPTH,
@@ -94,7 +95,7 @@ impl<G: Grain> Ctx<G> {
             let why = "a save of this turn failed; its state is loaded again".into();
             return self.answer(reply, Err(self.error(ErrorKind::Unknown { why })));
         }
-        if self.is_lent {
+        if self.is_lent() {
             self.stopwatch(M::INFO.id)(&self.act);
             // An error of the platform is counted where the call was handed over.
             self.act.host.meter.note_error(matches!(answer, Err(CallError::App(_))));
@@ -173,7 +174,15 @@ impl<G: Grain> Ctx<G> {
     /// Whether a `#[transaction]` or `#[once]` method may run in this turn. If not, generated code calls `hand_over`.
     #[doc(hidden)]
     pub fn is_lent(&self) -> bool {
-        self.is_lent
+        self.lent_for.is_some()
+    }
+
+    /// The method's answer is an `Err` that its callers get as a value, because its type is an alias. Inboxes and
+    /// reminders get it as an error.
+    #[doc(hidden)]
+    pub fn note_err<M: Method>(&self, reply: Reply<M>) -> Reply<M> {
+        self.note(Note::Failed);
+        if self.lent_for == Some(Cause::Message) || self.is_repeated() { reply.into_failing() } else { reply }
     }
 
     /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.

@@ -21,7 +21,7 @@ impl<T: Storable> Persistent<T> {
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        if ctx.is_lent || has_sent(&ctx.act) {
+        if ctx.is_lent() || has_sent(&ctx.act) {
             self.join_commit();
             return Ok(());
         }
@@ -34,7 +34,7 @@ impl<T: Storable> Persistent<T> {
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        if ctx.is_lent || has_sent(&ctx.act) {
+        if ctx.is_lent() || has_sent(&ctx.act) {
             self.reset();
             return self.save(ctx).await;
         }

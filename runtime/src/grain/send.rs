@@ -9,6 +9,7 @@ use bytes::Bytes;
 use millet_commit::inbox::Message;
 use millet_core::{ErrorKind, GrainId, Key, Method, PlatformError, store::MessageId};
 
+use super::ctx::Note;
 use crate::{Ctx, Grain, Hosted, calling::rings::millis};
 
 /// A service that takes sends. Generated code implements it.
@@ -47,6 +48,14 @@ impl<G: Grain> Ctx<G> {
     /// As [`Sending::send`].
     pub fn send_encoded(&self, to: GrainId, method: &str, args: Bytes) -> Result<(), PlatformError> {
         Ok(self.add_with(to, 0, method, args, &[])?)
+    }
+
+    /// A send could not be made. If the turn returns an error now, it stores nothing.
+    #[doc(hidden)]
+    pub fn note_failed_send(&self) {
+        self.note(Note::SendFailed);
+        // So that the turn's end looks at its notes.
+        self.act.active();
     }
 
     /// Sends to a grain: `ctx.send::<MailService>(player).deliver(gift)?`. The message is stored with this turn's commit,

@@ -89,7 +89,7 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
             }
             let name = act.host.method(method).map_or("", |info| info.name);
             let span = traced::begin(act, &mut header, name).map_or_else(Span::none, |span| *span);
-            let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header), oneshot::channel());
+            let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
             let turn = async {
                 match G::Service::decode(method, args, reply.into()) {
                     Ok(msg) => G::Service::write(self.g, &ctx, msg).await,

@@ -20,7 +20,7 @@ pub trait CallerCtx {
 impl<G: Grain> CallerCtx for Ctx<G> {
     fn caller(&self) -> Option<Bearer> {
         let (_, entry) = self.context().iter().find(|(name, _)| name == TOKEN_ENTRY)?;
-        let (role, name) = token_in(entry, self.request_id())?;
+        let (role, name) = token_in(entry, self.call_id())?;
         Some(Bearer { role: Role::parse(role)?, name: name.to_owned() })
     }
 }

@@ -97,7 +97,7 @@ impl<G: Grain> RemindCtx<G> for Ctx<G> {
     }
 
     fn reminded(&self) -> Option<Reminded> {
-        reminded::read(self.context(), self.grain(), self.request_id())
+        reminded::read(self.context(), self.grain(), self.call_id())
     }
 }
 

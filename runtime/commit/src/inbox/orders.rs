@@ -35,9 +35,9 @@ impl Active {
         let _reading = self.commits.inbox.lock().await;
         let parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
         let mut messages =
-            self.read_inbox(if verb == Verb::Retry { first.max(parked) } else { first }).await?.items;
+            self.read_inbox(if verb != Verb::Drop { first.max(parked) } else { first }).await?.items;
         messages.retain(|message| message.id <= last);
-        let again = messages.iter().filter(|_| verb == Verb::Retry).map(|stored| {
+        let again = messages.iter().filter(|_| verb != Verb::Drop).map(|stored| {
             let body =
                 Message::decode(&stored.body).map(|message| Message { parked: None, ..message }.encode());
             Outgoing {

@@ -35,6 +35,8 @@ pub struct Node {
     pub(crate) is_upgraded: AtomicBool,
     /// The [`Viewer`](crate::watch::Viewer), if the program has views.
     pub(crate) viewer: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// Held by stored work that runs alone (T17).
+    alone: Arc<tokio::sync::Mutex<()>>,
     numbers: AtomicU64,
     counts: [AtomicU64; Counter::COUNT],
 }
@@ -58,6 +60,7 @@ impl Node {
             failures,
             is_upgraded,
             viewer,
+            alone: Arc::default(),
             numbers,
             counts,
         })
@@ -70,6 +73,13 @@ impl Node {
              `inbox`, `due` and `has_tables`"
                 .to_owned()
         })
+    }
+
+    /// Waits until no other work on this node runs alone, which work does that was under way in repeated deaths (T17).
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn alone(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        self.alone.clone().lock_owned().await
     }
 
     /// Reads a counter.

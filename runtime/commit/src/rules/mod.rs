@@ -9,6 +9,7 @@ pub mod group;
 pub mod lock;
 pub mod members;
 pub mod plan;
+pub mod retry;
 
 use std::time::Duration;
 

@@ -2,18 +2,8 @@
 //!
 //! Only a type's hosts are sure to have its store. Where all nodes host the same types, the same few do all the work.
 
-use millet_core::{
-    GrainType, SessionId,
-    model::{SessionInfo, TypeDecl},
-    offer::Offer,
-};
-use millet_directory::View;
-
-/// What a node that sweeps declares beside its types. It is an offer, so builds without sends pass it on unchanged.
-pub fn declaration() -> TypeDecl {
-    let offer = Offer { is_preferred: true, ..Offer::default() };
-    offer.declaration(&marker()).expect("it is not the default offer")
-}
+use millet_core::{GrainType, SessionId, model::SessionInfo};
+use millet_directory::{View, neighbours};
 
 /// One session's share of the work.
 pub(crate) struct Duty<'a> {
@@ -26,8 +16,7 @@ pub(crate) struct Duty<'a> {
 impl<'a> Duty<'a> {
     /// So many nodes look after each type.
     pub(crate) fn new(view: &'a View, own: Option<SessionId>, node_count: usize) -> Self {
-        let marker = marker();
-        let able = view.sessions().filter(|session| view.offer(session.id, &marker).is_preferred).collect();
+        let able = view.sessions().filter(|session| neighbours::sweeps(view, session)).collect();
         Self { able, own, node_count }
     }
 
@@ -54,18 +43,14 @@ fn hosts(session: &SessionInfo, ty: &GrainType) -> bool {
     session.node.types.iter().any(|declared| declared.ty == *ty)
 }
 
-fn marker() -> GrainType {
-    GrainType::new("millet.Inboxes").expect("the name is valid")
-}
-
 #[cfg(test)]
 mod tests {
     use millet_core::{
         NodeId, Revision,
-        model::{Change, NodeInfo, SessionState, WatchEvent, Watched},
+        model::{Change, NodeInfo, SessionState, TypeDecl, WatchEvent, Watched},
     };
 
-    use super::*;
+    use super::{neighbours::declaration, *};
 
     #[test]
     fn of_a_hundred_nodes_the_two_oldest_hosts_with_a_new_build_sweep_a_type() {

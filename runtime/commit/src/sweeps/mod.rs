@@ -11,7 +11,7 @@ mod report;
 mod sweep;
 mod wakes;
 
-pub use duty::declaration;
+pub use millet_directory::neighbours::declaration;
 pub use read::{Counts, FIRST_PARKED, Reader, count};
 pub use report::Report;
 pub use sweep::Sweeper;

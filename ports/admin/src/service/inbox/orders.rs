@@ -122,7 +122,7 @@ impl Job {
 
     fn outcome(&self, count: u64) -> String {
         match self.verb {
-            Verb::Retry => format!("messages that run again: {count}"),
+            Verb::Retry | Verb::RetryAnyVersion => format!("messages that run again: {count}"),
             Verb::Drop => format!("messages that are dropped: {count}"),
         }
     }
