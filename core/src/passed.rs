@@ -30,12 +30,25 @@ impl From<CallError<Infallible>> for PlatformError {
     }
 }
 
-/// An error type of a method that is named like one of the platform's. Generated code calls this.
+/// The error type of a method. Generated code calls this.
+#[diagnostic::on_unimplemented(
+    message = "the error `{Self}` cannot travel between nodes",
+    note = "add #[derive(serde::Serialize, serde::Deserialize)] to it, or return an error type that has them"
+)]
 pub trait Passed {
     /// What callers find in `CallError::App`.
     type Own;
     /// Tells the method's own error from one that it passes on.
     fn split(self) -> CallError<Self::Own>;
+
+    /// Returns `result` as it is. Generated code calls this only for a program's own error type.
+    #[doc(hidden)]
+    fn only_own<T>(_result: Result<T, Self>) -> Result<T, Self::Own>
+    where
+        Self: Sized,
+    {
+        unreachable!("an error that may be the platform's is split")
+    }
 }
 
 impl Passed for PlatformError {
@@ -52,11 +65,17 @@ impl<E> Passed for CallError<E> {
     }
 }
 
-/// A program's own type of the same name.
+/// A program's own type.
+#[diagnostic::do_not_recommend]
 impl<E: Serialize> Passed for E {
     type Own = E;
     fn split(self) -> CallError<E> {
         CallError::App(self)
+    }
+
+    #[inline(always)]
+    fn only_own<T>(result: Result<T, E>) -> Result<T, E> {
+        result
     }
 }
 

@@ -22,6 +22,10 @@ pub trait Service: Sized + Send + Sync + 'static {
     /// Rust-first interfaces: the argument names of each method, as [`Service::METHODS`] has them, so that
     /// callers by name are told of a field that does not exist.
     const ARGUMENTS: &'static [&'static [&'static str]] = &[];
+    /// The methods with `#[formerly]` parameters, by name. Each pair is a further name that callers may use, and the one
+    /// in [`Service::ARGUMENTS`] that it means.
+    #[doc(hidden)]
+    const ALIASES: Aliases = &[];
     /// The methods that callers outside a secured cluster may call, by name; all others are for grains.
     const OUTSIDE: &'static [&'static str] = &[];
     /// The methods that concern clients of a gateway, by name. All others do not exist for them (E28).
@@ -33,6 +37,10 @@ pub trait Service: Sized + Send + Sync + 'static {
     /// The methods whose results clients can watch, by name.
     const VIEWS: &'static [(&'static str, Audience)] = &[];
 }
+
+/// The type of `Service::ALIASES`.
+#[doc(hidden)]
+pub type Aliases = &'static [(&'static str, &'static [(&'static str, &'static str)])];
 
 impl Marks {
     /// The marks of a method of `S`.

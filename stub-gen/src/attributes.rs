@@ -1,11 +1,15 @@
 //! Reads `#[transaction]`, `#[once]` and `#[stream]` on a Rust method, and refuses their misuse.
 
-use proc_macro2::{Ident, TokenTree};
-use syn::{Attribute, Error, ImplItemFn, Meta, Type, ext::IdentExt as _};
+use proc_macro2::{Ident, TokenStream, TokenTree};
+use quote::quote_spanned;
+use syn::{
+    Attribute, Error, ImplItem, ImplItemFn, ItemImpl, Meta, Type, ext::IdentExt as _, spanned::Spanned as _,
+};
 
 use crate::{
     ir::{Args, Method},
     marks::{Marks, Once, Others, Transaction},
+    spelling::{last_name, looks_standard},
 };
 
 /// Whether it is one of these three marks. Other crates have attribute macros of the same names, which take settings
@@ -32,6 +36,27 @@ pub(crate) fn read(
         Some(why) => Err(Error::new(f.sig.ident.span(), why)),
         None => Ok((marks, streams)),
     }
+}
+
+/// `#[outside(false)]` means `#[outside]`. Released programs may have it, so this is a warning and no error.
+pub(crate) fn warn_of_ignored_settings(block: &ItemImpl) -> TokenStream {
+    let methods =
+        block.items.iter().filter_map(|item| if let ImplItem::Fn(f) = item { Some(f) } else { None });
+    let with_settings = methods.flat_map(|f| &f.attrs).filter(|a| !matches!(a.meta, Meta::Path(_)));
+    let warnings = with_settings.filter_map(|attribute| {
+        let name = ["outside", "idempotent"].into_iter().find(|name| attribute.path().is_ident(name))?;
+        let note = format!(
+            "#[{name}] takes no settings, and applies whatever they say; write #[{name}], or remove it"
+        );
+        Some(quote_spanned! {attribute.meta.span()=>
+            const _: () = {
+                #[deprecated(note = #note)]
+                const IGNORED_SETTINGS: () = ();
+                IGNORED_SETTINGS
+            };
+        })
+    });
+    warnings.collect()
 }
 
 fn find<'a>(f: &'a ImplItemFn, name: &str) -> syn::Result<Option<&'a Attribute>> {
@@ -79,7 +104,7 @@ fn once(mark: &Attribute, method: &Method) -> syn::Result<Once> {
     Ok(Once::Argument(name.clone()))
 }
 
-/// As far as the name of a type tells.
+/// As far as the name of a type tells. Behind an alias each value is an id of its own, and an empty one is refused.
 fn may_be_id(ty: &Type) -> bool {
     const NO_IDS: [&str; 8] = ["bool", "f32", "f64", "Option", "HashMap", "HashSet", "BTreeMap", "BTreeSet"];
     match ty {
@@ -88,19 +113,12 @@ fn may_be_id(ty: &Type) -> bool {
     }
 }
 
-fn last_name(ty: &Type) -> String {
-    match ty {
-        Type::Group(group) => last_name(&group.elem),
-        Type::Path(path) => path.path.segments.last().map(|last| last.ident.to_string()).unwrap_or_default(),
-        _ => String::new(),
-    }
-}
-
 fn stream(mark: &Attribute, method: &Method, module: &str) -> syn::Result<()> {
     if !matches!(mark.meta, Meta::Path(_)) {
         return Err(unknown(mark, "write #[stream]"));
     }
-    if !last_name(&method.result).ends_with("Page") {
+    // The compiler refuses every other type that is no page.
+    if looks_standard(&method.result) {
         let page = format!("millet::stream::Page<Item, {module}::{}Args>", method.marker);
         return Err(unknown(mark, &format!("a #[stream] method returns `{page}`, or a `Result` of it")));
     }
@@ -144,6 +162,13 @@ mod tests {
             let error = expand(marks, receiver, id, result).expect_err(marks);
             assert!(error.contains(says), "{marks}: {error}");
         }
+    }
+
+    #[test]
+    fn settings_that_are_ignored_get_a_warning() {
+        let warns = |marks| expand(marks, "&self", "u64", "()").unwrap().contains("takes no settings");
+        assert!(warns("#[outside(false)]") && warns("#[idempotent = false]"));
+        assert!(!warns("#[outside] #[idempotent]"));
     }
 
     #[test]

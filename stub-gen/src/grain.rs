@@ -11,8 +11,8 @@ use syn::{
     parse::ParseStream, spanned::Spanned as _,
 };
 
-use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method};
-use crate::{attributes, marks::Marks};
+use crate::ir::{self, Args, ClientMark, Details, Encoding, Host, Interface, KeyKind, Method, Signature};
+use crate::{attributes, formerly, marks::Marks};
 
 const HOW: &str = "write #[grain(name = \"realm.Rank\", key = text)], with key = int or key = text";
 
@@ -45,9 +45,10 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
     })?;
     let (interface, details) = read(options, &block)?;
     let code = crate::emit::emit_with(&interface, &details)?;
+    let warnings = attributes::warn_of_ignored_settings(&block);
     strip(&mut block);
     crate::recursion::allow(&mut block);
-    Ok(quote!(#block #code))
+    Ok(quote!(#block #code #warnings))
 }
 
 /// What may stand on a method, beside the marks of [`attributes`].
@@ -58,6 +59,11 @@ fn strip(block: &mut ItemImpl) {
     for item in &mut block.items {
         if let ImplItem::Fn(f) = item {
             f.attrs.retain(|a| !attributes::is_mark(a) && !MARKS.iter().any(|mark| a.path().is_ident(mark)));
+            for FnArg::Receiver(syn::Receiver { attrs, .. }) | FnArg::Typed(syn::PatType { attrs, .. }) in
+                &mut f.sig.inputs
+            {
+                attrs.retain(|a| !formerly::is_mark(a));
+            }
         }
     }
 }
@@ -131,6 +137,7 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         named().filter(|(_, m)| !m.marks.is_plain()).map(|(name, m)| (name, m.marks.clone())).collect();
     let streams = named().filter_map(|(name, m)| m.streams.then_some(name)).collect();
     let views = named().filter_map(|(name, m)| Some((name, m.view.clone()?))).collect();
+    let signatures = named().map(|(name, m)| (name, m.signature.clone())).collect();
     if !crate::ir::is_type_name(&options.name.value()) {
         let why =
             "a grain type's name is 1 to 128 ASCII letters, digits, `_`, `.` and `-`, such as \"realm.Rank\"";
@@ -150,13 +157,14 @@ pub(crate) fn read(options: Options, block: &ItemImpl) -> syn::Result<(Interface
         descriptors: None,
         root: options.root,
     };
-    let details = Details { clients, marks, streams, views, ..Details::of(&interface) };
+    let details = Details { clients, marks, streams, views, signatures, ..Details::of(&interface) };
     Ok((interface, details))
 }
 
 /// A method, with what goes into [`Details`].
 struct Marked {
     method: Method,
+    signature: Signature,
     client: Option<ClientMark>,
     marks: Marks,
     streams: bool,
@@ -187,7 +195,12 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
     let shared = receiver(f, &plain)?;
     context(f)?;
     let args = sig.inputs.iter().skip(2).map(argument).collect::<syn::Result<Vec<_>>>()?;
-    let (result, error) = output(&sig.output)?;
+    let returned = match &sig.output {
+        ReturnType::Default => syn::parse_quote!(()),
+        ReturnType::Type(_, ty) => (**ty).clone(),
+    };
+    let (result, error) = output(&returned)?;
+    let signature = Signature { returned, names: formerly::read(sig, &args)? };
     let wire = name.to_string().trim_start_matches("r#").to_owned();
     let is_marked = |mark| f.attrs.iter().any(|a| a.path().is_ident(mark));
     let method = Method {
@@ -205,7 +218,7 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
     let client = client_mark(f)?;
     let (marks, streams) = attributes::read(f, &method, &ir::snake(&ty.to_string()), client.is_some())?;
     let view = crate::view::read(f, shared, marks.is_plain() && !streams)?;
-    Ok(Marked { method, client, marks, streams, view })
+    Ok(Marked { method, signature, client, marks, streams, view })
 }
 
 /// Reads `#[client]` or `#[client(…)]`.
@@ -312,14 +325,13 @@ fn mentions_self(tokens: TokenStream) -> bool {
     })
 }
 
-/// `T` is a method that cannot fail, `Result<T, E>` one that can.
-fn output(output: &ReturnType) -> syn::Result<(Type, Option<Type>)> {
-    let ReturnType::Type(_, ty) = output else { return Ok((syn::parse_quote!(()), None)) };
+/// The two sides of a type that is written `Result<T, E>`. Any other type comes back whole: the compiler finds out
+/// whether it is a `Result`.
+fn output(ty: &Type) -> syn::Result<(Type, Option<Type>)> {
     owned(ty)?;
-    let Type::Path(path) = &**ty else { return Ok(((**ty).clone(), None)) };
-    let Some(last) = path.path.segments.last().filter(|s| s.ident == "Result") else {
-        return Ok(((**ty).clone(), None));
-    };
+    let whole = Ok((ty.clone(), None));
+    let Type::Path(path) = ty else { return whole };
+    let Some(last) = path.path.segments.last().filter(|s| s.ident == "Result") else { return whole };
     let types: Vec<&Type> = match &last.arguments {
         syn::PathArguments::AngleBracketed(a) => a
             .args
@@ -328,10 +340,7 @@ fn output(output: &ReturnType) -> syn::Result<(Type, Option<Type>)> {
             .collect(),
         syn::PathArguments::None | syn::PathArguments::Parenthesized(_) => Vec::new(),
     };
-    let [ok, error] = types[..] else {
-        let why = "write Result<T, E> with both types: the error travels between nodes, so its type must be known here";
-        return Err(Error::new(ty.span(), why));
-    };
+    let [ok, error] = types[..] else { return whole };
     owned(ok)?;
     owned(error)?;
     Ok((ok.clone(), Some(error.clone())))

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::format_ident;
 
-use crate::marks::Marks;
+use crate::{formerly::Names, marks::Marks};
 
 /// A grain interface.
 pub struct Interface {
@@ -53,6 +53,17 @@ pub(crate) struct Details {
     pub(crate) streams: Vec<String>,
     /// The methods whose results clients can watch, by name.
     pub(crate) views: Vec<(String, crate::view::Audience)>,
+    /// The methods of a `#[grain]` block, by name.
+    pub(crate) signatures: HashMap<String, Signature>,
+}
+
+/// What the signature of a method in a `#[grain]` block says beyond [`Method`].
+#[derive(Clone)]
+pub(crate) struct Signature {
+    /// The whole return type, as it is written.
+    pub(crate) returned: syn::Type,
+    /// The names of its arguments, in their order.
+    pub(crate) names: Vec<Names>,
 }
 
 impl Details {
@@ -67,12 +78,27 @@ impl Details {
             marks: Vec::new(),
             streams: Vec::new(),
             views: Vec::new(),
+            signatures: HashMap::new(),
         }
     }
 
     /// `None` for a plain method.
     pub(crate) fn marks_of(&self, method: &Method) -> Option<&Marks> {
         self.marks.iter().find(|(name, _)| *name == method.name).map(|(_, marks)| marks)
+    }
+
+    /// The whole return type of a method in a `#[grain]` block.
+    pub(crate) fn returned_by(&self, method: &Method) -> Option<&syn::Type> {
+        self.signatures.get(&method.name).map(|signature| &signature.returned)
+    }
+
+    /// The names of a method's arguments, in their order.
+    pub(crate) fn names_of(&self, method: &Method) -> Vec<Names> {
+        match (self.signatures.get(&method.name), &method.args) {
+            (Some(signature), _) => signature.names.clone(),
+            (None, Args::Fields(fields)) => fields.iter().map(|(name, _)| Names::of(name)).collect(),
+            (None, Args::Message(_)) => Vec::new(),
+        }
     }
 
     /// Whether clients call this method.

@@ -11,12 +11,14 @@ mod attributes;
 pub mod csharp;
 pub mod emit;
 pub mod event;
+mod formerly;
 pub mod grain;
 pub mod ir;
 mod marks;
 #[cfg(feature = "proto")]
 pub mod proto;
 mod recursion;
+mod spelling;
 #[cfg(feature = "proto")]
 pub mod typescript;
 mod view;

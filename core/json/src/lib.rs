@@ -25,6 +25,7 @@ mod inside;
 mod keep;
 mod key;
 pub mod named;
+pub mod parameters;
 mod raw;
 mod read;
 mod scan;

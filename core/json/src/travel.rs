@@ -17,7 +17,9 @@ use serde::{
 };
 
 use crate::{
-    Any, Copy, Error, Form, members, parse,
+    Any, Copy, Error, Form, members,
+    parameters::Parameters,
+    parse,
     read::{Guess, Reader},
     write,
 };
@@ -30,13 +32,23 @@ const MARK: &str = "$json";
 /// # Errors
 /// It is no object, or has a field twice or one that is not among `known`.
 pub fn pack(json: &str, known: &[&str]) -> Result<Vec<u8>, Error> {
-    let members = members(json)
+    pack_for(json, Parameters { names: known, aliases: &[] })
+}
+
+/// As [`pack`]. An argument under another name of its parameter travels under the one that every build reads.
+///
+/// # Errors
+/// The same.
+pub fn pack_for(json: &str, parameters: Parameters<'_>) -> Result<Vec<u8>, Error> {
+    let mut members = members(json)
         .map_err(|e| Error::new(format!("arguments are one JSON object with named fields: {e}")))?;
-    for (at, (name, _)) in members.iter().enumerate() {
-        if !known.contains(&name.as_str()) {
-            let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-            return Err(Error::new(format!("unknown field {name:?}; known: {known}")));
+    if members.iter().any(|(name, _)| !parameters.knows(name)) {
+        parameters.rename(&mut members);
+        if let Some((name, _)) = members.iter().find(|(name, _)| !parameters.knows(name)) {
+            return Err(unknown_field(name, parameters));
         }
+    }
+    for (at, (name, _)) in members.iter().enumerate() {
         if members[..at].iter().any(|(other, _)| other == name) {
             return Err(Error::new(format!("field {name} is there twice")));
         }
@@ -52,6 +64,15 @@ pub fn pack(json: &str, known: &[&str]) -> Result<Vec<u8>, Error> {
     };
     write().map_err(|e: rmp_serde::encode::Error| Error::new(e.to_string()))?;
     Ok(packed)
+}
+
+fn unknown_field(name: &str, parameters: Parameters<'_>) -> Error {
+    let known = parameters.names;
+    if let Some(meant) = known.iter().find(|parameter| parameters.means(name, parameter)) {
+        return Error::new(format!("field {meant} is there twice, also as {name:?}"));
+    }
+    let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+    Error::new(format!("unknown field {name:?}; known: {known}"))
 }
 
 fn has_large_integer(json: &str) -> bool {
@@ -93,6 +114,18 @@ pub fn unpack_seed<T>(
     arguments: &[u8],
     seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
 ) -> Result<T, Error> {
+    unpack_for(arguments, None, seed)
+}
+
+/// As [`unpack_seed`], after the arguments were assigned to these `parameters`.
+///
+/// # Errors
+/// Also those of [`Parameters::assign`].
+pub fn unpack_for<T>(
+    arguments: &[u8],
+    parameters: Option<Parameters<'_>>,
+    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
+) -> Result<T, Error> {
     let json = write(&Copy::new(&mut rmp_serde::Deserializer::from_read_ref(arguments)), Form::Stored)?;
     let mut members = members(&json)?;
     let exact: BTreeMap<String, String> = match members.first() {
@@ -101,6 +134,9 @@ pub fn unpack_seed<T>(
     };
     for (name, json) in &mut members {
         *json = exact.get(name).map_or(*json, String::as_str);
+    }
+    if let (Some(parameters), [_mark, sent @ ..]) = (parameters, &mut members[..]) {
+        parameters.assign(sent)?;
     }
     let doubtful = Cell::new(false);
     let read = |guess, compact| {

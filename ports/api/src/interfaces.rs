@@ -43,6 +43,8 @@ pub struct Interface {
 pub(crate) struct Method {
     pub(crate) info: MethodInfo,
     pub(crate) types: Types,
+    /// Further names of its arguments, each with the one that it means.
+    pub(crate) aliases: &'static [(&'static str, &'static str)],
     /// Whether outside callers may call it where the cluster is secured.
     pub(crate) outside: bool,
     pub(crate) callers: Callers,
@@ -108,6 +110,14 @@ impl Interfaces {
         self.methods_mut(interface).for_each(|m| m.streams |= names.contains(&m.info.name));
     }
 
+    /// Notes an interface's `Service::ALIASES`.
+    #[doc(hidden)]
+    pub fn set_aliases(&mut self, interface: &str, aliases: millet_core::service::Aliases) {
+        for &(method, aliases) in aliases {
+            self.methods_mut(interface).filter(|m| m.info.name == method).for_each(|m| m.aliases = aliases);
+        }
+    }
+
     /// Lets the role `destroy` and tokens with these names call a method, which learns who calls.
     pub fn open_to(&mut self, interface: &str, method: &str, names: &[String]) {
         for Method { callers, .. } in self.methods_mut(interface).filter(|m| m.info.name == method) {
@@ -140,6 +150,7 @@ impl Interfaces {
                 .enumerate()
                 .map(|(n, &info)| Method {
                     info,
+                    aliases: &[],
                     key_of: None,
                     code_of: None,
                     callers: Callers::default(),
@@ -167,6 +178,7 @@ impl Interfaces {
             Ok(Method {
                 info,
                 types,
+                aliases: &[],
                 key_of: None,
                 code_of: None,
                 callers: Callers::default(),

@@ -4,7 +4,7 @@
 use base64::Engine as _;
 use bytes::Bytes;
 use millet_core::{AppError, ErrorKind};
-use millet_json::{Copy, Form, travel};
+use millet_json::{Copy, Form, parameters::Parameters, travel};
 use millet_stream::{Next, Page};
 use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions, prost::Message as _};
 use serde::Serialize;
@@ -25,7 +25,8 @@ impl Method {
         match &self.types {
             Types::Protobuf { input, .. } => message_from_json(input, json).map_err(bad),
             Types::Named(fields) => {
-                travel::pack(json, fields).map(Bytes::from).map_err(|e| bad(e.to_string()))
+                let parameters = Parameters { names: fields, aliases: self.aliases };
+                travel::pack_for(json, parameters).map(Bytes::from).map_err(|e| bad(e.to_string()))
             }
         }
     }
@@ -163,6 +164,7 @@ pub(crate) mod tests {
 
     fn method(types: Types) -> Method {
         Method {
+            aliases: &[],
             key_of: None,
             callers: Default::default(),
             code_of: None,

@@ -9,6 +9,8 @@ mod arguments;
 pub mod fingerprint;
 #[doc(hidden)]
 pub mod pages;
+#[doc(hidden)]
+pub mod returned;
 mod weight;
 
 use std::{convert::Infallible, marker::PhantomData};
@@ -17,12 +19,13 @@ use bytes::Bytes;
 use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
 };
-use millet_json::{named, travel};
+use millet_json::{named, parameters::Parameters, travel};
 use serde::{
     Serialize,
     de::{DeserializeOwned, DeserializeSeed},
 };
 
+use arguments::Names;
 pub use arguments::{Arguments, argument};
 pub use weight::heap_bytes;
 
@@ -144,33 +147,60 @@ fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// `BadArgument` with the path of the field. Arguments that a caller wrote as JSON are read by its rules, and
 /// none may be missing.
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
-    decode_seed(bytes, place, PhantomData)
+    decoding(bytes, place, || match travel::is_packed(bytes) {
+        true => travel::unpack(bytes).map_err(|e| e.to_string()),
+        false => read_seed(bytes, PhantomData).map_err(|e| locate(bytes, PhantomData::<T>, &e)),
+    })
 }
 
 /// As [`decode_named`], for the arguments of a method, which have these `names`.
 ///
 /// # Errors
-/// The same.
+/// Also if the call both lacks an argument and has one that is not among `names`: it may have been renamed (T15).
+#[inline]
 pub fn decode_arguments<A: Arguments>(
     bytes: &[u8],
     names: &'static [&'static str],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decode_seed(bytes, place, arguments::Named(names, PhantomData))
+    decode_aliased_arguments(bytes, names, &[], place)
 }
 
-fn decode_seed<T>(
+/// As [`decode_arguments`], for a method with `#[formerly]` parameters.
+#[doc(hidden)]
+pub fn decode_aliased_arguments<A: Arguments>(
+    bytes: &[u8],
+    names: &'static [&'static str],
+    aliases: &'static [(&'static str, &'static str)],
+    place: &str,
+) -> Result<A, ErrorKind> {
+    let (parameters, exact) = (Parameters { names, aliases }, Names { known: names, renamed: None });
+    decoding(bytes, place, || match travel::is_packed(bytes) {
+        true => travel::unpack_for(bytes, Some(parameters), exact.reader()).map_err(|e| e.to_string()),
+        false => read_seed(bytes, exact.reader()).or_else(|_| read_from_other_build(bytes, parameters)),
+    })
+}
+
+/// Only calls with an unknown name, and bad ones, pay for matching names.
+#[cold]
+fn read_from_other_build<A: Arguments>(bytes: &[u8], parameters: Parameters<'static>) -> Result<A, String> {
+    let renamed = arguments::renamed(bytes, parameters).map_err(|e| e.to_string())?;
+    let names = Names { known: parameters.names, renamed: Some(&renamed) };
+    read_seed(bytes, names.reader()).map_err(|e| locate(bytes, names.reader::<A>(), &e))
+}
+
+fn read_seed<'de, S: DeserializeSeed<'de>>(
+    bytes: &'de [u8],
+    seed: S,
+) -> Result<S::Value, rmp_serde::decode::Error> {
+    seed.deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes))
+}
+
+fn decoding<T>(
     bytes: &[u8],
     place: &str,
-    seed: impl for<'de> DeserializeSeed<'de, Value = T> + Clone,
+    decode: impl FnOnce() -> Result<T, String>,
 ) -> Result<T, ErrorKind> {
-    let decode = || match travel::is_packed(bytes) {
-        true => travel::unpack_seed(bytes, seed).map_err(|e| e.to_string()),
-        false => {
-            let read = seed.clone().deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes));
-            read.map_err(|e| locate(bytes, seed, &e))
-        }
-    };
     let decoded = named::reading(bytes, decode).unwrap_or_else(|e| Err(e.to_string()));
     decoded.map_err(|why| ErrorKind::BadArgument { why: format!("{place}: {why}") })
 }

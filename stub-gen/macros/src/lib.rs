@@ -5,24 +5,13 @@ use proc_macro::TokenStream;
 /// Makes the methods of an `impl` block callable from anywhere in the cluster.
 ///
 /// ```text
-/// pub struct Rank { best: Persistent<BTreeMap<u64, i64>> }
-///
-/// impl Grain for Rank {
-///     type Service = RankService;                        // generated
-///     fn create(c: &mut Create<Self>) -> Self { Rank { best: c.state("best") } }
-/// }
-///
-/// #[grain(name = "realm.Rank", key = text)]
-/// impl Rank {
-///     async fn report(&mut self, _ctx: &Ctx<Self>, who: u64, score: i64) -> Result<(), TooLow> { … }
-///     async fn top(&self, _ctx: &Ctx<Self>, n: u32) -> Vec<(u64, i64)> { … }
-/// }
+#[doc = include_str!("example.rs")]
 /// ```
 ///
 /// Beside the block, which stays as it is, these are generated for a struct `Rank`:
 ///
 /// - `RankService`, the marker for `type Service`;
-/// - `RankRef`, the typed reference: `ctx.get::<RankService>("gold").report(7, 12).await`;
+/// - `RankRef`, the typed reference that `ctx.get` and `node.get` return;
 /// - `rank`, a module with a type per method (`rank::Report`) and its arguments (`rank::ReportArgs`);
 /// - `RankMsg`, the message enum of its mailbox.
 ///
@@ -31,11 +20,14 @@ use proc_macro::TokenStream;
 /// (default `pub`; needed if argument types are not public), `crate = some::path` (where `millet` is
 /// re-exported).
 ///
-/// `&mut self` methods have the grain to themselves; `&self` methods overlap one another and may be
-/// repeated; `#[idempotent]` on a `&mut self` method says that it may be repeated too. `#[outside]` lets
-/// callers outside the cluster call it once the cluster is secured; without it only grains may. Arguments travel
-/// as named fields: fields may be added in a rolling upgrade, where a missing one takes its type's
-/// default.
+/// `&mut self` methods have the grain to themselves, and `&self` methods overlap one another. `#[idempotent]` on a
+/// `&mut self` method lets clients repeat it. `#[outside]` lets callers outside the cluster call a method once the
+/// cluster is secured; without it only grains may.
+///
+/// Arguments travel by name. An unknown one is skipped, and a missing one takes its type's default. A call with both
+/// is refused, so give a renamed parameter its old name: `#[formerly(coins)] gold: u64`.
+///
+/// A method that returns `Err` has failed, also if its `Result` has an alias.
 ///
 /// - `#[transaction]` joins its caller's transaction or begins one, and `#[transaction(join)]` only joins.
 ///   `#[transaction(after_upgrade)]` is a plain method until the cluster has transactions.

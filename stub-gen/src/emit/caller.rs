@@ -4,7 +4,8 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
 
-use super::{Whole, allow, deprecated, docs, method_type};
+use super::{Whole, allow, deprecated, docs, method_type, returns};
+use crate::formerly::Names;
 use crate::ir::{Args, ClientMark, Encoding, KeyKind, Method, method_id};
 use crate::marks::{Once, Transaction};
 use crate::view::Audience;
@@ -12,7 +13,9 @@ use crate::view::Audience;
 pub(super) fn emit(i: &Whole<'_>) -> TokenStream {
     let (allow, service, module) = (allow(), service(i), module(i));
     let methods = i.methods.iter().map(|m| method(i, m));
+    let forms = i.methods.iter().filter_map(|m| returns::declare_form(i, m));
     quote! {
+        #(#forms)*
         #service
         #module
         #allow
@@ -128,14 +131,26 @@ fn arguments(i: &Whole<'_>) -> Option<TokenStream> {
         return None;
     }
     let names = i.methods.iter().map(|m| {
-        let fields = match &m.args {
-            Args::Message(_) => &[][..],
-            Args::Fields(fields) => fields,
-        };
-        let names = fields.iter().map(|(n, _)| n.to_string().trim_start_matches("r#").to_owned());
+        let names = i.details.names_of(m).into_iter().map(|names| names.wire);
         quote!(&[#(#names),*])
     });
-    Some(quote!(const ARGUMENTS: &'static [&'static [&'static str]] = &[#(#names),*];))
+    let aliased = i.methods.iter().filter_map(|m| {
+        let (name, aliases) = (&m.name, aliases(i, m)?);
+        Some(quote!((#name, #aliases)))
+    });
+    Some(quote! {
+        const ARGUMENTS: &'static [&'static [&'static str]] = &[#(#names),*];
+        const ALIASES: &'static [(&'static str, &'static [(&'static str, &'static str)])] = &[#(#aliased),*];
+    })
+}
+
+/// The further names of a method's arguments, each with its name on the wire.
+fn aliases(i: &Whole<'_>, m: &Method) -> Option<TokenStream> {
+    let mut pairs = Vec::new();
+    for Names { wire, aliases } in i.details.names_of(m) {
+        pairs.extend(aliases.iter().map(|alias| quote!((#alias, #wire))));
+    }
+    (!pairs.is_empty()).then(|| quote!(&[#(#pairs),*]))
 }
 
 /// One type per method, and for Rust-first interfaces the struct of its arguments. The struct itself stands outside
@@ -189,13 +204,14 @@ fn args_struct(i: &Whole<'_>, m: &Method, fields: &[(syn::Ident, syn::Type)]) ->
     let line = format!(" The arguments of `{}.{}`.", i.name, m.name);
     let serde = format!("{}::rt::serde", quote!(#root).to_string().replace(' ', ""));
     let (names, types) = split(fields);
+    let wire = i.details.names_of(m).into_iter().map(|names| names.wire);
     quote! {
         #[doc = #line]
         #[doc(hidden)]
         #allow
         #[derive(#root::rt::serde::Serialize)]
         #[serde(crate = #serde)]
-        #vis struct #name { #(#vis #names: #types),* }
+        #vis struct #name { #(#[serde(rename = #wire)] #vis #names: #types),* }
     }
 }
 
@@ -207,8 +223,8 @@ fn method(i: &Whole<'_>, m: &Method) -> TokenStream {
     let (root, marker, ty) = (&i.root, &i.marker, method_type(i, m));
     let (name, shared, idempotent) = (&m.name, i.overlaps(m), m.idempotent || i.overlaps(m));
     let id = method_id(name);
-    let (args, result) = (args_type(i, m), &m.result);
-    let error = error_type(i, m);
+    let (args, result) = (args_type(i, m), returns::result_type(i, m));
+    let error = returns::error_type(i, m);
     let codec = codec(i, m);
     quote! {
         impl #root::rt::Method for #ty {
@@ -238,44 +254,24 @@ pub(super) fn args_type(i: &Whole<'_>, m: &Method) -> TokenStream {
     }
 }
 
-/// The method's own error, as callers see it.
-pub(super) fn error_type(i: &Whole<'_>, m: &Method) -> TokenStream {
-    let root = &i.root;
-    match &m.error {
-        None => quote!(::core::convert::Infallible),
-        Some(error) if passes_errors_on(m) => quote!(<#error as #root::rt::passed::Passed>::Own),
-        Some(error) => quote!(#error),
-    }
-}
-
-/// Whether its error type is named like one of the platform's.
-pub(super) fn passes_errors_on(m: &Method) -> bool {
-    let Some(syn::Type::Path(error)) = &m.error else { return false };
-    error.path.segments.last().is_some_and(|last| last.ident == "CallError" || last.ident == "PlatformError")
-}
-
 /// The functions of `Method`.
 fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
     let root = &i.root;
     let place = format!("{}.{}", i.name, m.name);
-    let (encode_args, decode_args, mut encode_result, mut decode_result) = match (i.encoding, &m.error) {
-        (Encoding::Protobuf, _) => (
+    let (encode_args, decode_args, mut encode_result, mut decode_result) = match i.encoding {
+        Encoding::Protobuf => (
             quote!(#root::rt::codec::encode_message(args, #place)),
             quote!(#root::rt::codec::decode_message(args, #place)),
             quote!(#root::rt::codec::encode_message_result(result, #place)),
             quote!(#root::rt::codec::decode_message_result(outcome, #place)),
         ),
-        (Encoding::Named, error) => {
-            let span = m.result.span();
-            let (encode, decode) = match error {
-                Some(_) => (quote!(encode_named_result), quote!(decode_named_result)),
-                None => (quote!(encode_named_value), quote!(decode_named_value)),
-            };
+        Encoding::Named => {
+            let (span, [encode, decode]) = (m.result.span(), returns::codec(i, m));
             (
                 quote!(#root::rt::codec::encode_named_exactly(args, #place, <Self as #root::rt::Method>::decode_args)),
                 decode_fields(i, m, &place),
-                quote_spanned!(span=> #root::rt::codec::#encode(result, #place)),
-                quote_spanned!(span=> #root::rt::codec::#decode(outcome, #place)),
+                quote_spanned!(span=> #encode(result, #place)),
+                quote_spanned!(span=> #decode(outcome, #place)),
             )
         }
     };
@@ -305,12 +301,17 @@ fn codec(i: &Whole<'_>, m: &Method) -> TokenStream {
 }
 
 /// Reads a named-field map: unknown fields are passed over, a missing field takes its type's default or,
-/// where the type has none, is an error that names it. So fields may be added in a rolling upgrade.
+/// where the type has none, is an error that names it. So fields may be added in a rolling upgrade. The codec refuses
+/// a call that has both kinds.
 fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
     let Args::Fields(fields) = &m.args else { return quote!() };
     let (root, args) = (&i.root, args_type(i, m));
     let (names, types) = split(fields);
-    let texts: Vec<_> = names.iter().map(|n| n.to_string().trim_start_matches("r#").to_owned()).collect();
+    let texts: Vec<_> = i.details.names_of(m).into_iter().map(|names| names.wire).collect();
+    let decode = match aliases(i, m) {
+        None => quote!(decode_arguments(&args, &[#(#texts),*], #place)),
+        Some(aliases) => quote!(decode_aliased_arguments(&args, &[#(#texts),*], #aliases, #place)),
+    };
     let option = quote!(::core::option::Option);
     let pairs = types.iter().rfold(quote!(()), |rest, ty| quote!((#option<#option<#ty>>, #rest)));
     let pattern = names.iter().rfold(quote!(()), |rest, name| quote!((#name, #rest)));
@@ -323,7 +324,7 @@ fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
         #(#root::rt::codec::must_travel::<#types>();)*
         #[allow(unused_imports)]
         use #root::rt::codec::{MissingDefault as _, MissingRequired as _};
-        let #pattern: #pairs = #root::rt::codec::decode_arguments(&args, &[#(#texts),*], #place)?;
+        let #pattern: #pairs = #root::rt::codec::#decode?;
         ::core::result::Result::Ok(#args { #(#read),* })
     }
 }

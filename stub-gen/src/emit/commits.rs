@@ -2,10 +2,10 @@
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
-use syn::ext::IdentExt as _;
 
 use super::{Whole, caller::parameters, docs, method_type};
 use crate::{
+    formerly::Names,
     ir::Args,
     marks::{Marks, Once, Transaction},
 };
@@ -48,7 +48,7 @@ pub(super) fn fingerprint(i: &Whole<'_>) -> Option<TokenStream> {
         let marks = i.details.marks_of(m).filter(|marks| marks.once.is_some())?;
         let fingerprint = match &m.args {
             Args::Message(_) => of_message(root, marks),
-            Args::Fields(fields) => of_fields(root, marks, fields),
+            Args::Fields(fields) => of_fields(root, marks, fields, &i.details.names_of(m)),
         };
         Some(quote! {
             #number => {
@@ -85,10 +85,15 @@ fn of_message(root: &syn::Path, marks: &Marks) -> TokenStream {
     quote!(#module::of_message(&decoded, &[#(#nested),*], ::core::option::Option::#id))
 }
 
-fn of_fields(root: &syn::Path, marks: &Marks, fields: &[(syn::Ident, syn::Type)]) -> TokenStream {
+fn of_fields(
+    root: &syn::Path,
+    marks: &Marks,
+    fields: &[(syn::Ident, syn::Type)],
+    names: &[Names],
+) -> TokenStream {
     let codec = quote!(#root::rt::codec);
-    let added = fields.iter().map(|(name, ty)| {
-        let text = name.unraw().to_string();
+    let added = fields.iter().zip(names).map(|((name, ty), names)| {
+        let text = &names.wire;
         match &marks.once {
             Some(Once::Argument(id)) if id == name => quote!(id(&decoded.#name)),
             _ => quote!(add(#text, &decoded.#name, (&#codec::Missing::<#ty>::new("")).missing("").ok())),

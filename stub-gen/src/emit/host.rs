@@ -6,8 +6,9 @@ use quote::quote;
 
 use super::{
     Whole, allow,
-    caller::{args_type, error_type, parameters, passes_errors_on},
+    caller::{args_type, parameters},
     commits, deprecated, docs, method_type,
+    returns::{self, error_type, result_type},
 };
 use crate::ir::{Args, Host, Method, method_id};
 use crate::marks::Transaction;
@@ -156,15 +157,8 @@ fn dispatch(i: &Whole<'_>) -> TokenStream {
         Host::Nobody => return quote!(),
     };
     // A shared method may also run as an exclusive turn, so `write` knows all of them.
-    let passed = quote!(result.map_err(#root::rt::passed::Passed::split));
-    let write = i.methods.iter().map(|m| match passes_errors_on(m) {
-        true => arm(i, m, &quote!(ctx.complete_passing(g, reply, #passed).await)),
-        false => arm(i, m, &quote!(ctx.complete(g, reply, result).await)),
-    });
-    let read = i.methods.iter().filter(|m| i.overlaps(m)).map(|m| match passes_errors_on(m) {
-        true => arm(i, m, &quote!(ctx.complete_shared_passing(reply, #passed).await)),
-        false => arm(i, m, &quote!(ctx.complete_shared(reply, result).await)),
-    });
+    let write = i.methods.iter().map(|m| arm(i, m, false));
+    let read = i.methods.iter().filter(|m| i.overlaps(m)).map(|m| arm(i, m, true));
     quote! {
         impl #generics #root::rt::Dispatch<#grain> for #marker {
             async fn write(g: &mut #grain, ctx: &#root::rt::Ctx<#grain>, msg: #msg) {
@@ -181,7 +175,7 @@ fn dispatch(i: &Whole<'_>) -> TokenStream {
     }
 }
 
-fn arm(i: &Whole<'_>, m: &Method, complete: &TokenStream) -> TokenStream {
+fn arm(i: &Whole<'_>, m: &Method, is_shared: bool) -> TokenStream {
     let (msg, variant, function, slot) = (&i.details.message, &m.marker, &m.function, slot(i, m));
     let call = match (&i.host, &m.args) {
         (Host::Type(name), Args::Fields(fields)) => {
@@ -192,38 +186,23 @@ fn arm(i: &Whole<'_>, m: &Method, complete: &TokenStream) -> TokenStream {
         (Host::Type(name), Args::Message(_)) => quote!(#name::#function(g, ctx, args).await),
         (Host::Nobody, _) => quote!(),
     };
-    // A method that cannot fail returns its value; a fallible one its Result. Both give a Result here.
-    let result = match (&i.host, &m.error) {
-        (Host::Type(_), None) => quote!(::core::result::Result::Ok(#call)),
-        (Host::Type(_), Some(_)) | (Host::Trait(_) | Host::Nobody, _) => call,
+    // In a description that a program has built, a method without an error returns its bare value.
+    let call = match (&i.host, &m.error, i.details.returned_by(m)) {
+        (Host::Type(_), None, None) => quote!(::core::result::Result::Ok(#call)),
+        (Host::Type(_) | Host::Trait(_) | Host::Nobody, ..) => call,
     };
     let handed_over = i.details.marks_of(m).map(|marks| {
         let may_be_plain = marks.transaction == Some(Transaction::AfterUpgrade);
         let is_upgraded = may_be_plain.then(|| quote!(&&!ctx.awaits_upgrade().await));
         quote!(if !ctx.is_lent() #is_upgraded { return ctx.hand_over(args, reply); })
     });
-    let (root, ty) = (&i.root, method_type(i, m));
-    let held = i.streams(m).then(|| {
-        quote! {
-            let reply = match &result {
-                ::core::result::Result::Ok(page) => page.hold(
-                    reply,
-                    ctx.deadline_left(),
-                    |reply: #root::rt::Reply<#ty>, page| reply.send(::core::result::Result::Ok(page)),
-                    |timer| { ctx.spawn(timer, |_, _, ()| ()); },
-                ).unwrap_or_else(#root::rt::Reply::nobody),
-                ::core::result::Result::Err(_) => reply,
-            };
-        }
-    });
+    let run = returns::run(i, m, &call, is_shared);
     quote! {
         #msg::#variant(args, reply) => {
             let args = <#slot>::unpack(args);
             let _ = &args;
             #handed_over
-            let result: ::core::result::Result<_, _> = #result;
-            #held
-            #complete;
+            #run
         }
     }
 }
@@ -234,7 +213,7 @@ fn reference(i: &Whole<'_>) -> TokenStream {
     let (allow, deprecated) = (allow(), deprecated(i));
     let line = format!(" A reference to a grain of type `{}`, wherever it is. Cheap to clone.", i.name);
     let methods = i.methods.iter().map(|m| {
-        let (function, ty, result, error) = (&m.function, method_type(i, m), &m.result, error_type(i, m));
+        let (function, ty, result, error) = (&m.function, method_type(i, m), result_type(i, m), error_type(i, m));
         let (params, args) = parameters(i, m);
         let lines =
             if m.docs.is_empty() { vec![format!("Calls `{}.{}`.", i.name, m.name)] } else { m.docs.clone() };

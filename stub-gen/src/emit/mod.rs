@@ -4,6 +4,7 @@
 mod caller;
 mod commits;
 mod host;
+mod returns;
 
 use proc_macro2::TokenStream;
 use quote::quote;

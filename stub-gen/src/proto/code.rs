@@ -143,6 +143,7 @@ impl Generator {
             reference: called.reference,
             deprecated: service.deprecated,
             clients,
+            signatures: Default::default(),
         };
         let methods = service.methods.into_iter().zip(called.methods).map(|(m, (function, marker))| Method {
             name: m.name,

@@ -4,6 +4,7 @@
 //! writes it as one module. Rust is read as text and never compiled: `items` finds what a path means, and
 //! `attributes` reads what serde is told.
 
+mod aliases;
 mod attributes;
 mod items;
 pub(crate) mod model;

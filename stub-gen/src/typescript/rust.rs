@@ -2,9 +2,10 @@
 //! A type whose JSON does not follow from the sources is `unknown`, with a warning.
 
 use quote::ToTokens as _;
-use syn::{Data, Field, Fields, GenericArgument, Meta, PathArguments, Type, Variant};
+use syn::{Data, Field, Fields, Meta, Type, Variant};
 
 use super::{
+    aliases::{Scoped, arguments},
     at,
     attributes::{self, Serde},
     items::{Body, Declared, Items, name},
@@ -13,7 +14,7 @@ use super::{
 use crate::{
     event,
     grain::{self, docs},
-    ir::{Args, Method},
+    ir::{Args, Details, Method},
     proto::Error,
 };
 
@@ -32,7 +33,7 @@ pub(super) fn describe(items: &Items, api: &mut Api) -> Result<(), Error> {
                 let is_view = details.views.iter().any(|(name, _)| *name == method.name);
                 if is_route || is_view {
                     let place = format!("{}.{}", interface.name, method.name);
-                    let route = Shapes::new(items, api, module, place).route(method);
+                    let route = Shapes::new(items, api, module, place).route(method, &details);
                     views.extend(is_view.then(|| route.clone()));
                     routes.extend(is_route.then_some(route));
                 }
@@ -78,14 +79,16 @@ impl<'a> Shapes<'a> {
         Self { items, api, module, place, direction: Direction::Output, locals: Vec::new() }
     }
 
-    fn route(mut self, method: Method) -> Route {
-        let result = self.ty(&method.result);
+    fn route(mut self, method: Method, details: &Details) -> Route {
+        let written = Scoped { ty: &method.result, module: self.module, parameters: Default::default() };
+        let success = written.success(self.items).filter(|_| method.error.is_none());
+        let result = self.scoped(&success.unwrap_or(written));
         self.direction = Direction::Input;
         let mut members = Vec::new();
         if let Args::Fields(fields) = &method.args {
-            for (ident, ty) in fields {
+            for ((_, ty), names) in fields.iter().zip(details.names_of(&method)) {
                 members.push(Member {
-                    name: name(ident),
+                    name: names.wire,
                     docs: Vec::new(),
                     optional: option(ty).is_some(),
                     shape: self.ty(ty),
@@ -94,6 +97,17 @@ impl<'a> Shapes<'a> {
         }
         let args = (!members.is_empty()).then_some(Shape::Object(members));
         Route { name: method.name, docs: method.docs, args, result }
+    }
+
+    fn scoped(&mut self, scoped: &Scoped<'_>) -> Shape {
+        // An alias's other parameters, such as its error, are not declared to clients.
+        let written = scoped.ty.to_token_stream().to_string();
+        let is_used =
+            |name: &str| written.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == name);
+        let used = scoped.parameters.iter().filter(|(name, _)| is_used(name));
+        let locals = used.map(|(name, given)| (name.clone(), self.scoped(given))).collect();
+        Shapes { locals, ..Shapes::new(self.items, self.api, scoped.module, self.place.clone()) }
+            .ty(scoped.ty)
     }
 
     fn unknown(&mut self, what: &str, why: &str) -> Shape {
@@ -345,11 +359,4 @@ fn unit_struct() -> Shape {
 fn option(ty: &Type) -> Option<&Type> {
     let Type::Path(ty) = ty else { return None };
     ty.path.segments.last().filter(|last| last.ident == "Option").and_then(|_| arguments(&ty.path).pop())
-}
-
-fn arguments(path: &syn::Path) -> Vec<&Type> {
-    let Some(PathArguments::AngleBracketed(list)) = path.segments.last().map(|last| &last.arguments) else {
-        return Vec::new();
-    };
-    list.args.iter().filter_map(|a| if let GenericArgument::Type(ty) = a { Some(ty) } else { None }).collect()
 }

@@ -3,10 +3,18 @@ import type { Service } from "@millet/client";
 
 export type Moved = spot_Spot;
 
+export type Res<T> = { Ok: T } | { Err: string };
+
 export interface land_Spot {
 }
 
 export type spot_Spot = [number, number];
+
+export const Scout: Service<{
+  nested(args: { coins: number }): Promise<Res<boolean>>;
+  short(): Promise<number[]>;
+  passing(): Promise<spot_Spot>;
+}> = { name: "Scout" };
 
 export const land_Map: Service<{
   Get(): Promise<land_Spot>;

@@ -3,11 +3,14 @@
 
 use std::{fmt, marker::PhantomData};
 
-use millet_json::travel;
+use millet_json::{parameters::Parameters, travel};
 use serde::{
     Deserialize, Deserializer,
     de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor},
 };
+
+/// So many names of one call are matched to parameters. Later ones count as not sent, which can only refuse the call.
+const MATCHED_NAMES: usize = 1024;
 
 /// Reads an argument that was sent. Nil counts as not sent only where the type has no value for it.
 ///
@@ -65,24 +68,48 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Sent<T> {
     }
 }
 
-/// Reads arguments with these names.
-pub(super) struct Named<A>(pub(super) &'static [&'static str], pub(super) PhantomData<A>);
+/// How the names in a call are read.
+pub(super) struct Names<'a> {
+    pub(super) known: &'static [&'static str],
+    /// What [`renamed`] has found; any other name is then skipped. `None`: an unknown name is an error.
+    pub(super) renamed: Option<&'a [(String, String)]>,
+}
 
-impl<A> Clone for Named<A> {
+impl Names<'_> {
+    pub(super) fn reader<A>(&self) -> Named<'_, A> {
+        Named(self, PhantomData)
+    }
+
+    fn index(&self, name: &[u8]) -> Option<usize> {
+        self.known.iter().position(|known| known.as_bytes() == name)
+    }
+
+    #[cold]
+    fn index_of_unknown<E: Error>(&self, name: &[u8]) -> Result<usize, E> {
+        let renamed = self.renamed.ok_or_else(|| E::custom("an unknown argument"))?;
+        let found = renamed.iter().find(|(_, sent)| sent.as_bytes() == name);
+        Ok(found.and_then(|(known, _)| self.index(known.as_bytes())).unwrap_or(usize::MAX))
+    }
+}
+
+/// Reads arguments with these names.
+pub(super) struct Named<'a, A>(&'a Names<'a>, PhantomData<A>);
+
+impl<A> Clone for Named<'_, A> {
     fn clone(&self) -> Self {
         Self(self.0, PhantomData)
     }
 }
 
-impl<'de, A: Arguments> DeserializeSeed<'de> for Named<A> {
+impl<'de, A: Arguments> DeserializeSeed<'de> for Named<'_, A> {
     type Value = A;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<A, D::Error> {
-        from.deserialize_struct("Arguments", self.0, self)
+        from.deserialize_struct("Arguments", self.0.known, self)
     }
 }
 
-impl<'de, A: Arguments> Visitor<'de> for Named<A> {
+impl<'de, A: Arguments> Visitor<'de> for Named<'_, A> {
     type Value = A;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -93,7 +120,7 @@ impl<'de, A: Arguments> Visitor<'de> for Named<A> {
         let mut arguments = A::default();
         while let Some(index) = map.next_key_seed(IndexIn(self.0))? {
             if !arguments.read_one(index, &mut map)? {
-                return Err(Error::duplicate_field(self.0.get(index).unwrap_or(&"")));
+                return Err(Error::duplicate_field(self.0.known.get(index).unwrap_or(&"")));
             }
         }
         Ok(arguments)
@@ -105,9 +132,9 @@ impl<'de, A: Arguments> Visitor<'de> for Named<A> {
 }
 
 /// Reads a field's name as its index among these names. That of an unknown one lies beyond them.
-struct IndexIn(&'static [&'static str]);
+struct IndexIn<'a>(&'a Names<'a>);
 
-impl<'de> DeserializeSeed<'de> for IndexIn {
+impl<'de> DeserializeSeed<'de> for IndexIn<'_> {
     type Value = usize;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<usize, D::Error> {
@@ -115,7 +142,7 @@ impl<'de> DeserializeSeed<'de> for IndexIn {
     }
 }
 
-impl Visitor<'_> for IndexIn {
+impl Visitor<'_> for IndexIn<'_> {
     type Value = usize;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,6 +158,39 @@ impl Visitor<'_> for IndexIn {
     }
 
     fn visit_bytes<E: Error>(self, name: &[u8]) -> Result<usize, E> {
-        Ok(self.0.iter().position(|known| known.as_bytes() == name).unwrap_or(usize::MAX))
+        self.0.index(name).map_or_else(|| self.0.index_of_unknown(name), Ok)
+    }
+}
+
+/// The parameters that a call has under another name, each with that name. Fails as [`Parameters::assign`] does.
+pub(super) fn renamed(
+    bytes: &[u8],
+    parameters: Parameters<'_>,
+) -> Result<Vec<(String, String)>, millet_json::Error> {
+    // What is no map of names has no renamed argument, and its reader reports what else is wrong.
+    let sent = rmp_serde::Deserializer::from_read_ref(bytes).deserialize_map(SentNames).unwrap_or_default();
+    let mut sent = Vec::from_iter(sent.into_iter().map(|name| (name.clone(), name)));
+    parameters.assign(&mut sent)?;
+    sent.retain(|(known, sent)| known != sent);
+    Ok(sent)
+}
+
+struct SentNames;
+
+impl<'de> Visitor<'de> for SentNames {
+    type Value = Vec<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("named arguments")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Vec<String>, M::Error> {
+        let mut names = Vec::new();
+        while let Some((name, IgnoredAny)) = map.next_entry()? {
+            if names.len() < MATCHED_NAMES {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 }

@@ -13,6 +13,7 @@ use millet_config::NodeSettings;
 use millet_core::{
     AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits,
     marks::{Audience, Marks},
+    service::Aliases,
     world::Threads,
 };
 use millet_directory::Known;
@@ -50,6 +51,8 @@ pub(super) struct Hosting {
     pub(super) versions: Vec<(&'static str, u32)>,
     /// Interface, method, and the function that finds the key in a call's arguments.
     routed: Vec<(&'static str, &'static str, KeyOf)>,
+    /// The further names of arguments in each offered interface.
+    aliases: BTreeMap<&'static str, Aliases>,
     /// The stream methods of each offered interface.
     streams: BTreeMap<&'static str, &'static [&'static str]>,
     /// The `#[once]` and `#[transaction]` methods of each offered interface.
@@ -70,6 +73,7 @@ impl Hosting {
         if self.offered.iter().all(|(service, _)| service.name != S::NAME) {
             self.offered.push((ServiceInfo::of::<S>(), S::CLIENT));
             self.marks.insert(S::NAME, S::MARKS);
+            self.aliases.insert(S::NAME, S::ALIASES);
             self.streams.insert(S::NAME, S::STREAMS);
             self.views.extend(S::VIEWS.iter().map(|view| (ServiceInfo::of::<S>(), *view)));
         }
@@ -108,6 +112,7 @@ impl Hosting {
     pub(super) fn interfaces(&self) -> Result<Interfaces, InterfaceError> {
         let mut interfaces = Interfaces::new(self.offered.iter().map(|(service, _)| *service))?;
         self.routed.iter().for_each(|&(service, method, key_of)| interfaces.route(service, method, key_of));
+        self.aliases.iter().for_each(|(service, aliases)| interfaces.set_aliases(service, aliases));
         self.streams.iter().for_each(|(service, names)| interfaces.mark_streams(service, names));
         self.marks.iter().for_each(|(service, marks)| interfaces.mark(service, marks));
         self.opened.iter().for_each(|(service, method, names)| interfaces.open_to(service, method, names));

@@ -162,3 +162,10 @@ fn large_arguments_are_boxed_in_the_message() {
     assert!(size_of::<rank::LevelArgs>() > millet::rt::SLOT_BYTES);
     assert!(size_of::<<RankService as Hosted>::Msg>() <= 64);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_example_in_the_macros_documentation_runs() {
+    let cluster =
+        millet::testing::Cluster::start(1, |node| node.grain::<crate::example::Rank>()).await.unwrap();
+    assert_eq!(crate::example::report_a_score(cluster.node(0)).await.unwrap(), 12);
+}
