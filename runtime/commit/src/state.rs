@@ -101,7 +101,7 @@ pub(crate) struct Driver {
 }
 
 /// What an attempt wants of a grain.
-pub(crate) struct Wish {
+pub(crate) struct LockRequest {
     pub(crate) attempt: Attempt,
     pub(crate) holds_others: bool,
     /// The grain waits for its verdict until then.
@@ -111,10 +111,10 @@ pub(crate) struct Wish {
     pub(crate) taken: Option<MessageId>,
 }
 
-/// A wish that waits for the lock.
+/// A request that waits for the lock.
 pub(crate) struct Joining {
     pub(crate) number: u64,
-    pub(crate) wish: Wish,
+    pub(crate) request: LockRequest,
     pub(crate) answer: oneshot::Sender<Joined>,
 }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::{Counter, Node};
-use crate::{rules::members::Doom, wire::Kind};
+use crate::{rules::members::Abort, wire::Kind};
 
 /// A node remembers wakes up to this far ahead. Sweeps must come more often, and find the later messages in time.
 pub const HORIZON: Duration = Duration::from_secs(60);
@@ -108,7 +108,7 @@ async fn keep_waking(node: Weak<Node>, grain: GrainId) {
         let mut backoff = BACKOFF;
         while let Some(wake) = node.upgrade().map(|node| node.wake(&grain)) {
             let (Err(error), Some(node)) = (wake.await, node.upgrade()) else { break };
-            if matches!(Doom::of(&error), Doom::Final(_)) || node.clock.boottime() >= until {
+            if matches!(Abort::of(&error), Abort::Final(_)) || node.clock.boottime() >= until {
                 node.count(Counter::WakesMissed, 1);
                 tracing::debug!(%grain, %error, "the receiver of a send was not woken; a sweep tries again");
                 break;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Names a transaction. The lower one is the older. Clocks that differ make the order unfair, never unsafe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-pub struct Age {
+pub struct Timestamp {
     /// When it began.
     pub wall_ms: u64,
     /// The session of its coordinator.
@@ -18,16 +18,16 @@ pub struct Age {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct Attempt {
     /// Its transaction.
-    pub age: Age,
+    pub timestamp: Timestamp,
     /// How many came before it.
     pub count: u32,
 }
 
 impl Attempt {
-    /// The next try, at this time. It keeps its age, so that it becomes the oldest and gives way to nobody (T8).
+    /// The next try, at this time. It keeps its timestamp, so that it becomes the oldest and gives way to nobody (T8).
     #[must_use]
     pub fn next(mut self, now_ms: u64) -> Self {
-        sabotage!(T8Age, self.age.wall_ms = now_ms);
+        sabotage!(T8Age, self.timestamp.wall_ms = now_ms);
         Self { count: self.count + 1, ..self }
     }
 }

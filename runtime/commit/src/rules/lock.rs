@@ -55,9 +55,9 @@ impl<C> Default for Lock<C> {
 impl<C> Waiter<C> {
     fn may_wait_for(&self, holder: Attempt) -> bool {
         sabotage!(T8, return true);
-        match self.attempt.age == holder.age {
+        match self.attempt.timestamp == holder.timestamp {
             true => self.attempt.count >= holder.count,
-            false => !self.holds_others || self.attempt.age < holder.age,
+            false => !self.holds_others || self.attempt.timestamp < holder.timestamp,
         }
     }
 }
@@ -81,7 +81,7 @@ impl<C> Lock<C> {
             self.waiting.push(waiter);
             return Asked::Granted;
         };
-        if holder.age == attempt.age && holder.count < attempt.count {
+        if holder.timestamp == attempt.timestamp && holder.count < attempt.count {
             self.verdict.get_or_insert(Verdict::Aborted);
         }
         // A holder with a verdict waits for nobody.
@@ -116,7 +116,7 @@ impl<C> Lock<C> {
         let mut dead = self.remove(|waiter| Some(waiter.attempt) == released);
         // Of two attempts of one transaction, the earlier has ended.
         let next =
-            self.waiting.iter().map(|waiter| waiter.attempt).min_by_key(|next| (next.age, !next.count));
+            self.waiting.iter().map(|waiter| waiter.attempt).min_by_key(|next| (next.timestamp, !next.count));
         (self.holder, self.verdict) = (next, None);
         sabotage!(T8Again, return dead);
         match next {

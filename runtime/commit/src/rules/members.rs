@@ -12,9 +12,9 @@ pub struct Members {
     /// The grains that are held.
     pub held: Vec<Member>,
     /// Grains that were called and have not answered. They may be held, too.
-    pub unheard: Vec<GrainId>,
+    pub unanswered: Vec<GrainId>,
     /// Why the attempt must abort.
-    pub doom: Option<Doom>,
+    pub abort: Option<Abort>,
     /// Whether one of these calls has changed or sent anything.
     pub has_changed: bool,
 }
@@ -36,18 +36,19 @@ pub struct Member {
 
 /// Why an attempt must abort.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub enum Doom {
+pub enum Abort {
     /// It may not wait for this grain. The next attempt asks for that one first.
     Conflict(GrainId),
     /// A fault that another attempt may not meet.
-    Passing(String),
+    #[serde(rename = "Passing")]
+    Retryable(String),
     /// A fault that every attempt would meet.
     Final(String),
     /// A method of this grain has returned its own error after a change. The transaction can still answer with an error.
     Refused(GrainId),
 }
 
-impl Doom {
+impl Abort {
     /// What a failed call means.
     pub fn of(error: &PlatformError) -> Self {
         let (kind, grain) = error.clone().into_parts();
@@ -57,14 +58,14 @@ impl Doom {
             _ => kind.is_retryable() || kind.ran() == Ran::Unknown,
         };
         let why = grain.map(|grain| format!("{grain}: ")).unwrap_or_default() + &reason(kind);
-        if may_pass { Self::Passing(why) } else { Self::Final(why) }
+        if may_pass { Self::Retryable(why) } else { Self::Final(why) }
     }
 
     /// What the caller hears.
     pub fn error(&self) -> ErrorKind {
         let why = match self {
             Self::Conflict(grain) => format!("{grain} is busy"),
-            Self::Passing(why) | Self::Final(why) => why.clone(),
+            Self::Retryable(why) | Self::Final(why) => why.clone(),
             Self::Refused(grain) => format!(
                 "{grain} returned an error after a change, and its caller went on; return an error too, or check before \
                  the change"
@@ -76,40 +77,40 @@ impl Doom {
 
 impl Members {
     /// Of a call that has held nothing.
-    pub fn doomed(doom: Doom) -> Self {
-        Self { doom: Some(doom), ..Self::default() }
+    pub fn aborted(abort: Abort) -> Self {
+        Self { abort: Some(abort), ..Self::default() }
     }
 
     /// The first reason counts, because later ones may follow from it. Any other outweighs `Refused`.
-    pub fn abort(&mut self, doom: Doom) {
+    pub fn abort(&mut self, abort: Abort) {
         if matches!(
-            (&self.doom, &doom),
-            (None, _) | (Some(Doom::Refused(_)), Doom::Conflict(_) | Doom::Passing(_) | Doom::Final(_))
+            (&self.abort, &abort),
+            (None, _) | (Some(Abort::Refused(_)), Abort::Conflict(_) | Abort::Retryable(_) | Abort::Final(_))
         ) {
-            self.doom = Some(doom);
+            self.abort = Some(abort);
         }
     }
 
     /// A call to `grain` has failed without an answer of its method (T5).
     pub fn note_failure(&mut self, grain: &GrainId, error: &PlatformError) {
-        self.unheard.push(grain.clone());
+        self.unanswered.push(grain.clone());
         sabotage!(T5, return);
-        self.abort(Doom::of(&error.clone().at(grain)));
+        self.abort(Abort::of(&error.clone().at(grain)));
     }
 
     /// The method of `grain` that has made these calls returns its own error (T5).
     pub fn note_refusal(&mut self, grain: &GrainId) {
         sabotage!(T5Refusal, return);
         if self.has_changed {
-            self.abort(Doom::Refused(grain.clone()));
+            self.abort(Abort::Refused(grain.clone()));
         }
     }
 
     /// Adds what an answer has carried.
     pub fn merge(&mut self, other: Self) {
-        other.doom.into_iter().for_each(|doom| self.abort(doom));
+        other.abort.into_iter().for_each(|abort| self.abort(abort));
         other.held.into_iter().for_each(|member| self.add(member));
-        self.unheard.extend(other.unheard);
+        self.unanswered.extend(other.unanswered);
         self.has_changed |= other.has_changed;
     }
 
@@ -120,7 +121,7 @@ impl Members {
             Some(known) if known.hold == member.hold => *known = member,
             Some(known) => {
                 sabotage!(T4, return *known = member);
-                self.abort(Doom::Passing(format!(
+                self.abort(Abort::Retryable(format!(
                     "{} was released before the transaction ended",
                     member.grain
                 )));
@@ -129,7 +130,7 @@ impl Members {
             None => self.held.push(member),
         }
         if self.held.len() > limits::COMMIT_PARTS {
-            self.abort(Doom::Final(format!("a transaction may have {} grains", limits::COMMIT_PARTS)));
+            self.abort(Abort::Final(format!("a transaction may have {} grains", limits::COMMIT_PARTS)));
         }
     }
 

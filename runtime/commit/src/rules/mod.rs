@@ -13,7 +13,7 @@ pub mod retry;
 
 use std::time::Duration;
 
-pub use attempt::{Age, Attempt, Verdict};
+pub use attempt::{Timestamp, Attempt, Verdict};
 use millet_core::store::{Change, Part};
 
 pub(crate) fn is_change(part: &Part) -> bool {

@@ -10,16 +10,16 @@ use millet_core::{
     wait::Backoff,
 };
 
-use super::scope::hear;
+use super::scope::record_answer;
 use crate::{
     Active, Cause, Counter,
     errors::fail,
     rules::{
-        Age, Attempt, Verdict, ending, is_change,
-        members::{Doom, Members},
+        Timestamp, Attempt, Verdict, ending, is_change,
+        members::{Abort, Members},
         millis,
     },
-    state::{Joined, Wish},
+    state::{Joined, LockRequest},
     wire::{Join, Kind},
 };
 
@@ -57,13 +57,13 @@ impl Active {
         let (node, now, until) = (self.node(), self.owner().now(), call.deadline);
         let left = until.since(now);
         call.deadline = now.after(left - RESERVE.min(left / 4));
-        let age = Age {
+        let timestamp = Timestamp {
             wall_ms: node.clock.wall_ms(),
             session: self.owner().token().session,
             number: node.next_number(),
         };
         let coordinator =
-            Coordinator { root: self.clone(), call, until, taken, attempt: Attempt { age, count: 0 } };
+            Coordinator { root: self.clone(), call, until, taken, attempt: Attempt { timestamp, count: 0 } };
         let first = coordinator.call_root(false);
         Box::pin(coordinator.run(first))
     }
@@ -73,24 +73,24 @@ impl Coordinator {
     async fn run(mut self, first: BoxFuture<'static, Joined>) -> Outcome {
         let (mut joined, mut backoff) = (settled(first.await, Members::default()), BACKOFF);
         let outcome = loop {
-            let doom = match self.finish(joined.0, joined.1).await {
+            let abort = match self.finish(joined.0, joined.1).await {
                 Ok(outcome) => break outcome,
-                Err(doom) => doom,
+                Err(abort) => abort,
             };
             let owner = self.root.owner();
-            let is_in_time = match doom {
-                Doom::Conflict(_) => owner.now() < self.call.deadline,
+            let is_in_time = match abort {
+                Abort::Conflict(_) => owner.now() < self.call.deadline,
                 _ => owner.pause(backoff.pause(), self.call.deadline).await,
             };
             if !is_in_time {
-                break fail(doom.error());
+                break fail(abort.error());
             }
             if owner.has_ended() {
                 return fail(ErrorKind::Fenced);
             }
             self.root.node().count(Counter::Repeated, 1);
             self.attempt = self.attempt.next(self.root.node().clock.wall_ms());
-            joined = self.try_again(doom).await;
+            joined = self.try_again(abort).await;
         };
         let counter = match &outcome {
             Ok(_) => Counter::Committed,
@@ -102,19 +102,19 @@ impl Coordinator {
     }
 
     /// After a conflict, it first waits for that grain while it holds nothing.
-    async fn try_again(&self, last: Doom) -> (Outcome, Members) {
+    async fn try_again(&self, last: Abort) -> (Outcome, Members) {
         let mut members = Members::default();
-        if let Doom::Conflict(grain) = last
+        if let Abort::Conflict(grain) = last
             && grain != self.call.target
         {
             let longer_ms = millis(self.until.since(self.call.deadline));
             let join = Kind::Join(Join { attempt: self.attempt, holds_others: false, longer_ms, call: None });
-            let sender = Some(Sender { session: self.attempt.age.session, epoch: None });
+            let sender = Some(Sender { session: self.attempt.timestamp.session, epoch: None });
             let envelope = Envelope { sender, ..join.to(&grain, self.call.deadline) };
-            hear(&mut members, &grain, self.root.node().owners.call(envelope).await);
+            record_answer(&mut members, &grain, self.root.node().owners.call(envelope).await);
         }
-        match &members.doom {
-            Some(doom) => (fail(doom.error()), members),
+        match &members.abort {
+            Some(abort) => (fail(abort.error()), members),
             None => settled(self.call_root(!members.held.is_empty()).await, members),
         }
     }
@@ -122,23 +122,23 @@ impl Coordinator {
     fn call_root(&self, holds_others: bool) -> BoxFuture<'static, Joined> {
         let &Self { attempt, until, taken, .. } = self;
         let call = Some((self.call.clone(), if taken.is_some() { Cause::Message } else { Cause::Call }));
-        self.root.join(Wish { attempt, holds_others, until, call, taken }, self.call.deadline)
+        self.root.join(LockRequest { attempt, holds_others, until, call, taken }, self.call.deadline)
     }
 
     /// Commits or aborts an attempt. Returns the answer, or why there should be another attempt.
-    async fn finish(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Doom> {
-        let ended = match (outcome, members.doom.take()) {
+    async fn finish(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
+        let ended = match (outcome, members.abort.take()) {
             (Err(CallError::Platform(error)), _) if error.ran() == Ran::Yes => Ok(Err(error.into())),
-            (_, Some(doom @ (Doom::Conflict(_) | Doom::Passing(_)))) => Err(doom),
-            (_, Some(doom @ Doom::Final(_))) | (Ok(_), Some(doom)) => Ok(fail(doom.error())),
-            (Err(CallError::Platform(error)), _) => match Doom::of(&error) {
-                doom @ Doom::Passing(_) => Err(doom),
+            (_, Some(abort @ (Abort::Conflict(_) | Abort::Retryable(_)))) => Err(abort),
+            (_, Some(abort @ Abort::Final(_))) | (Ok(_), Some(abort)) => Ok(fail(abort.error())),
+            (Err(CallError::Platform(error)), _) => match Abort::of(&error) {
+                abort @ Abort::Retryable(_) => Err(abort),
                 _ => Ok(Err(error.into())),
             },
             // The message stays, and nobody hears the error.
             (outcome @ Err(_), _) if self.taken.is_some() => Ok(outcome),
             _ if self.root.owner().now() >= self.until => {
-                Err(Doom::Passing("its deadline has passed".into()))
+                Err(Abort::Retryable("its deadline has passed".into()))
             }
             (outcome, _) => return self.commit(outcome, members).await,
         };
@@ -149,7 +149,7 @@ impl Coordinator {
 
     /// A method's own error rests on reads too, so these are checked. The first grain has taken its changes back then, and
     /// may have added the stored answer of a request with an id.
-    async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Doom> {
+    async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
         let parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
         let has_changes = parts.iter().any(is_change);
         let stored = match Commit::new(parts) {
@@ -168,9 +168,9 @@ impl Coordinator {
                 why: format!("the transaction's commit may be stored or not: {why}"),
             })),
             Err(error @ (StoreError::Unknown(_) | StoreError::Unavailable(_))) => {
-                Err(Doom::Passing(error.to_string()))
+                Err(Abort::Retryable(error.to_string()))
             }
-            Err(error) if verdict == Verdict::Stale => Err(Doom::Passing(error.to_string())),
+            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(error.to_string())),
             Err(error) => Ok(fail(ErrorKind::Aborted { why: error.to_string() })),
         };
         self.root.decide(self.attempt, verdict);
@@ -179,7 +179,7 @@ impl Coordinator {
 
     fn tell_others(&self, members: &Members, verdict: Verdict) {
         let held = members.held.iter().map(|member| (&member.grain, Some(member.session)));
-        for (grain, session) in held.chain(members.unheard.iter().map(|grain| (grain, None))) {
+        for (grain, session) in held.chain(members.unanswered.iter().map(|grain| (grain, None))) {
             if *grain != self.call.target {
                 self.tell(grain, session, verdict);
             }
@@ -191,7 +191,7 @@ impl Coordinator {
         let (node, until) = (self.root.node().clone(), self.until);
         let mut envelope =
             Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(TELL_WITHIN));
-        let peer = session.filter(|session| *session != self.attempt.age.session);
+        let peer = session.filter(|session| *session != self.attempt.timestamp.session);
         // A call would wait for a shard that is being handed over, and the shard waits for this verdict.
         if peer.is_none() && node.owners.dispatch_here(envelope.clone()).is_some() && session.is_some() {
             return;
@@ -209,7 +209,7 @@ impl Coordinator {
                 let Err(CallError::Platform(error)) = node.owners.call(envelope.clone()).await else {
                     return;
                 };
-                if matches!(Doom::of(&error), Doom::Final(_)) || node.clock.boottime() >= until {
+                if matches!(Abort::of(&error), Abort::Final(_)) || node.clock.boottime() >= until {
                     return;
                 }
                 tokio::time::sleep(backoff.pause()).await;

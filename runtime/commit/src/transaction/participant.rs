@@ -22,9 +22,9 @@ use crate::{
         ending::{self, Ending},
         is_change,
         lock::{Asked, Step},
-        members::{Doom, Member, Members},
+        members::{Abort, Member, Members},
     },
-    state::{Joined, Joining, Wish},
+    state::{Joined, Joining, LockRequest},
     wire::{Join, Returned, encode},
 };
 
@@ -47,11 +47,11 @@ impl Active {
         if let Some(why) = call.as_ref().and_then(|(call, _)| self.why_not_joined(call.method)) {
             return Box::pin(async { Err(ErrorKind::Aborted { why }) });
         }
-        let joined = self.join(Wish { attempt, holds_others, until, call, taken: None }, deadline);
+        let joined = self.join(LockRequest { attempt, holds_others, until, call, taken: None }, deadline);
         Box::pin(async move {
             let (outcome, mut members) = joined.await?;
             if let Err(CallError::Platform(error)) = &outcome {
-                members.abort(Doom::of(&error.clone().at(&grain)));
+                members.abort(Abort::of(&error.clone().at(&grain)));
             }
             let answer = encode(&(Returned::of(&outcome), &members));
             if answer.len() <= limits::MESSAGE_BYTES {
@@ -59,7 +59,7 @@ impl Active {
             }
             members.take_parts(None);
             let limit = limits::MESSAGE_BYTES;
-            members.abort(Doom::Final(format!(
+            members.abort(Abort::Final(format!(
                 "the answer and changes of a call to {grain} may have {limit} bytes"
             )));
             Ok(encode(&(None::<Returned>, members)))
@@ -76,11 +76,11 @@ impl Active {
     }
 
     /// Asks for the lock at once. The call begins before `deadline`, or not at all.
-    pub(super) fn join(&self, wish: Wish, deadline: BootTime) -> BoxFuture<'static, Joined> {
+    pub(super) fn join(&self, request: LockRequest, deadline: BootTime) -> BoxFuture<'static, Joined> {
         let left = deadline.since(self.owner().now());
-        let patience = if wish.holds_others { left.min(PATIENCE) } else { left };
+        let patience = if request.holds_others { left.min(PATIENCE) } else { left };
         let (number, (answer, mut answered)) = (self.node().next_number(), oneshot::channel());
-        self.ask(Box::new(Joining { number, wish, answer }));
+        self.ask(Box::new(Joining { number, request, answer }));
         let active = self.clone();
         Box::pin(async move {
             let answer = match timeout(patience, &mut answered).await {
@@ -101,8 +101,8 @@ impl Active {
         if let Some(why) = state.closed.clone().or_else(|| is_full.then(|| self.overloaded())) {
             return joining.refuse(why);
         }
-        let Wish { attempt, holds_others, .. } = joining.wish;
-        let concerns_holder = state.lock.holder().is_some_and(|holder| holder.age == attempt.age);
+        let LockRequest { attempt, holds_others, .. } = joining.request;
+        let concerns_holder = state.lock.holder().is_some_and(|holder| holder.timestamp == attempt.timestamp);
         let asked = state.lock.ask(attempt, holds_others, joining);
         drop(state);
         match asked {
@@ -125,8 +125,8 @@ impl Active {
 
     fn turn_away(&self, calls: impl IntoIterator<Item = Box<Joining>>) {
         for joining in calls {
-            let doom = Doom::Conflict(self.owner().grain());
-            drop(joining.answer.send(Ok((fail(doom.error()), Members::doomed(doom)))));
+            let abort = Abort::Conflict(self.owner().grain());
+            drop(joining.answer.send(Ok((fail(abort.error()), Members::aborted(abort)))));
         }
     }
 }
@@ -175,14 +175,14 @@ struct Held<'a, 'g> {
 
 impl Held<'_, '_> {
     async fn serve(mut self, first: Box<Joining>) {
-        let (active, Wish { attempt, until, .. }) = (self.loan.active.clone(), &first.wish);
-        let (coordinator, until, mut step) = (attempt.age.session, *until, Step::Run(first));
+        let (active, LockRequest { attempt, until, .. }) = (self.loan.active.clone(), &first.request);
+        let (coordinator, until, mut step) = (attempt.timestamp.session, *until, Step::Run(first));
         let verdict = loop {
             match step {
                 Step::End(verdict) => break verdict,
                 Step::Run(joining) => {
-                    let Joining { wish, answer, .. } = *joining;
-                    drop(answer.send(Ok(self.run(wish).await)));
+                    let Joining { request, answer, .. } = *joining;
+                    drop(answer.send(Ok(self.run(request).await)));
                     sabotage!(T7, return);
                     if self.loan.lent.is_broken() {
                         break Verdict::Unknown;
@@ -207,7 +207,7 @@ impl Held<'_, '_> {
         self.end(verdict).await;
     }
 
-    async fn run(&mut self, Wish { attempt, until, call, taken, .. }: Wish) -> (Outcome, Members) {
+    async fn run(&mut self, LockRequest { attempt, until, call, taken, .. }: LockRequest) -> (Outcome, Members) {
         let (active, mut members) = (self.loan.active.clone(), Members::default());
         let (grain, token, mut outcome) = (active.owner().grain(), active.owner().token(), Ok(Bytes::new()));
         if let Some((call, cause)) = call {

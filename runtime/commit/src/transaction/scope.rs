@@ -14,7 +14,7 @@ use crate::{
     errors::{fail, unanswered},
     rules::{
         Attempt,
-        members::{Doom, Members},
+        members::{Abort, Members},
         millis,
     },
     wire::{self, Join, Kind, Returned},
@@ -61,9 +61,9 @@ impl Scope {
         let answers = join_all(answers).await;
         let mut members = std::mem::take(&mut *self.members.lock());
         for (grain, answer) in grains.iter().zip(answers) {
-            hear(&mut members, grain, answer);
+            record_answer(&mut members, grain, answer);
             if outcome.is_ok() {
-                members.abort(Doom::Final(format!(
+                members.abort(Abort::Final(format!(
                     "a call to {grain} was dropped; await every call of a transaction"
                 )));
             }
@@ -77,7 +77,7 @@ impl Scope {
     pub fn refuse(&self, what: &str) -> Result<(), ErrorKind> {
         sabotage!(T8Output, return Ok(()));
         let grain = self.active.owner().grain();
-        Err(self.abort(Doom::Final(format!(
+        Err(self.abort(Abort::Final(format!(
             "{grain} has made {what} in a transaction, which could not be taken back; use `ctx.send`, which leaves with \
              the commit"
         ))))
@@ -86,7 +86,7 @@ impl Scope {
     /// Aborts the transaction, because a call of this turn could not be made.
     pub fn fail(&self, error: &PlatformError) {
         sabotage!(T5, return);
-        self.members.lock().doom.get_or_insert_with(|| Doom::of(error));
+        self.members.lock().abort.get_or_insert_with(|| Abort::of(error));
     }
 
     /// Makes a joined call. Every error of the platform is `Aborted`, and the transaction cannot commit after it.
@@ -97,8 +97,8 @@ impl Scope {
             if !self.active.may_leave().await {
                 self.fail(&ErrorKind::Fenced.into());
             }
-            if let Some(doom) = &self.members.lock().doom {
-                return fail(doom.error());
+            if let Some(abort) = &self.members.lock().abort {
+                return fail(abort.error());
             }
             let (grain, deadline) = (call.target.clone(), call.deadline.min(self.until));
             let join = Join {
@@ -117,18 +117,18 @@ impl Scope {
             if let Err(CallError::Platform(error)) = &answer
                 && matches!(error.kind(), ErrorKind::Unavailable { .. })
             {
-                members.abort(Doom::Conflict(grain.clone()));
+                members.abort(Abort::Conflict(grain.clone()));
             }
-            match (hear(&mut members, &grain, answer), &members.doom) {
-                (Some(returned), None | Some(Doom::Refused(_))) => returned.into_outcome(),
-                (_, doom) => fail(doom.as_ref().map_or_else(unanswered, Doom::error)),
+            match (record_answer(&mut members, &grain, answer), &members.abort) {
+                (Some(returned), None | Some(Abort::Refused(_))) => returned.into_outcome(),
+                (_, abort) => fail(abort.as_ref().map_or_else(unanswered, Abort::error)),
             }
         })
     }
 
-    fn abort(&self, doom: Doom) -> ErrorKind {
-        let error = doom.error();
-        self.members.lock().abort(doom);
+    fn abort(&self, abort: Abort) -> ErrorKind {
+        let error = abort.error();
+        self.members.lock().abort(abort);
         error
     }
 }
@@ -149,7 +149,7 @@ impl Drop for Flight<'_> {
 }
 
 /// Adds the answer to a [`Join`]. Returns what the method has returned, if it has.
-pub(super) fn hear(members: &mut Members, grain: &GrainId, answer: Outcome) -> Option<Returned> {
+pub(super) fn record_answer(members: &mut Members, grain: &GrainId, answer: Outcome) -> Option<Returned> {
     let answer = match answer {
         Ok(bytes) => wire::decode(&bytes).map_err(PlatformError::new),
         Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {

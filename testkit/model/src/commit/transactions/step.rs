@@ -4,7 +4,7 @@ use millet_commit::rules::{
     Attempt, Verdict,
     ending::{self, Ending},
     lock::{Asked, Step},
-    members::{Doom, Member, Members},
+    members::{Abort, Member, Members},
 };
 use millet_core::{
     ErrorKind, sabotage,
@@ -51,14 +51,14 @@ impl Transactions {
     fn advance(&self, s: &mut State, number: usize) {
         let own = &mut s.transactions[number];
         let key = own.contested.or(self.programs[number].get(own.next_call).map(|call| call.0));
-        match (own.phase.clone(), own.members.doom.clone(), key) {
+        match (own.phase.clone(), own.members.abort.clone(), key) {
             (Phase::Committing(sent), ..) => {
                 let verdict = ending::verdict(&self.land(s, &sent), sent.has_changes());
                 s.transactions[number].effects += u8::from(verdict == Verdict::Committed);
                 s.end(number, verdict, verdict != Verdict::Committed);
             }
-            (_, Some(doom), _) => {
-                s.end(number, Verdict::Aborted, matches!(doom, Doom::Conflict(_) | Doom::Passing(_)))
+            (_, Some(abort), _) => {
+                s.end(number, Verdict::Aborted, matches!(abort, Abort::Conflict(_) | Abort::Retryable(_)))
             }
             (_, None, Some(key)) => {
                 own.phase = Phase::Waiting;
@@ -126,10 +126,10 @@ impl State {
     fn end(&mut self, number: usize, verdict: Verdict, repeats: bool) {
         let Transaction { attempt, members, effects, .. } = self.transactions[number].clone();
         let met: Vec<_> =
-            members.held.into_iter().map(|member| member.grain).chain(members.unheard).collect();
+            members.held.into_iter().map(|member| member.grain).chain(members.unanswered).collect();
         self.verdicts
             .extend((0..2).filter(|key| met.contains(&grain(*key))).map(|key| (key, attempt, verdict)));
-        let contested = (0..2).find(|key| members.doom == Some(Doom::Conflict(grain(*key))));
+        let contested = (0..2).find(|key| members.abort == Some(Abort::Conflict(grain(*key))));
         self.transactions[number] = match repeats {
             true => Transaction { contested, effects, ..Transaction::of(attempt.next(1)) },
             false => Transaction { phase: Phase::Answered(verdict), effects, ..Transaction::of(attempt) },
@@ -170,7 +170,7 @@ impl State {
     fn turn_away(&mut self, key: usize, calls: Vec<usize>) {
         for number in calls {
             self.transactions[number].phase = Phase::Running;
-            self.transactions[number].members.abort(Doom::Conflict(grain(key)));
+            self.transactions[number].members.abort(Abort::Conflict(grain(key)));
         }
     }
 }
