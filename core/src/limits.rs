@@ -36,8 +36,11 @@ pub const COMMIT_MESSAGES: usize = 4096;
 pub const ROW_KEY_BYTES: usize = 1024;
 /// The name of a state: `TooLarge`. It is part of every stored key.
 pub const SLOT_BYTES: usize = 128;
-/// An inbox with so many messages takes no further commit's: `Full`. A dead receiver must not fill the disk.
+/// An inbox with so many messages that have no time or are parked takes no further one without a time: `Full`. A dead
+/// receiver must not fill the disk.
 pub const INBOX_MESSAGES: usize = 10_000;
+/// An inbox with so many messages that have a time or are parked takes no further one with a time: `Full`.
+pub const INBOX_TIMED_MESSAGES: usize = 1_000_000;
 /// The rows, states or messages that one read of a store returns.
 pub const PAGE_ITEMS: usize = 1024;
 /// A read of a store takes no further item after so many bytes.

@@ -1,6 +1,7 @@
 //! A state store in memory: for tests, and for nodes that keep nothing. The reference for the rules
 //! of `StateStore`, in the smallest form they can be written.
 
+mod inbox;
 mod reads;
 
 use std::{
@@ -8,6 +9,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use self::inbox::Inbox;
 use crate::{
     BoxFuture, Epoch, GrainId, GrainType, Grant, SessionId, ShardId, limits, sabotage,
     store::{
@@ -30,7 +32,7 @@ pub struct Tables {
     generations: BTreeMap<GrainType, u32>,
     oldest: SessionId,
     table_rows: BTreeMap<(GrainId, String), BTreeMap<Bytes, Bytes>>,
-    inboxes: BTreeMap<GrainId, BTreeMap<MessageId, Bytes>>,
+    inboxes: BTreeMap<GrainId, Inbox>,
     last_message: u64,
     /// The database that the store is sealed for.
     moved_to: Option<String>,
@@ -178,10 +180,10 @@ impl Tables {
         if !commit.is_new(&stored)? {
             return Ok(());
         }
-        let is_full =
-            |to: &&GrainId| self.inboxes.get(*to).is_some_and(|inbox| inbox.len() >= limits::INBOX_MESSAGES);
-        if let Some(to) = commit.growing_inboxes().into_iter().find(is_full) {
-            return Err(StoreError::full_inbox(to));
+        for (to, budget) in commit.growing_budgets() {
+            if self.inboxes.get(to).is_some_and(|inbox| inbox.is_full(budget)) {
+                return Err(budget.refusal(to));
+            }
         }
         commit.changes().for_each(|part| self.take_messages(part));
         for part in commit.changes() {
@@ -215,7 +217,7 @@ impl Tables {
         for id in part.taken() {
             inbox.remove(id);
         }
-        if inbox.is_empty() {
+        if inbox.messages().is_empty() {
             self.inboxes.remove(part.write().grain);
         }
     }

@@ -1,6 +1,7 @@
 //! Where grain state is kept. Every write is fenced: `open` raises a floor below which nothing is
 //! accepted any more (G1a, R2, R3).
 
+mod budget;
 mod commit;
 mod database;
 mod erase;
@@ -11,6 +12,8 @@ mod scan;
 
 use bytes::Bytes;
 
+#[doc(hidden)]
+pub use self::budget::Budget;
 pub use self::{
     commit::{Change, Commit, Part},
     database::{Database, DatabaseStatus, Finding, Floors, MovePhase, MoveProgress, MoveSource, Severity},
@@ -139,6 +142,14 @@ impl StoreError {
         let limit = crate::limits::INBOX_MESSAGES;
         Self::Full(format!("the inbox of {receiver} has {limit} messages; send again when it has taken some"))
     }
+
+    /// The refusal of a commit that sends a timed message to an inbox that is full of them.
+    pub fn full_of_timed(receiver: &GrainId) -> Self {
+        let limit = crate::limits::INBOX_TIMED_MESSAGES;
+        Self::Full(format!(
+            "the inbox of {receiver} has {limit} timed messages; spread them over more grains"
+        ))
+    }
 }
 
 /// A state store. Dyn-compatible; every method is one transaction, and sees every write that was answered before.
@@ -191,8 +202,9 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// Checks every part as `save` does, and stores all changes or none (G8). The version of each changed state rises by
     /// one. A repeat of the stored commit succeeds. If only some of its changes are stored already, it is refused with
-    /// `Version`. One that sends to an inbox with [`INBOX_MESSAGES`](crate::limits::INBOX_MESSAGES) or more is `Full`,
-    /// unless it also takes from that inbox.
+    /// `Version`. One that sends to an inbox at [`INBOX_MESSAGES`](crate::limits::INBOX_MESSAGES), or a timed message to
+    /// one at [`INBOX_TIMED_MESSAGES`](crate::limits::INBOX_TIMED_MESSAGES), is `Full`, unless it also takes from that
+    /// inbox. A store may instead count all messages toward the first limit.
     fn commit(&self, _commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         unsupported("commit")
     }

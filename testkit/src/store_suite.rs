@@ -31,6 +31,14 @@ pub async fn run_tables<S: StateStore>(make: impl AsyncFn() -> S) {
     scans::states_are_scanned_in_the_order_of_their_keys(&make().await).await;
 }
 
+/// Runs the cases of a store that gives timed messages their own budget.
+///
+/// # Panics
+/// At the first thing the store does wrong.
+pub async fn run_budgets<S: StateStore>(make: impl AsyncFn() -> S) {
+    inboxes::timed_messages_have_their_own_budget(&make().await).await;
+}
+
 /// Runs every case that needs only the required methods, each on a fresh store.
 ///
 /// # Panics
@@ -339,6 +347,7 @@ mod tests {
         run(async || MemoryStore::new()).await;
         run_commits(async || MemoryStore::new()).await;
         run_tables(async || MemoryStore::new()).await;
+        run_budgets(async || MemoryStore::new()).await;
         run_move_source(async || MemoryStore::new()).await;
     }
 

@@ -31,14 +31,15 @@ impl Tables {
     }
 
     pub(super) fn inbox(&self, grain: &GrainId, from: MessageId, limit: usize) -> Page<Incoming> {
-        let messages = self.inboxes.get(grain).into_iter().flat_map(|inbox| inbox.range(from..));
+        let messages = self.inboxes.get(grain).into_iter().flat_map(|inbox| inbox.messages().range(from..));
         let messages = messages.map(|(id, body)| Incoming { id: *id, body: body.clone() });
         Page::first(messages, limit, |message| message.body.len())
     }
 
     pub(super) fn due(&self, now_ms: u64, after: Option<&GrainId>, limit: usize) -> Page<GrainId> {
         let inboxes = self.inboxes.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        let due = inboxes.filter(|(_, inbox)| inbox.keys().next().is_some_and(|id| id.due_ms <= now_ms));
+        let due =
+            inboxes.filter(|(_, inbox)| inbox.messages().keys().next().is_some_and(|id| id.due_ms <= now_ms));
         Page::first(due.map(|(grain, _)| grain.clone()), limit, |_| 0)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{MessageId, Outgoing, RowChange, StateStore, StoreError, Token, Version, Write};
+use super::{Budget, MessageId, Outgoing, RowChange, StateStore, StoreError, Token, Version, Write};
 use crate::{Epoch, GrainId, Key, ShardId, limits};
 
 /// Parts within the limits, each for another state.
@@ -87,9 +87,19 @@ impl Commit {
 
     /// The receivers whose inboxes must have room: all but those that it also takes messages from.
     pub fn growing_inboxes(&self) -> BTreeSet<&GrainId> {
+        self.needing_room().map(|sent| &sent.to).collect()
+    }
+
+    /// The budgets of those inboxes that must have room.
+    #[doc(hidden)]
+    pub fn growing_budgets(&self) -> BTreeSet<(&GrainId, Budget)> {
+        self.needing_room().map(|sent| (&sent.to, Budget::of(sent.due_ms))).collect()
+    }
+
+    fn needing_room(&self) -> impl Iterator<Item = &Outgoing> {
         let takes =
             |grain: &GrainId| self.parts.iter().any(|part| !part.taken.is_empty() && part.grain == *grain);
-        self.parts.iter().flat_map(|part| &part.sent).map(|sent| &sent.to).filter(|to| !takes(to)).collect()
+        self.parts.iter().flat_map(|part| &part.sent).filter(move |sent| !takes(&sent.to))
     }
 
     /// The rule for versions, for a store that has checked all floors. `stored` has, for each part, the state's version

@@ -4,7 +4,7 @@ use super::{
     Change, Commit, INBOX_SLOT, MessageId, Part, RowRange, StateStore, StoreError, TableHeader, Token,
     Version, Write,
 };
-use crate::{GrainId, ShardId};
+use crate::{GrainId, ShardId, limits};
 
 /// What [`erase`] has removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -73,10 +73,11 @@ pub async fn remove_rows(store: &dyn StateStore, mut table: Write<'_>) -> Result
     }
 }
 
-/// Ends after a full inbox's worth of messages, even if senders keep adding to it.
+/// Ends after a full inbox's worth of messages, even if senders keep adding to it. The last commit that fits a
+/// budget may exceed it, so the bound has a margin.
 async fn remove_messages(store: &dyn StateStore, inbox: Write<'_>) -> Result<u64, StoreError> {
     let mut count = 0;
-    while count < crate::limits::INBOX_MESSAGES {
+    while count < 2 * limits::INBOX_MESSAGES + limits::INBOX_TIMED_MESSAGES {
         let page = store.inbox(inbox.grain, MessageId::default(), usize::MAX).await?;
         if page.items.is_empty() {
             break;

@@ -16,7 +16,7 @@ use super::{
     not_done, refused, running,
 };
 use crate::{
-    machine::COMMIT_LEVEL,
+    machine::{BUDGETS_LEVEL, COMMIT_LEVEL},
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
     state::{StateCommand, StateReader, StateReply, StateResult, is_over_quota, read_bytes},
@@ -155,10 +155,13 @@ impl Service {
     }
 
     async fn write(&self, running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
-        let command = match self.0.feature_level(running) >= COMMIT_LEVEL {
+        let level = self.0.feature_level(running);
+        let command = match level >= COMMIT_LEVEL {
             true => StateCommand::Packed {
                 ops: ops.into_iter().map(Into::into).collect(),
                 quota_bytes: self.0.quota.bytes(),
+                timed_limit: (level >= BUDGETS_LEVEL)
+                    .then_some(millet_core::limits::INBOX_TIMED_MESSAGES as u64),
             },
             false => StateCommand::Batch(ops),
         };

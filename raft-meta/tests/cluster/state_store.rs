@@ -35,6 +35,7 @@ fn the_conformance_suite_passes_over_the_wire() {
         // A new cluster is about to raise its level: it makes the first commit wait, and does not refuse it.
         store_suite::run_commits(&make).await;
         store_suite::run_tables(&make).await;
+        store_suite::run_budgets(&make).await;
         store_suite::run_move_source(&make).await;
         last.into_inner().unwrap().end().await;
     });

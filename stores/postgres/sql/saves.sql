@@ -7,7 +7,7 @@
 -- read the whole index, and lock rows in another order (P4).
 
 -- Returns the parts that do not fit. A part that only checks is written as it is, which locks it in its turn.
-create function @.save_heads(
+create or replace function @.save_heads(
     _stamp text, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
     _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[]
 ) returns int[] language plpgsql as $$
@@ -38,7 +38,7 @@ begin
 end $$;
 
 -- For a group without rows and messages.
-create procedure @.save_all(
+create or replace procedure @.save_all(
     _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
     _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[],
     inout marked bigint default null, inout unfit int[] default null
@@ -52,22 +52,30 @@ create procedure @.save_all(
 end $$;
 
 -- An array named `_parts` has the position of each item's part.
-create procedure @.save_with_items(
+create or replace procedure @.save_with_items(
     _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
     _slots text[], _keys bytea[], _hashes bigint[], _versions bigint[], _is_change boolean[], _values bytea[],
     _row_parts int[], _row_keys bytea[], _row_values bytea[], _taken_parts int[], _taken bytea[],
-    -- For each message. `_rooms` is the size at which its inbox may refuse it, or null.
+    -- For each message. `_rooms` is the size at which its budget may refuse it, or null.
     _sent_parts int[], _to_types text[], _to_keys bytea[], _to_hashes bigint[], _dues bigint[], _bodies bytea[],
     _rooms bigint[],
     inout marked bigint default null, inout unfit int[] default null
-) language plpgsql as $$ begin
+) language plpgsql as $$
+declare crowded int[] := '{}';
+begin
     if current_setting('transaction_isolation') <> 'read committed' then call @.begin_write(); end if;
     unfit := @.save_heads(
         _stamp, _locks, _types, _shards, _tokens, _sessions, _slots, _keys, _hashes, _versions, _is_change, _values);
     if _sent_parts <> '{}' then
-        unfit := unfit || array(select _sent_parts[n] from generate_subscripts(_rooms, 1) n
+        crowded := array(select n from generate_subscripts(_rooms, 1) n
             where _rooms[n] is not null and _rooms[n] <= (select coalesce(sum(count), 0) from @.inbox_sizes
                 where hash = _to_hashes[n] and type = _to_types[n] and key = _to_keys[n]));
+    end if;
+    -- Only a large inbox needs a look at its budgets, once for the group.
+    if crowded <> '{}' then
+        unfit := unfit || array(select unnest(array_agg(_sent_parts[n])) from unnest(crowded) n
+            group by _to_hashes[n], _to_types[n], _to_keys[n], _dues[n] > 0
+            having @.is_full(_to_hashes[n], _to_types[n], _to_keys[n], _dues[n] > 0, min(_rooms[n])));
     end if;
     if unfit <> '{}' then rollback; return; end if;
 

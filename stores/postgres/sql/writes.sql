@@ -4,7 +4,7 @@
 -- one grain: it is an index lookup, and a distributed engine sends it to one server. It names it by plain variables:
 -- Citus would pass on a whole array for one of its elements, and 13.2 crashes on that in an update.
 
-create procedure @.raise_floors(
+create or replace procedure @.raise_floors(
     _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
     inout marked bigint default null, inout floors bytea[] default null
 ) language plpgsql as $$
@@ -26,7 +26,7 @@ begin
 end $$;
 
 -- Opens or loads states. It stops after 8 MiB of values, and the node asks again for the rest.
-create procedure @.read_states(
+create or replace procedure @.read_states(
     _stamp text, _mark bigint, _locks int[], _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[],
     _slots text[], _keys bytea[], _hashes bigint[], _is_open boolean,
     inout marked bigint default null, inout floors bytea[] default null,
@@ -69,7 +69,7 @@ begin
 end $$;
 
 -- Locks a state, also one that does not exist.
-create function @.hold(
+create or replace function @.hold(
     _hash bigint, _type text, _slot text, _key bytea, out _floor bytea, out _version bigint, out _writer bytea
 ) language plpgsql as $$ begin
     select floor, version, writer into _floor, _version, _writer from @.heads
@@ -82,22 +82,49 @@ create function @.hold(
 end $$;
 
 -- Returns whether the state exists, and its floor and version have allowed the write.
-create function @.save(_hash bigint, _type text, _slot text, _key bytea, _token bytea, _version bigint, _value bytea)
+create or replace function @.save(_hash bigint, _type text, _slot text, _key bytea, _token bytea, _version bigint, _value bytea)
 returns boolean language plpgsql as $$ begin
     update @.heads set floor = _token, writer = _token, version = version + 1, value = _value, is_empty = _value is null
         where type = _type and slot = _slot and key = _key and hash = _hash and version = _version and floor <= _token;
     return found;
 end $$;
 
-create function @.inbox_size(_hash bigint, _type text, _key bytea) returns bigint language plpgsql as $$
+create or replace function @.inbox_size(_hash bigint, _type text, _key bytea) returns bigint language plpgsql as $$
 declare size bigint;
 begin
     select sum(count) into size from @.inbox_sizes where hash = _hash and type = _type and key = _key;
     return coalesce(size, 0);
 end $$;
 
+-- Counts an inbox's messages from `_first_ms` to `_last_ms`, up to `_limit`.
+create or replace function @.count_messages(
+    _hash bigint, _type text, _key bytea, _first_ms bigint, _last_ms bigint, _limit bigint
+) returns bigint language plpgsql as $$
+declare _first bytea := int8send(_first_ms); _last bytea := int8send(_last_ms) || int8send(-1); counted bigint;
+begin
+    select count(*) into counted from (
+        select from @.messages where hash = _hash and type = _type and key = _key and id between _first and _last
+        order by id limit _limit
+    ) m;
+    return counted;
+end $$;
+
+-- Whether `_room` messages use the inbox's budget for timed messages, or its other one. Parked messages use both.
+-- It reads no message of an inbox that is smaller than `_room`, and never more than 16 timed ones.
+create or replace function @.is_full(_hash bigint, _type text, _key bytea, _is_timed boolean, _room bigint)
+returns boolean language plpgsql as $$
+declare never constant bigint := 9223372036854775807; size bigint := @.inbox_size(_hash, _type, _key); timed bigint;
+begin
+    if size < _room or _room <= 0 then return _room <= 0; end if;
+    if _is_timed then return size - @.count_messages(_hash, _type, _key, 0, 0, size - _room + 1) >= _room; end if;
+    timed := @.count_messages(_hash, _type, _key, 1, never - 1, 16);
+    if timed < 16 then return size - timed >= _room; end if;
+    return @.count_messages(_hash, _type, _key, 0, 0, _room)
+        + @.count_messages(_hash, _type, _key, never, never, _room) >= _room;
+end $$;
+
 -- Merges the change with the rows that nobody else holds. So senders to one receiver never wait for each other (P9).
-create function @.resize_inbox(_hash bigint, _type text, _key bytea, _change bigint) returns void language plpgsql as $$
+create or replace function @.resize_inbox(_hash bigint, _type text, _key bytea, _change bigint) returns void language plpgsql as $$
 declare _number bigint; _count int;
 begin
     for _number, _count in
@@ -112,19 +139,19 @@ begin
     end if;
 end $$;
 
-create function @.send(_hash bigint, _type text, _key bytea, _due bigint, _body bytea) returns void language plpgsql as $$
+create or replace function @.send(_hash bigint, _type text, _key bytea, _due bigint, _body bytea) returns void language plpgsql as $$
 declare _id bytea := int8send(_due) || int8send(nextval('@.message_numbers'));
 begin
     insert into @.messages values (_hash, _type, _key, _id, _body);
 end $$;
 
 -- Returns whether the message was there.
-create function @.take(_hash bigint, _type text, _key bytea, _id bytea) returns boolean language plpgsql as $$ begin
+create or replace function @.take(_hash bigint, _type text, _key bytea, _id bytea) returns boolean language plpgsql as $$ begin
     delete from @.messages where type = _type and key = _key and hash = _hash and id = _id;
     return found;
 end $$;
 
-create function @.change_rows(_hash bigint, _type text, _slot text, _key bytea, _row_keys bytea[], _values bytea[])
+create or replace function @.change_rows(_hash bigint, _type text, _slot text, _key bytea, _row_keys bytea[], _values bytea[])
 returns void language plpgsql as $$
 declare n int; _row_key bytea;
 begin
@@ -139,7 +166,7 @@ end $$;
 
 -- A commit's outcome is 0 if it is stored, -1 if `floors` or `versions` refuse it, or else the position of the message
 -- whose inbox is full.
-create procedure @.commit_all(
+create or replace procedure @.commit_all(
     _stamp text, _mark bigint, _locks int[],
     -- For each part.
     _types text[], _shards bigint[], _tokens bytea[], _sessions bigint[], _slots text[], _keys bytea[], _hashes bigint[],
@@ -149,7 +176,7 @@ create procedure @.commit_all(
     -- The parts in the order of their locks. Empty if they come in that order.
     _lock_order int[],
     _row_keys bytea[], _row_values bytea[], _taken bytea[],
-    -- For each message. `_rooms` is the size at which its inbox refuses it, or null.
+    -- For each message. `_rooms` is the size at which its budget refuses it, or null.
     _to_types text[], _to_keys bytea[], _to_hashes bigint[], _dues bigint[], _bodies bytea[], _rooms bigint[],
     inout marked bigint default null, inout floors bytea[] default null,
     inout versions bigint[] default null, inout outcomes int[] default '{}'
@@ -196,7 +223,7 @@ begin
             end if;
             for m in first_sent .. _sent_ends[c] loop
                 continue when _rooms[m] is null;
-                if @.inbox_size(_to_hashes[m], _to_types[m], _to_keys[m]) >= _rooms[m] then
+                if @.is_full(_to_hashes[m], _to_types[m], _to_keys[m], _dues[m] > 0, _rooms[m]) then
                     outcomes[c] := m;
                     continue commits;
                 end if;

@@ -16,7 +16,8 @@ use crate::{
     settings::{Host, Settings},
 };
 
-/// The version that `sql/tables.sql` writes. Any change of the folder `sql` after a release needs a new one.
+/// The version that `sql/tables.sql` writes. Nodes refuse any other, so a change that released nodes can work with
+/// keeps it, and goes into [`LIFT`].
 const VERSION: i32 = 1;
 /// How long the other servers may take once a primary has answered. One of them may have replaced it.
 const OTHERS_TIME: Duration = Duration::from_millis(250);
@@ -32,6 +33,14 @@ const CREATE: &str = concat!(
     include_str!("../sql/reads.sql"),
     include_str!("../sql/upkeep.sql"),
     include_str!("../sql/views.sql"),
+);
+
+/// Brings the routines of a released schema up to date. They keep their arguments, and no table is changed or locked,
+/// so released nodes go on meanwhile and afterwards. A schema needs it if it lacks the newest routine, `is_full`.
+const LIFT: &str = concat!(
+    "select pg_advisory_xact_lock(hashtext('millet @'));",
+    include_str!("../sql/writes.sql"),
+    include_str!("../sql/saves.sql"),
 );
 
 /// Logs in to the primary, and checks the schema or the right to make it. It writes nothing.
@@ -57,6 +66,22 @@ pub async fn drop_schema(settings: &Settings, deps: &Deps) -> Result<(), Error> 
     let mut connection = find_primary(settings, deps).await?;
     Facts::read(&mut connection).await?;
     Ok(connection.script("drop schema @ cascade").await?)
+}
+
+/// Applies [`LIFT`] if the schema needs it. A user who does not own the routines works with the released ones.
+pub(crate) async fn lift(connection: &mut Connection) -> Result<(), Error> {
+    const ASK: &str = "select to_regproc('@.is_full') is not null as is_lifted";
+    if column(&only(connection.query(ASK, &[]).await?)?, "is_lifted")? {
+        return Ok(());
+    }
+    match connection.script(LIFT).await {
+        Ok(()) => tracing::info!("the routines of the PostgreSQL schema are now those of this build"),
+        Err(failure) if failure.code() == "42501" => tracing::warn!(
+            "this user may not replace the routines of the PostgreSQL schema, so timed messages still take the room of others; start one node as the schema's owner"
+        ),
+        Err(failure) => return Err(failure.into()),
+    }
+    Ok(())
 }
 
 /// What a schema and its server say of themselves.

@@ -167,7 +167,10 @@ impl Watch {
                 connection.query("call @.set_phase(..)", &[&stamp, &phase, &oldest]).await.map(|_| None)
             }
             (false, MovePhase::Moving | MovePhase::Done) => Err(both_in_use().into()),
-            _ => self.start_link(connection, facts).await,
+            _ => {
+                schema::lift(connection).await?;
+                self.start_link(connection, facts).await
+            }
         }
     }
 

@@ -175,7 +175,7 @@ fn packed(grain: &GrainId, slot: &str, token: Token) -> StateCommand {
         .with_sent(vec![Outgoing { to: grain.clone(), due_ms: 3, body: "hello".into() }])
         .with_taken(vec![MessageId::default()]);
     let commit = Commit::new(vec![part]).expect("within the limits");
-    StateCommand::Packed { ops: vec![Op::Commit(commit).into()], quota_bytes: 1000 }
+    StateCommand::Packed { ops: vec![Op::Commit(commit).into()], quota_bytes: 1000, timed_limit: Some(2) }
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {

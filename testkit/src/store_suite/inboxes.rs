@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use millet_core::{
     GrainId, hash, limits,
-    store::{Incoming, MessageId, Outgoing, StateStore, StoreError},
+    store::{Incoming, MessageId, Outgoing, StateStore, StoreError, erase},
 };
 
 use super::{
@@ -108,4 +108,27 @@ pub(super) async fn a_full_inbox_refuses_the_whole_commit(s: &impl StateStore) {
         save(2, 0, "b").with_taken(ids(s, 2).await[..2].to_vec()).with_sent(vec![message(2, 5, "m")]);
     commit(s, [receiver]).await.expect("a receiver that takes may send to itself");
     commit(s, [send(4, 1)]).await.expect("room for one");
+}
+
+pub(super) async fn timed_messages_have_their_own_budget(s: &impl StateStore) {
+    const QUARTER: usize = limits::INBOX_MESSAGES / 4;
+    let send = |version, due_ms, count| save(1, version, "a").with_sent(vec![message(2, due_ms, "m"); count]);
+    let times = [7, 7, 8, 9, 0, 0, 0, MessageId::NEVER_MS];
+    for (version, due_ms) in (0..).zip(times) {
+        commit(s, [send(version, due_ms, QUARTER)]).await.expect("timed messages take no room of others");
+    }
+    let both = save(1, 8, "a").with_sent(vec![message(2, 7, "m"), message(2, 0, "m")]);
+    assert_eq!(commit(s, [both]).await, Err(StoreError::full_inbox(&grain(2))), "parked messages count");
+    commit(s, [send(8, 7, 1)]).await.expect("a full inbox takes a timed message");
+
+    let timed =
+        s.inbox(&grain(2), MessageId { due_ms: 7, number: 0 }, 1).await.expect("readable").items[0].id;
+    commit(s, [save(2, 0, "b").with_taken(vec![timed])]).await.expect("free");
+    assert_eq!(commit(s, [send(9, 0, 1)]).await, Err(StoreError::full_inbox(&grain(2))));
+    let receiver = save(2, 1, "b").with_taken(ids(s, 2).await[..1].to_vec());
+    commit(s, [receiver.clone()]).await.expect("free");
+    commit(s, [send(9, 0, 1)]).await.expect("room for one");
+
+    let erased = erase(s, &grain(2), receiver.write().shard, receiver.write().token).await.expect("free");
+    assert_eq!(erased.message_count, 8 * QUARTER as u64, "erasing empties both budgets");
 }

@@ -16,5 +16,8 @@ pub const STANDBY_LEVEL: u32 = 6;
 /// From this feature level on, the log of the `state` group may hold commits (G8).
 pub const COMMIT_LEVEL: u32 = 7;
 
+/// From this feature level on, the timed messages of an inbox have their own budget.
+pub const BUDGETS_LEVEL: u32 = 8;
+
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
-pub const FEATURE_LEVEL: u32 = COMMIT_LEVEL;
+pub const FEATURE_LEVEL: u32 = BUDGETS_LEVEL;

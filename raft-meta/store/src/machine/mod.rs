@@ -47,7 +47,9 @@ pub use command::{
 };
 pub use key::{LeaseKey, Secret};
 pub use labels::{LABELS, LABELS_PER_NODE, Labels, NodeLabels};
-pub use levels::{COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL, STANDBY_LEVEL};
+pub use levels::{
+    BUDGETS_LEVEL, COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL, STANDBY_LEVEL,
+};
 pub use members::EndedChange;
 pub use millet_core::lease::OpResult;
 pub use pins::{PINS, Pin};

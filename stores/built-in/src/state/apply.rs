@@ -30,7 +30,8 @@ impl RowSource for dyn Engine {
 /// The result of one operation, and the rows that it changes. Fails only if `source` does.
 pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<Put>)> {
     let mut rows = Rows::new(source);
-    Ok((rows.apply(op, Terms::PLAIN, true)?, rows.into_changes()))
+    let terms = Terms { timed_limit: Some(limits::INBOX_TIMED_MESSAGES as u64), ..Terms::PLAIN };
+    Ok((rows.apply(op, terms, true)?, rows.into_changes()))
 }
 
 /// The engine's rows and changes not yet made in it.

@@ -31,6 +31,8 @@ pub enum StateCommand {
         ops: Vec<PackedOp>,
         /// An operation that grows the store beyond this is refused. The leader sets it, so all replicas decide alike.
         quota_bytes: u64,
+        /// An inbox's budget of timed messages. Needs feature level 8. Without it, all messages share one budget.
+        timed_limit: Option<u64>,
     },
     /// See [`MoveSource::seal`](millet_core::store::MoveSource::seal). Needs feature level 7.
     Seal {
@@ -59,9 +61,13 @@ impl StateCommand {
         let form = match self {
             Self::Batch(ops) => CommandForm::Batch(ops.iter().map(OpForm::from).collect()),
             Self::OldestLiving(session) => CommandForm::OldestLiving(*session),
-            Self::Packed { ops, quota_bytes } => {
+            Self::Packed { ops, quota_bytes, timed_limit } => {
                 let ops = ops.iter().map(|packed| (OpForm::from(&packed.op), packed.are_compressed.clone()));
-                CommandForm::Packed { ops: ops.collect(), quota_bytes: *quota_bytes }
+                let (ops, quota_bytes) = (ops.collect(), *quota_bytes);
+                match *timed_limit {
+                    None => CommandForm::Packed { ops, quota_bytes },
+                    Some(timed_limit) => CommandForm::Budgeted { ops, quota_bytes, timed_limit },
+                }
             }
             Self::Seal { target, only_if_empty } => {
                 CommandForm::Seal { target: target.clone(), only_if_empty: *only_if_empty }
@@ -74,11 +80,17 @@ impl StateCommand {
     pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let what = "state command";
         let op = |form: OpForm| Op::try_from(form).map_err(|e| Unreadable { what, why: e.to_string() });
+        let packed = |ops: Vec<(OpForm, Vec<bool>)>| {
+            let one = |(form, are_compressed)| op(form).map(|op| PackedOp { op, are_compressed });
+            ops.into_iter().map(one).collect::<Result<Vec<_>, _>>()
+        };
         Ok(match decode(bytes, what)? {
             CommandForm::Batch(ops) => Self::Batch(ops.into_iter().map(op).collect::<Result<_, _>>()?),
             CommandForm::Packed { ops, quota_bytes } => {
-                let packed = |(form, are_compressed)| op(form).map(|op| PackedOp { op, are_compressed });
-                Self::Packed { ops: ops.into_iter().map(packed).collect::<Result<_, _>>()?, quota_bytes }
+                Self::Packed { ops: packed(ops)?, quota_bytes, timed_limit: None }
+            }
+            CommandForm::Budgeted { ops, quota_bytes, timed_limit } => {
+                Self::Packed { ops: packed(ops)?, quota_bytes, timed_limit: Some(timed_limit) }
             }
             CommandForm::Seal { target, only_if_empty } => Self::Seal { target, only_if_empty },
             CommandForm::OldestLiving(session) => Self::OldestLiving(session),
@@ -131,6 +143,7 @@ enum CommandForm {
     OldestLiving(SessionId),
     Packed { ops: Vec<(OpForm, Vec<bool>)>, quota_bytes: u64 },
     Seal { target: String, only_if_empty: bool },
+    Budgeted { ops: Vec<(OpForm, Vec<bool>)>, quota_bytes: u64, timed_limit: u64 },
 }
 
 #[derive(Serialize, Deserialize)]

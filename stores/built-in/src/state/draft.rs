@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, io, slice};
 use bytes::Bytes;
 use millet_core::{
     GrainId, limits,
-    store::{Commit, MessageId, Outgoing, RowChange, StoreError, TableHeader, Token, Write},
+    store::{Budget, Commit, MessageId, Outgoing, RowChange, StoreError, TableHeader, Token, Write},
 };
 
 use super::{
@@ -33,6 +33,7 @@ pub(super) struct Draft<'a> {
     changes: BTreeMap<Bytes, Option<Bytes>>,
     are_compressed: slice::Iter<'a, bool>,
     quota_bytes: u64,
+    timed_limit: Option<u64>,
     /// `None` below feature level 7, where all rows must be those that older builds write.
     ledger: Option<Ledger>,
     added: Size,
@@ -67,16 +68,23 @@ impl<'a> Draft<'a> {
     pub fn new(rows: &'a dyn RowSource, ledger: Option<Ledger>, terms: Terms<'a>) -> Self {
         let (changes, added, removed) = Default::default();
         let (are_compressed, quota_bytes) = (terms.are_compressed.iter(), terms.quota_bytes);
-        Self { rows, changes, are_compressed, quota_bytes, ledger, added, removed }
+        Self {
+            rows,
+            changes,
+            are_compressed,
+            quota_bytes,
+            timed_limit: terms.timed_limit,
+            ledger,
+            added,
+            removed,
+        }
     }
 
     /// Adds a commit. `heads` has the stored head of each part that changes its state.
     pub fn commit(&mut self, commit: &Commit, heads: Vec<Head>) -> Result<(), Fault> {
         self.ledger.get_or_insert_default();
-        for to in commit.growing_inboxes() {
-            if self.count(&keys::message_count_key(to))? >= limits::INBOX_MESSAGES as u64 {
-                return Err(StoreError::full_inbox(to).into());
-            }
+        for (to, budget) in commit.growing_budgets() {
+            self.check_room(to, budget)?;
         }
         for (part, head) in commit.changes().zip(heads) {
             self.write(part.write(), head, part.value(), part.rows())?;
@@ -190,6 +198,20 @@ impl<'a> Draft<'a> {
 
     fn count(&self, key: &[u8]) -> io::Result<u64> {
         self.get(key)?.map_or(Ok(0), |count| rows::decode_u64(&count))
+    }
+
+    /// The index of times has the number of messages at each, so this reads three rows at most.
+    fn check_room(&self, to: &GrainId, budget: Budget) -> Result<(), Fault> {
+        let (all, limit) = (self.count(&keys::message_count_key(to))?, limits::INBOX_MESSAGES as u64);
+        let at = |due_ms| self.count(&keys::time_key(to, due_ms));
+        let (budget, is_full) = match (budget, self.timed_limit) {
+            (_, None) => (Budget::Immediate, all >= limit),
+            (Budget::Immediate, Some(_)) => {
+                (budget, all >= limit && at(0)? + at(MessageId::NEVER_MS)? >= limit)
+            }
+            (Budget::Timed, Some(limit)) => (budget, all >= limit && all.saturating_sub(at(0)?) >= limit),
+        };
+        if is_full { Err(budget.refusal(to).into()) } else { Ok(()) }
     }
 
     fn put_message(&mut self, grain: &GrainId, id: MessageId, body: Option<Value>) -> io::Result<()> {

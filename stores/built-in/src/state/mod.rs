@@ -119,14 +119,14 @@ impl StateGroup {
         };
         match command {
             StateCommand::Batch(ops) => apply_ops(rows, entry, ops.iter().map(|op| (op, Terms::PLAIN))),
-            StateCommand::Packed { ops, quota_bytes } => {
+            StateCommand::Packed { ops, quota_bytes, timed_limit } => {
                 if rows.has_uncounted()? {
                     flush(rows)?;
                     rows.count_some()?;
                 }
-                let ops = ops
-                    .iter()
-                    .map(|PackedOp { op, are_compressed }| (op, Terms { are_compressed, quota_bytes }));
+                let ops = ops.iter().map(|PackedOp { op, are_compressed }| {
+                    (op, Terms { are_compressed, quota_bytes, timed_limit })
+                });
                 apply_ops(rows, entry, ops)
             }
             StateCommand::OldestLiving(oldest) => {

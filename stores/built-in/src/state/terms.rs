@@ -17,11 +17,13 @@ pub(super) struct Terms<'a> {
     /// See [`PackedOp`](super::PackedOp).
     pub are_compressed: &'a [bool],
     pub quota_bytes: u64,
+    /// See [`StateCommand::Packed`](super::StateCommand::Packed).
+    pub timed_limit: Option<u64>,
 }
 
 impl Terms<'_> {
-    /// No compression and no quota.
-    pub const PLAIN: Self = Self { are_compressed: &[], quota_bytes: u64::MAX };
+    /// No compression, no quota, and one budget for each inbox.
+    pub const PLAIN: Self = Self { are_compressed: &[], quota_bytes: u64::MAX, timed_limit: None };
 }
 
 /// Why an operation did nothing: refused, or the disk failed.

@@ -14,11 +14,18 @@ pub struct OneReplica {
     pub reader: StateReader,
     /// `None`: entries are those from below feature level 7.
     pub quota_bytes: Option<u64>,
+    /// `None`: entries are those from below feature level 8.
+    pub timed_limit: Option<u64>,
 }
 
 impl OneReplica {
     pub fn new(group: StateGroup) -> Self {
-        Self { reader: group.reader(), group: Mutex::new(group), quota_bytes: Some(u64::MAX) }
+        Self {
+            reader: group.reader(),
+            group: Mutex::new(group),
+            quota_bytes: Some(u64::MAX),
+            timed_limit: Some(millet_core::limits::INBOX_TIMED_MESSAGES as u64),
+        }
     }
 
     pub fn apply(&self, command: &StateCommand) -> Vec<StateResult> {
@@ -29,7 +36,9 @@ impl OneReplica {
 
     pub fn carry_out(&self, op: Op) -> StateResult {
         let command = match self.quota_bytes {
-            Some(quota_bytes) => StateCommand::Packed { ops: vec![op.into()], quota_bytes },
+            Some(quota_bytes) => {
+                StateCommand::Packed { ops: vec![op.into()], quota_bytes, timed_limit: self.timed_limit }
+            }
             None => StateCommand::Batch(vec![op]),
         };
         self.apply(&command).remove(0)
@@ -200,6 +209,7 @@ async fn conforms(make: impl AsyncFn() -> OneReplica) {
     store_suite::run(&make).await;
     store_suite::run_commits(&make).await;
     store_suite::run_tables(&make).await;
+    store_suite::run_budgets(&make).await;
     store_suite::run_move_source(&make).await;
 }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod bounds;
+mod budgets;
 mod conformance;
 mod copies;
 mod filling;

@@ -24,7 +24,7 @@ async fn large_values_and_rows_are_small_in_log_and_snapshot_and_come_back_whole
     let rows = vec![("a".into(), None), ("b".into(), long(9)), ("c".into(), value.clone())];
     let table = commit([part(3, 0, Change::Check), part(2, 0, Change::Save("t".into())).with_rows(rows)]);
     let ops = vec![save(1, token(5), 0, value.clone()).into(), table.into()];
-    let command = StateCommand::Packed { ops, quota_bytes: 1_000 };
+    let command = StateCommand::Packed { ops, quota_bytes: 1_000, timed_limit: None };
     assert_eq!(store.apply(&command), [Ok(Done::Written(Version(1))), Ok(Done::Committed)]);
     assert!(command.encode().len() < 1_000 && content(&mut store.group.lock()).len() < 1_000);
     assert_eq!(store.open(&grain(1), "s", token(6)).await.unwrap().value, value);
@@ -74,6 +74,7 @@ fn r24_old_values_are_counted_in_steps_and_alike_however_entries_are_batched() {
         keys.map(move |n| save(n, token(5), version, long(bytes)))
     };
     let packed = |keys| StateCommand::Packed {
+        timed_limit: None,
         ops: saves(keys, 1, 20).map(Into::into).collect(),
         quota_bytes: u64::MAX,
     };

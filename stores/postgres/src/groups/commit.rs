@@ -1,8 +1,8 @@
 //! Commits, as the procedure `commit_all` takes and answers them.
 
 use millet_core::{
-    GrainId, limits, sabotage,
-    store::{Change, Commit, Outgoing, Part, StoreError, Version},
+    GrainId, sabotage,
+    store::{Budget, Change, Commit, Outgoing, Part, StoreError, Version},
 };
 
 use super::{
@@ -67,7 +67,7 @@ impl Operation for Commit {
         let found: Vec<Found<'_>> = parts.iter().copied().zip(floors.into_iter().zip(versions)).collect();
         let answers = group.iter().zip(column::<Vec<i32>>(&row, "outcomes")?).map(|(commit, outcome)| {
             match usize::try_from(outcome - 1).ok().and_then(|at| sent.get(at)) {
-                Some(message) => Err(StoreError::full_inbox(&message.to)),
+                Some(message) => Err(Budget::of(message.due_ms).refusal(&message.to)),
                 None if outcome == 0 => Ok(()),
                 None => Err(refusal(era, commit, &found)),
             }
@@ -96,13 +96,14 @@ fn ordered_parts<'a>(group: &[&'a Commit]) -> (Vec<&'a Part>, Vec<i32>) {
     (parts, order)
 }
 
-/// The messages, and the limit of the inbox with each commit's first message to a growing one.
+/// The messages, and the limit of the budget with each commit's first message to a growing one.
 fn messages<'a>(group: &[&'a Commit]) -> (Vec<&'a Outgoing>, Vec<Option<i64>>) {
     let all = group.iter().flat_map(|commit| {
-        let mut growing = commit.growing_inboxes();
+        let mut growing = commit.growing_budgets();
         let sent = commit.parts().iter().flat_map(Part::sent);
         sent.map(move |message| {
-            (message, growing.remove(&message.to).then_some(limits::INBOX_MESSAGES as i64))
+            let budget = Budget::of(message.due_ms);
+            (message, growing.remove(&(&message.to, budget)).then_some(budget.limit() as i64))
         })
     });
     all.unzip()

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::{
-    limits, sabotage,
-    store::{Change, Commit, Outgoing, Part, Version},
+    sabotage,
+    store::{Budget, Change, Commit, Outgoing, Part, Version},
 };
 
 use super::{
@@ -123,18 +123,28 @@ impl<'a> Parts<'a> {
     }
 
     /// The messages in their own order, each after the position of a part of its commit. A commit's first message to a
-    /// growing inbox also has the room that the group's earlier messages leave there.
+    /// growing budget also has the room that the group's earlier messages leave there.
     fn messages(&self, group: &[Option<&'a Commit>]) -> (Vec<i32>, Vec<&'a Outgoing>, Vec<Option<i64>>) {
         let mut positions = vec![0; group.len()];
         (1..).zip(&self.commits).for_each(|(position, at)| positions[*at] = position);
         let (mut all, mut rooms) = (Vec::new(), BTreeMap::new());
         for (commit, position) in group.iter().zip(positions) {
             let Some(commit) = commit else { continue };
-            let mut growing = commit.growing_inboxes();
+            let mut growing = commit.growing_budgets();
             for message in commit.parts().iter().flat_map(Part::sent) {
-                let room = rooms.entry(&message.to).or_insert(limits::INBOX_MESSAGES as i64);
-                all.push((position, message, growing.remove(&message.to).then_some(*room)));
-                *room -= 1;
+                for budget in
+                    [Budget::Immediate, Budget::Timed].into_iter().filter(|b| b.counts(message.due_ms))
+                {
+                    let room = rooms.entry((&message.to, budget)).or_insert(budget.limit() as i64);
+                    if budget == Budget::of(message.due_ms) {
+                        all.push((
+                            position,
+                            message,
+                            growing.remove(&(&message.to, budget)).then_some(*room),
+                        ));
+                    }
+                    *room -= 1;
+                }
             }
         }
         all.into_iter().collect()

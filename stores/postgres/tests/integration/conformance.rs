@@ -27,6 +27,7 @@ async fn conforms(make: impl AsyncFn() -> Arc<PostgresStore>) {
     store_suite::run(&make).await;
     store_suite::run_commits(&make).await;
     store_suite::run_tables(&make).await;
+    store_suite::run_budgets(&make).await;
 }
 
 /// Shows G8.

@@ -14,7 +14,7 @@ fn message(to: u64) -> Outgoing {
 }
 
 /// Waits until the store's connection has ended, which reports its figures. Returns the rows of `messages` that were read.
-fn messages_read(server: &Server) -> u32 {
+pub fn messages_read(server: &Server) -> u32 {
     server.until("select count(*) = 0 from pg_stat_activity where usename = 'millet'");
     let sql = "select seq_tup_read + (select sum(idx_tup_read) from pg_stat_user_indexes i where i.relid = t.relid) \
         from pg_stat_user_tables t where relname = 'messages'";

@@ -1,5 +1,6 @@
 //! The store on real servers. With `MILLET_TEST_POSTGRES` set to a URL, the tests named `any_server` use that one.
 
+mod budgets;
 mod conformance;
 mod failover;
 mod inboxes;

@@ -37,10 +37,12 @@ fn commands() -> Vec<StateCommand> {
         ]),
         StateCommand::OldestLiving(SessionId(199)),
         StateCommand::Packed {
+            timed_limit: None,
             ops: vec![PackedOp { op, are_compressed: vec![false, true] }],
             quota_bytes: 300,
         },
         StateCommand::Seal { target: "db".into(), only_if_empty: true },
+        StateCommand::Packed { ops: Vec::new(), quota_bytes: 300, timed_limit: Some(9) },
     ]
 }
 
@@ -76,7 +78,7 @@ fn golden_bytes() {
     assert_eq!(commands, GOLDEN_COMMANDS);
     assert_eq!(replies, GOLDEN_REPLIES);
 }
-const GOLDEN_COMMANDS: [&str; 7] = [
+const GOLDEN_COMMANDS: [&str; 8] = [
     "010001000c7265616c6d2e506c61796572002a0770726f66696c6501ac0207c801",
     "010001010c7265616c6d2e506c617965720301ac02c801",
     "010001020c7265616c6d2e506c617965720104616e6e610770726f66696c650301ac0207c801",
@@ -93,6 +95,7 @@ const GOLDEN_COMMANDS: [&str; 7] = [
         "020001ac02"
     ),
     "010302646201",
+    "010400ac0209",
 ];
 const GOLDEN_REPLIES: [&str; 2] =
     ["010700040104676f6c640105020300000001ac020704c80105040506ac02c801", "0103080901660a016d"];
