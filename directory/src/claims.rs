@@ -101,6 +101,11 @@ impl Owners for Directory {
         self.known.get(ty)?.version
     }
 
+    fn has_host(&self, ty: &GrainType, version: u32) -> bool {
+        let view = self.view();
+        view.eligible(ty).any(|host| view.offer(host.id, ty).serves(version))
+    }
+
     fn until_valid(&self, session: &Arc<SessionLease>, until: BootTime) -> BoxFuture<'static, bool> {
         let (session, clock, mut changes) = (session.clone(), self.deps.clock.clone(), self.changes());
         Box::pin(async move {

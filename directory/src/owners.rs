@@ -131,6 +131,12 @@ pub trait Owners: Send + Sync + 'static {
         None
     }
 
+    /// Whether a host that takes grains serves this version of a type.
+    #[doc(hidden)]
+    fn has_host(&self, _ty: &GrainType, _version: u32) -> bool {
+        false
+    }
+
     /// Carries a call to wherever the grain is, this node included, and follows `Moved` and `Fenced`
     /// (R13, R30). Calls from the gateway and from grains both take this path. Ends by itself, at the
     /// latest shortly after the envelope's deadline (G5): callers set no timer of their own. It may leave before

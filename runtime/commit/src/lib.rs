@@ -1,16 +1,20 @@
-//! What a commit does beyond saving one turn: sends (G9), transactions (G10), requests with an id (G11), and turns that
-//! share a commit. It knows an activation only as a [`Resident`], and calls methods in wire form. So it is compiled once,
-//! and a grain that uses none of it pays nothing.
+//! What turns store. Every turn takes one path: it runs, its changes are staged, they are stored, and its outputs leave.
+//! Plain, hot, `#[once]`, message and transaction turns differ in when they wait and in whether they can be rolled back.
 //!
-//! - `transaction`, `inbox`, `once`: the three features. `answering` gives them the requests of other nodes.
+//! This crate knows an activation only as a [`Resident`], and calls methods in wire form. So it is compiled once.
+//!
+//! - `transaction` (G10), `inbox` and its `sweeps` (G9), `once` (G11). `answering` gives them other nodes' requests.
 //! - `watch`: what the crate `millet-views` needs of an activation.
-//! - `loan`: the grain, which they borrow between two plain turns.
+//! - `loan`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
 //! - `pipeline`: an activation's commits, one after another, and the outputs that wait for them. `storing`: one commit.
 //! - `active`, `state`: one activation. `resident`: what the runtime implements. `node`: what activations share.
+//! - `fields`: states and tables, the encoder of their changes, and the loop that retries requests to a store.
+//! - `tries`: a turn that may run again.
 //! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
 
 mod active;
 mod answering;
+mod dormancy;
 mod errors;
 pub mod fields;
 pub mod inbox;
@@ -25,13 +29,16 @@ mod state;
 mod storing;
 pub mod sweeps;
 pub mod transaction;
+mod tries;
 mod upgrade;
 pub mod watch;
 pub mod wire;
 
 pub use active::Active;
+pub use dormancy::InboxUser;
 pub use millet_directory::neighbours::Deaths;
 pub use node::{Node, counters::Counter};
-pub use resident::{Cause, Lent, Resident, Settings};
+pub use resident::{Cause, Finished, Lent, Resident, Settings};
 pub use rules::retry::Retry;
 pub use state::Commits;
+pub use tries::{EnteredTry, Try};

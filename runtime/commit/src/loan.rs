@@ -1,21 +1,35 @@
-//! A borrowed grain: runs turns that can be taken back, and collects what they change.
+//! A borrowed grain: runs turns that can be rolled back, and collects what they change.
 
-use crate::fields::{
-    field::{StateOrTable as _, Visitor},
-    staging::Undo,
-};
-use millet_core::{
-    BoxFuture, ErrorKind,
-    store::{MessageId, Part},
-};
+use std::task::Waker;
+
+use millet_core::{BoxFuture, ErrorKind, store::Outgoing};
 use tokio::sync::oneshot;
 
-use crate::{Active, Lent, errors::unanswered, state::Requests};
+use crate::{
+    Active, Lent,
+    errors::unanswered,
+    fields::{
+        field::{StateOrTable as _, Visitor},
+        staging::Due,
+        undo::Undo,
+    },
+    state::{Job, Requests},
+    storing::{Changes, InboxChange},
+};
+
+/// What borrowed work needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// It runs methods.
+    Grain,
+    /// It changes only Millet's own states, which a dormant activation can do too.
+    Lease,
+}
 
 pub(crate) struct Loan<'a> {
     pub(crate) active: Active,
     pub(crate) lent: &'a mut dyn Lent,
-    /// A table like the grain's own, so it is committed and taken back with them.
+    /// A table like the grain's own, so it is committed and rolled back with them.
     pub(crate) requests: Option<Box<Requests>>,
 }
 
@@ -23,11 +37,12 @@ impl Active {
     /// Puts work in line for the grain at once. The future gives its result, or why the activation has ended.
     pub(crate) fn borrow<T: Send + 'static>(
         &self,
+        needs: Needs,
         work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, T> + Send + 'static,
     ) -> BoxFuture<'static, Result<T, ErrorKind>> {
         let (commits, (begin, mut begun), (done, result)) =
             (self.commits.clone(), oneshot::channel(), oneshot::channel());
-        self.enqueue(|loan| {
+        self.enqueue(needs, |loan| {
             let _ = begin.send(());
             Box::pin(async { drop(done.send(work(loan).await)) })
         });
@@ -36,14 +51,43 @@ impl Active {
         Box::pin(async move { result.await.map_err(|_| why().unwrap_or_else(unanswered)) })
     }
 
+    /// Commits a change of the inbox that no turn makes, with these messages.
+    pub(crate) async fn change_inbox(
+        &self,
+        change: InboxChange,
+        sent: Vec<Outgoing>,
+    ) -> Result<(), ErrorKind> {
+        let stored = self.borrow(Needs::Lease, |mut loan| {
+            Box::pin(async move {
+                let mut undo = loan.begin().await?;
+                loan.active.state().sent.0 = sent;
+                loan.stage(&mut undo, change).await?;
+                loan.active.commits.stored().await
+            })
+        });
+        stored.await?
+    }
+
     /// As `borrow`, for work without a result.
-    pub(crate) fn enqueue(&self, work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, ()> + Send + 'static) {
+    pub(crate) fn enqueue(
+        &self,
+        needs: Needs,
+        work: impl for<'a> FnOnce(Loan<'a>) -> BoxFuture<'a, ()> + Send + 'static,
+    ) {
         let (active, mut state) = (self.clone(), self.state());
-        if state.closed.is_none() {
-            state.jobs.push_back(Box::new(|lent| work(Loan::new(active, lent))));
-            drop(state);
-            self.resident.clone().lend();
+        if state.closed.is_some() {
+            return;
         }
+        let job: Job = Box::new(|lent| work(Loan::new(active, lent)));
+        if let Some(dormant) = state.dormant.as_mut().filter(|_| needs == Needs::Lease) {
+            dormant.jobs.push_back(job);
+            let waker = dormant.waker.take();
+            drop(state);
+            return waker.into_iter().for_each(Waker::wake);
+        }
+        state.jobs.push_back(job);
+        drop(state);
+        self.resident.clone().lend();
     }
 }
 
@@ -62,27 +106,29 @@ impl<'a> Loan<'a> {
         undo.map_err(|why| ErrorKind::Aborted { why })
     }
 
-    /// Takes back all changes and sends since `undo`.
+    /// Rolls back all changes and sends since `undo`.
     pub(crate) fn restore(&mut self, undo: &Undo) {
         self.active.state().sent = Default::default();
+        self.active.state().on_commit.clear();
         let restored = if self.lent.is_broken() { Ok(()) } else { undo.restore(&mut self.fields()) };
         if let Err(why) = restored {
-            self.active.end(format!("a turn could not be taken back: {why}"));
+            self.active.end(format!("a turn could not be rolled back: {why}"));
         }
     }
 
     /// All changes and sends since `undo`, with a check for every other state.
-    pub(crate) async fn parts(&mut self, undo: &Undo, taken: Vec<MessageId>) -> Result<Vec<Part>, ErrorKind> {
+    pub(crate) async fn changes(&mut self, undo: &Undo, inbox: InboxChange) -> Result<Changes, ErrorKind> {
         let (active, sent) = (self.active.clone(), self.active.state().sent.0.clone());
-        active.parts(&mut self.fields(), Some(undo), sent, taken).await
+        active.changes(&mut self.fields(), Due::Since(undo), sent, inbox).await
     }
 
-    /// Gives all changes and sends since `undo` to the pipeline. After an error they are taken back.
-    pub(crate) async fn stage(&mut self, undo: &mut Undo, taken: Vec<MessageId>) -> Result<(), ErrorKind> {
-        let parts = self.parts(undo, taken).await.inspect_err(|_| self.restore(undo))?;
-        undo.keep(&parts);
-        self.active.state().sent = Default::default();
-        self.active.clone().stage(&mut self.fields(), parts);
+    /// Gives all changes and sends since `undo` to the pipeline. After an error they are rolled back.
+    pub(crate) async fn stage(&mut self, undo: &mut Undo, inbox: InboxChange) -> Result<(), ErrorKind> {
+        let active = self.active.clone();
+        let changes = self.changes(undo, inbox).await.inspect_err(|_| self.restore(undo))?;
+        undo.keep(&mut self.fields(), &changes.parts).map_err(|why| active.end(why))?;
+        active.state().sent = Default::default();
+        active.stage(&mut self.fields(), changes);
         Ok(())
     }
 

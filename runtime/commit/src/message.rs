@@ -1,12 +1,13 @@
-//! A message as an inbox stores it: a byte for its format, and its fields as a MessagePack array.
+//! A message as an inbox stores it: a byte for its format, and its fields as a MessagePack array. A second
+//! array has the fields that came after 0.1.1, which does not read that far.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millet_core::{BootTime, Envelope, GrainId, MethodId, RequestId};
+use millet_core::{BootTime, Envelope, GrainId, MethodId, RequestId, limits::RETRY_ENTRY};
 use serde::{Deserialize, Serialize};
 
-use crate::wire;
+use crate::{Retry, wire};
 
 const FORMAT: u8 = 1;
 
@@ -28,6 +29,12 @@ pub struct Message {
     pub context: Vec<(String, String)>,
     /// Why it no longer runs. Such a message is due at `MessageId::NEVER_MS`.
     pub parked: Option<Parked>,
+    /// The version of the receiver's interface that it was written for (T15).
+    #[serde(skip)]
+    pub version: Option<u32>,
+    /// Whether its calls get their ids by callee (T14). Not if a build up to 0.1.1 may have tried it, or may still.
+    #[serde(skip)]
+    pub has_ids_by_callee: bool,
 }
 
 /// When and why a message was parked.
@@ -42,7 +49,18 @@ pub struct Parked {
 impl Message {
     /// A message without request id and context.
     pub fn new(from: GrainId, method: &str, args: Bytes, sent_ms: u64) -> Self {
-        Self { from, method: method.to_owned(), args, sent_ms, request: 0, context: Vec::new(), parked: None }
+        let (request, context, parked, version, has_ids_by_callee) = Default::default();
+        Self {
+            from,
+            method: method.to_owned(),
+            args,
+            sent_ms,
+            request,
+            context,
+            parked,
+            version,
+            has_ids_by_callee,
+        }
     }
 
     /// The stored bytes.
@@ -50,20 +68,38 @@ impl Message {
         let mut body = Vec::with_capacity(96 + self.args.len());
         body.push(FORMAT);
         rmp_serde::encode::write(&mut body, self).expect("plain data always encodes");
+        if self.version.is_some() || self.has_ids_by_callee {
+            rmp_serde::encode::write(&mut body, &(self.version, self.has_ids_by_callee)).expect("as above");
+        }
         body.into()
     }
 
     /// `None` for a later format, or damaged bytes.
     pub fn decode(body: &[u8]) -> Option<Self> {
-        wire::decode(body.strip_prefix(&[FORMAT])?).ok()
+        let mut rest = body.strip_prefix(&[FORMAT])?;
+        let mut reader = rmp_serde::Deserializer::new(&mut rest);
+        reader.set_max_depth(32);
+        let mut message = Self::deserialize(&mut reader).ok()?;
+        if !rest.is_empty() {
+            (message.version, message.has_ids_by_callee) = wire::decode(rest).ok()?;
+        }
+        Some(message)
     }
 
-    pub(crate) fn to_call(&self, receiver: &GrainId, deadline: BootTime) -> Envelope {
+    pub(crate) fn to_call(
+        &self,
+        receiver: &GrainId,
+        has_failed_before: bool,
+        deadline: BootTime,
+    ) -> Envelope {
         let mut call = wire::envelope(receiver, MethodId::of(&self.method), self.args.clone(), deadline);
         call.request = RequestId(self.request);
-        if !self.context.is_empty() {
-            call.context = Arc::new(self.context.clone());
-        }
+        let (work, inbox, is_by_position) =
+            (Some(call.request), Some(receiver.clone()), !self.has_ids_by_callee);
+        let retry = Retry { work, inbox, is_by_position, has_failed_before, reruns_refusals: true };
+        // A sender of 0.1.1 stores the entry of its own turn.
+        let context = self.context.iter().filter(|(name, _)| name != RETRY_ENTRY).cloned();
+        call.context = Arc::new(context.chain([retry.entry()]).collect());
         call
     }
 }
@@ -86,6 +122,11 @@ mod tests {
         };
         let stored = b"\x01\x97\x92\xa3a.B\x81\xa3Int\x07\xa3pay\xc4\x01x\x05\xc4\x100123456789abcdef\x91\x92\xa1k\xa1v\x92\x06\xa2no";
         assert_eq!(message.encode(), &stored[..]);
-        assert_eq!(Message::decode(stored), Some(message));
+        assert_eq!(Message::decode(stored), Some(message.clone()));
+
+        let later = Message { version: Some(2), has_ids_by_callee: true, ..message.clone() };
+        assert_eq!(later.encode(), [stored, &b"\x92\x02\xc3"[..]].concat());
+        assert_eq!(wire::decode(&later.encode()[1..]), Ok(message), "as 0.1.1 reads it");
+        assert_eq!(Message::decode(&later.encode()), Some(later));
     }
 }

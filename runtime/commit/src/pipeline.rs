@@ -6,18 +6,20 @@
 
 use std::collections::VecDeque;
 
-use crate::fields::field::Fields;
-use millet_core::{
-    BoxFuture, ErrorKind, limits, sabotage,
-    store::{Part, StoreError},
-};
+use millet_core::{BoxFuture, ErrorKind, limits, sabotage, store::StoreError};
 use tokio::sync::oneshot;
 
 use crate::{
     Active, Commits,
     errors::{reason, unanswered},
-    rules::{group::Group, is_change},
+    fields::{
+        field::Fields,
+        staging::Due,
+        writing::{TURN, failure},
+    },
+    rules::group::Group,
     state::{Output, Pipeline, Stage},
+    storing::{Changes, InboxChange},
 };
 
 /// With more commits than these waiting or under way, the next turn waits.
@@ -77,17 +79,19 @@ impl Active {
     pub fn stage_turn<'a>(&'a self, fields: Fields<'a>) -> BoxFuture<'a, Result<(), ErrorKind>> {
         let (sent, _) = std::mem::take(&mut self.state().sent);
         Box::pin(async move {
-            let parts = self.parts(fields, None, sent, Vec::new()).await;
-            let parts = parts
-                .map_err(|error| self.end(format!("the turn's commit was not saved: {}", reason(error))))?;
-            self.stage(fields, parts);
+            let due = if sent.is_empty() { Due::Through } else { Due::Automatic };
+            let changes = self.changes(fields, due, sent, InboxChange::default()).await;
+            self.stage(
+                fields,
+                changes.map_err(|error| self.end(format!("{TURN} was not saved: {}", reason(error))))?,
+            );
             Ok(())
         })
     }
 
-    pub(crate) fn stage(&self, fields: Fields<'_>, parts: Vec<Part>) {
+    pub(crate) fn stage(&self, fields: Fields<'_>, Changes { parts, needs_commit }: Changes) {
         let mut state = self.state();
-        if state.pipeline.failure.is_some() || !parts.iter().any(is_change) {
+        if state.pipeline.failure.is_some() || !needs_commit {
             return;
         }
         let stages = &mut state.pipeline.stages;
@@ -100,13 +104,12 @@ impl Active {
             stages.push_back(Stage { group: Some(Group::default()), outputs: Vec::new() });
         }
         let group = stages.back_mut().and_then(|stage| stage.group.as_mut()).expect("the last stage is open");
-        let saved: Vec<_> =
-            parts.iter().filter_map(|part| Some((part.write().slot, group.add(part)?))).collect();
+        let saved: Vec<_> = parts.iter().filter_map(|part| Some((part, group.add(part)?))).collect();
         drop(state);
         if needs_task {
             self.node().spawner.spawn("commits", Box::pin(self.clone().send_stages()));
         }
-        saved.into_iter().for_each(|(slot, version)| self.mark_saved(fields, slot, version));
+        saved.into_iter().for_each(|(part, version)| self.mark_saved(fields, part, version));
     }
 
     async fn send_stages(self) {
@@ -158,6 +161,5 @@ impl Active {
 }
 
 fn not_saved(error: &StoreError) -> ErrorKind {
-    let verb = if matches!(error, StoreError::Unknown(_)) { "may not be" } else { "was not" };
-    ErrorKind::Unknown { why: format!("the turn's commit {verb} saved: {error}") }
+    ErrorKind::Unknown { why: reason(failure(TURN, error)) }
 }

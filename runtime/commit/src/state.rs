@@ -1,10 +1,14 @@
 //! What this crate keeps for one activation, behind one mutex.
 
-use std::collections::VecDeque;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    task::Waker,
+};
 
 use crate::fields::PagedTable;
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, Outcome, sabotage,
+    BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, Outcome, RequestId, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -13,7 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
     Cause, Lent,
-    rules::{Attempt, group::Group, lock::Lock, members::Members},
+    rules::{Attempt, deaths::Counts, group::Group, lock::Lock, members::Members},
 };
 
 /// Made when an activation first needs it.
@@ -23,7 +27,9 @@ pub struct Commits {
     /// The transaction that holds the grain has another call, or an outcome.
     pub(crate) holder_has_news: Notify,
     /// Held from a read of the inbox until what was taken from it is stored.
-    pub(crate) inbox: tokio::sync::Mutex<()>,
+    pub(crate) inbox: tokio::sync::Mutex<Reader>,
+    /// Shared by the sent transactions that go on beside the passes.
+    pub(crate) slow_messages: Arc<tokio::sync::RwLock<()>>,
 }
 
 #[derive(Default)]
@@ -37,6 +43,16 @@ pub(crate) struct State {
     pub(crate) sent: (Vec<Outgoing>, usize),
     /// Of the state `INBOX_SLOT`, once the activation has opened it.
     pub(crate) inbox_version: Option<Version>,
+    /// The value of that state.
+    pub(crate) deaths: Counts,
+    /// The requests and the driver that work on the inbox.
+    pub(crate) inbox_users: usize,
+    /// While the activation has no grain.
+    pub(crate) dormant: Option<Box<Dormant>>,
+    /// Of each state that was staged: its version, and a hash of its value that can stand for it.
+    values: Vec<(&'static str, (Version, u128))>,
+    /// What the transaction that holds the grain does to it if it commits.
+    pub(crate) on_commit: Vec<Box<dyn FnOnce() + Send>>,
     /// `None` until it is opened, and while a loan has it.
     pub(crate) requests: Option<Box<Requests>>,
     /// Changes with each exclusive turn, while a view is watched.
@@ -54,7 +70,7 @@ impl Commits {
         let mut state = self.state();
         state.closed = Some(why.clone());
         state.turns = None;
-        let (jobs, joining) = (std::mem::take(&mut state.jobs), state.lock.close());
+        let (jobs, joining) = ((std::mem::take(&mut state.jobs), state.dormant.take()), state.lock.close());
         drop(state);
         drop(jobs);
         joining.into_iter().for_each(|joining| joining.refuse(why.clone()));
@@ -71,6 +87,20 @@ impl State {
         sabotage!(C7Lent, return self.jobs.pop_front());
         self.note_turn();
         self.jobs.pop_front()
+    }
+
+    /// Returns what was noted of this state before.
+    pub(crate) fn note_value(
+        &mut self,
+        name: &'static str,
+        value: (Version, u128),
+    ) -> Option<(Version, u128)> {
+        let Some((_, noted)) = self.values.iter_mut().find(|(known, _)| *known == name) else {
+            self.values.reserve_exact(1);
+            self.values.push((name, value));
+            return None;
+        };
+        Some(std::mem::replace(noted, value))
     }
 
     pub(crate) fn note_turn(&mut self) {
@@ -100,6 +130,26 @@ pub(crate) struct Driver {
     pub(crate) is_woken: bool,
 }
 
+/// What one pass over an inbox leaves to the next.
+#[derive(Default)]
+pub(crate) struct Reader {
+    /// How many messages were due.
+    pub(crate) due_count: usize,
+    /// The sent transactions that go on beside the passes, with their senders.
+    pub(crate) slow: BTreeMap<MessageId, GrainId>,
+    /// Until then, no pass searches through all timed messages.
+    pub(crate) rests_until_ms: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Dormant {
+    /// Work that needs no grain.
+    pub(crate) jobs: VecDeque<Job>,
+    pub(crate) waker: Option<Waker>,
+    /// It waits for a message's time until then.
+    pub(crate) until: Option<BootTime>,
+}
+
 /// What an attempt wants of a grain.
 pub(crate) struct LockRequest {
     pub(crate) attempt: Attempt,
@@ -109,7 +159,12 @@ pub(crate) struct LockRequest {
     pub(crate) call: Option<(Envelope, Cause)>,
     /// The message that the transaction takes from this grain's inbox.
     pub(crate) taken: Option<MessageId>,
+    /// The turns that wait for the transaction, if it waits here for as long as it takes.
+    pub(crate) callers: Option<Callers>,
 }
+
+/// Turns outside a transaction that wait for it: the id of their call, their chain, and since when it waits here.
+pub type Callers = (RequestId, Chain, BootTime);
 
 /// A request that waits for the lock.
 pub(crate) struct Joining {
@@ -138,4 +193,10 @@ pub(crate) struct Record {
     pub(crate) digest: u64,
     /// A [`Returned`], in Base64.
     pub(crate) answer: String,
+    /// The message or reminder that has made the request, as [`Retry::work_name`](crate::Retry::work_name) has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) work: Option<String>,
+    /// The answer is a refusal of that work, and the turn has changed nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_void: bool,
 }

@@ -1,57 +1,97 @@
-//! One commit: an activation's parts of it, and its way to the store.
+//! A commit that is stored after its turn: an activation's parts of it, with its messages, and its way to the store.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use crate::fields::{
-    STORE_BACKOFF,
-    field::Fields,
-    loading,
-    slots::Slot,
-    staging::{self, Changed, Undo},
-    writing::{answered, is_definite},
-};
 use millet_core::{
-    BootTime, ErrorKind,
-    control::{Point, reached},
-    limits,
-    store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StoreError, Version},
+    BootTime, ErrorKind, limits,
+    store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StateStore, StoreError, Version},
+};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::{
+    Active, Counter,
+    fields::{
+        field::{Digest, Fields},
+        loading, saving,
+        slots::Slot,
+        staging::{self, Due, Staged},
+        writing::{self, Request},
+    },
+    rules::{deaths::Counts, is_change},
 };
 
-use crate::{Active, Counter, rules::is_change};
+/// What a commit does with the inbox of its own grain.
+#[derive(Default)]
+pub(crate) struct InboxChange {
+    pub(crate) taken: Vec<MessageId>,
+    /// Replaces the stored ones.
+    pub(crate) counts: Option<Counts>,
+}
 
-/// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
-const FULL_PATIENCE: Duration = Duration::from_secs(2);
+impl From<Vec<MessageId>> for InboxChange {
+    fn from(taken: Vec<MessageId>) -> Self {
+        Self { taken, counts: None }
+    }
+}
+
+/// A turn's share of a commit: a change or a check for each state.
+pub(crate) struct Changes {
+    pub(crate) parts: Vec<Part>,
+    /// The turn has written something, if only what was there (G2a).
+    pub(crate) needs_commit: bool,
+}
 
 impl Active {
-    /// A part for each state, with these messages. `Aborted` says why they fit into no commit.
-    pub(crate) async fn parts(
+    /// Encodes the changes that are due, with these messages. `Aborted` says why they fit into no commit.
+    pub(crate) async fn changes(
         &self,
         fields: Fields<'_>,
-        undo: Option<&Undo>,
+        due: Due<'_>,
         sent: Vec<Outgoing>,
-        taken: Vec<MessageId>,
-    ) -> Result<Vec<Part>, ErrorKind> {
+        InboxChange { taken, counts }: InboxChange,
+    ) -> Result<Changes, ErrorKind> {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
-        let store = self.node().store().map_err(unfit)?;
-        staging::purge_refilled(owner, fields).await?;
-        let changed =
-            undo.map_or(if sent.is_empty() { Changed::Through } else { Changed::Automatic }, Changed::Since);
-        let mut parts = staging::parts(owner, fields, store, changed).map_err(unfit)?;
+        let (store, grain) = (self.node().store().map_err(unfit)?, owner.grain());
+        let mut staged = staging::encode(fields, due, Some(store)).map_err(unfit)?;
+        staged.retain(|one| one.is_change() || Arc::ptr_eq(&one.slot.store, store));
+        for one in &mut staged {
+            check_store(&one.slot, store).map_err(unfit)?;
+            if one.may_be_the_same() {
+                self.compare_in_memory(fields, one);
+            }
+        }
+        if let Some(prepared) = staging::prepare(owner, fields, &mut staged) {
+            prepared.await?;
+        }
+        let mut parts: Vec<_> = staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect();
         // Messages need a part whose version rises. Those that are taken need the one that every reader of the inbox opens.
-        if !taken.is_empty() || (!sent.is_empty() && !parts.iter().any(is_change)) {
-            let version = self.open_inbox().await?;
+        if !taken.is_empty() || counts.is_some() || (!sent.is_empty() && !parts.iter().any(is_change)) {
+            let write = owner.write(&grain, INBOX_SLOT, self.open_inbox().await?);
+            let counts = counts.unwrap_or_else(|| self.state().deaths.clone()).without(&taken);
             parts.push(
-                Part::new(owner.write(&owner.grain(), INBOX_SLOT, version), Change::Clear).with_taken(taken),
+                Part::new(write, counts.encode().map_or(Change::Clear, Change::Save)).with_taken(taken),
             );
         }
-        if let Some(carrier) = parts.iter().position(is_change).filter(|_| !sent.is_empty()) {
+        let carrier = parts.iter().position(is_change);
+        if let Some(carrier) = carrier.filter(|_| !sent.is_empty()) {
             let part = parts.remove(carrier).with_sent(sent);
             parts.insert(carrier, part);
         }
-        Commit::new(parts).map(Commit::into_parts).map_err(|error| unfit(error.to_string()))
+        let needs_commit = carrier.is_some() || staged.iter().any(|one| one.seems_stored);
+        Ok(Changes { parts: saving::checked(parts).map_err(unfit)?.into_parts(), needs_commit })
     }
 
-    /// Fences earlier readers of the inbox. The caller has the grain.
+    /// Decides whether a state is unchanged without a read, which a hot grain would have to wait for.
+    fn compare_in_memory(&self, fields: Fields<'_>, one: &mut Staged) {
+        let Change::Save(json) = &one.change else { return };
+        let value = (one.version, xxh3_128(json));
+        // A value that the store does not confirm next is written, which replaces this entry.
+        if self.state().note_value(one.slot.name, value) == Some(value) {
+            one.take_as_unchanged(fields);
+        }
+    }
+
+    /// Fences earlier readers of the inbox. The caller has borrowed the activation.
     pub(crate) async fn open_inbox(&self) -> Result<Version, ErrorKind> {
         if let Some(version) = self.state().inbox_version {
             return Ok(version);
@@ -60,8 +100,12 @@ impl Active {
         let (slot, until) =
             (Slot::new(INBOX_SLOT, store.clone()), self.owner().now().after(limits::DEFAULT_DEADLINE));
         let opened = Box::pin(loading::open(self.owner(), &slot, until)).await;
-        let version = opened.inspect_err(|why| self.end_if_fenced(why))?.version;
-        Ok(*self.state().inbox_version.insert(version))
+        let stored = opened.inspect_err(|why| self.end_if_fenced(why))?;
+        let deaths =
+            Counts::decode(stored.value.as_ref()).taken_over(|session| self.node().has_ended(session));
+        let mut state = self.state();
+        state.deaths = deaths;
+        Ok(*state.inbox_version.insert(stored.version))
     }
 
     pub(crate) fn end_if_fenced(&self, why: &ErrorKind) {
@@ -70,18 +114,27 @@ impl Active {
         }
     }
 
-    /// Notes the version that a state has, or will have, with what memory holds now.
-    pub(crate) fn mark_saved(&self, fields: Fields<'_>, slot: &str, version: Version) {
-        if slot == INBOX_SLOT {
-            self.state().inbox_version = Some(version);
+    /// Notes the version that a state has, or will have, with this change.
+    pub(crate) fn mark_saved(&self, fields: Fields<'_>, part: &Part, version: Version) {
+        let name = part.write().slot;
+        if name == INBOX_SLOT {
+            let mut state = self.state();
+            (state.inbox_version, state.deaths) = (Some(version), Counts::decode(part.value()));
         } else if let Ok(store) = self.node().store() {
-            staging::mark_saved(fields, store, slot, version);
+            fields(&mut |field| {
+                if field.slot().name == name && Arc::ptr_eq(&field.slot().store, store) {
+                    field.saved(version, part.value().map(|json| Digest::of(json)));
+                    let hash = part.value().map_or(0, |json| xxh3_128(json));
+                    self.state().note_value(field.slot().name, (version, hash));
+                }
+            });
         }
     }
 
     /// Sends a commit under this activation's lease, and wakes its receivers (T11). Every error but `Unknown` is certain.
     pub(crate) async fn store(&self, commit: &Commit, until: BootTime) -> Result<(), StoreError> {
-        let (node, result) = (self.node(), self.try_until(commit, until).await);
+        let (node, store) = (self.node(), self.node().store().map_err(StoreError::Invalid)?);
+        let result = writing::store(self.owner(), &**store, Request::Commit(commit), until).await.map(drop);
         let sent =
             || commit.parts().iter().flat_map(Part::sent).filter(|sent| sent.due_ms != MessageId::NEVER_MS);
         if result.is_ok() {
@@ -94,34 +147,16 @@ impl Active {
         }
         result.inspect_err(|error| node.note_refusal(commit, error))
     }
+}
 
-    async fn try_until(&self, commit: &Commit, until: BootTime) -> Result<(), StoreError> {
-        let (owner, store) = (self.owner(), self.node().store().map_err(StoreError::Invalid)?);
-        let (began, mut backoff, mut may_arrive) = (owner.now(), STORE_BACKOFF, false);
-        let error = loop {
-            if !self.may_leave().await {
-                break StoreError::SessionEnded(owner.token().session);
-            }
-            reached(Point::BeforeSave);
-            let Err(error) = answered(async { store.commit(commit.clone()).await }).await else {
-                return Ok(());
-            };
-            may_arrive |= !is_definite(&error);
-            let until = match error {
-                // The built-in store learns that all its members have commits just after the cluster's first start.
-                StoreError::Unavailable(_) | StoreError::Unsupported(_) => until,
-                StoreError::Full(_) => until.min(began.after(FULL_PATIENCE)),
-                _ => break error,
-            };
-            if !owner.pause(backoff.pause(), until).await {
-                break error;
-            }
-        };
-        Err(match error {
-            StoreError::Unknown(_) => error,
-            // T6
-            _ if may_arrive => StoreError::Unknown(error.to_string()),
-            _ => error,
-        })
+/// Fails unless the slot is in `store`.
+pub(crate) fn check_store(slot: &Slot, store: &Arc<dyn StateStore>) -> Result<(), String> {
+    if Arc::ptr_eq(&slot.store, store) {
+        return Ok(());
     }
+    Err(format!(
+        "state {:?} is not in the store \"default\", which has the commits of sends, transactions, `#[once]` and hot \
+         grains; declare it there",
+        slot.name
+    ))
 }

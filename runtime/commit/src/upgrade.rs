@@ -3,13 +3,18 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::fields::{Owner, STORE_BACKOFF, writing::answered};
 use millet_core::{
     BootTime, BoxFuture,
     store::{Change, Commit, INBOX_SLOT, Part, StoreError, Version},
 };
 
-use crate::Node;
+use crate::{
+    Node,
+    fields::{
+        Owner,
+        writing::{is_outage, retry},
+    },
+};
 
 impl Node {
     /// Whether the store says for certain that it takes no commits yet. It is asked with one that changes nothing.
@@ -17,19 +22,13 @@ impl Node {
         Box::pin(async move {
             let (false, Ok(store)) = (self.is_upgraded.load(Relaxed), self.store()) else { return false };
             let check = Part::new(owner.write(&owner.grain(), INBOX_SLOT, Version(0)), Change::Check);
-            let (Ok(commit), mut backoff) = (Commit::new(vec![check]), STORE_BACKOFF) else { return false };
-            loop {
-                match answered(async { store.commit(commit.clone()).await }).await {
-                    Err(StoreError::Unsupported(_)) => return true,
-                    Err(StoreError::Unavailable(_) | StoreError::Unknown(_)) => {}
-                    // A check that fails has been understood, too.
-                    Ok(()) | Err(_) => break,
-                }
-                if !owner.pause(backoff.pause(), until).await {
-                    return false;
-                }
+            let Ok(commit) = Commit::new(vec![check]) else { return false };
+            match retry(owner, until, || async { store.commit(commit.clone()).await }, is_outage).await {
+                Err(StoreError::Unsupported(_)) => return true,
+                Err(error) if is_outage(&error) => {}
+                // A check that fails has been understood, too.
+                Ok(()) | Err(_) => self.is_upgraded.store(true, Relaxed),
             }
-            self.is_upgraded.store(true, Relaxed);
             false
         })
     }

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::{
     Active, Commits, Node,
+    loan::Needs,
     wire::{Kind, METHOD, encode},
 };
 
@@ -42,7 +43,7 @@ impl Watched {
     /// # Errors
     /// Why the activation has ended.
     pub async fn turns(&self) -> Result<watch::Receiver<()>, ErrorKind> {
-        self.0.borrow(|_| Box::pin(async {})).await?;
+        self.0.borrow(Needs::Grain, |_| Box::pin(async {})).await?;
         let mut state = self.0.state();
         match state.closed.clone() {
             Some(why) => Err(why),

@@ -67,6 +67,11 @@ impl Request {
         decode(args)
     }
 
+    /// Whether it is for the inbox, so that a new activation need not create its grain yet.
+    pub fn is_for_inbox(&self) -> bool {
+        matches!(self.0, Kind::Wake | Kind::Order(_))
+    }
+
     /// Whether a grain that is not active is activated for it. If not, such a grain has nothing to do.
     pub fn activates(&self) -> bool {
         !matches!(self.0, Kind::Decide(..))

@@ -21,6 +21,11 @@ fn without_its_rule_each_test_fails() {
         ("T9", "t9_"),
         ("T10 T11", "t10_t11_"),
         ("T10Order T12 T12Park", "t12_a_failing_"),
+        ("T13", "t13_"),
+        ("T14", "t14_calls_in_"),
+        ("T15", "t15_a_message_runs_"),
+        ("T16", "t16_a_quarantine_"),
+        ("T17", "t17_an_activation_"),
         ("G11", "g11_a_repeat_"),
         ("Gate", "nothing_leaves_"),
     ];

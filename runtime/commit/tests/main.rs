@@ -1,10 +1,15 @@
 //! Sends, transactions, requests with an id and hot grains, as a program uses them.
 
 mod controls;
+mod deaths;
+mod delays;
 mod gifts;
 mod hooks;
 mod hot;
+mod kinds;
 mod requests;
+mod retries;
 mod sends;
 mod stage;
 mod transactions;
+mod versions;

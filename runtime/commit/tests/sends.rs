@@ -1,12 +1,13 @@
 //! Sends under crashes and failing turns.
 
 use millet::{
-    core::store::{Change, Commit, MessageId, Outgoing, Part, Token, Version, Write},
+    core::store::{Change, Commit, Outgoing, Part, StoreError, Token, Version, Write},
+    prelude::GrainOptions,
     testing::{CrashAt, StoreFault, Writes, grain_id, pass},
 };
-use millet_commit::inbox::{Message, Order, Verb};
+use millet_commit::inbox::{Message, Verb};
 
-use crate::stage::{SECOND, ScriptService, Stage, Step::*, assert_error};
+use crate::stage::{SECOND, ScriptService, Stage, Step::*, assert_error, refused};
 
 /// Shows G9.
 #[tokio::test(start_paused = true)]
@@ -65,9 +66,9 @@ async fn t12_a_failing_message_holds_up_only_its_sender_until_it_is_parked() {
     );
 
     stage.get(2).plain(vec![Add(4)]).await.unwrap();
-    assert_eq!(order(&stage, Verb::Retry).await, 2);
+    assert_eq!(stage.order(Verb::Retry).await, 2);
     pass(SECOND).await;
-    assert_eq!(order(&stage, Verb::Drop).await, 1);
+    assert_eq!(stage.order(Verb::Drop).await, 1);
     assert_eq!((stage.log(2).await, stage.inbox(2).await), (vec![3, 2, 4, 1], vec![]));
 }
 
@@ -105,25 +106,37 @@ async fn t11_a_message_runs_at_its_time_also_beyond_what_a_node_remembers() {
 async fn t12_senders_feel_a_full_inbox_until_it_has_room() {
     let stage = Stage::start().await;
     for _ in 0..4 {
-        stage.get(1).plain(vec![PostAfter(2, 3600, vec![]); 2500]).await.unwrap();
+        stage.run(1, vec![Times(2500, vec![Post(2, vec![Refuse])])]).await;
     }
     let (one, steps) = (stage.get(1), vec![Post(2, vec![]), Add(1)]);
     assert_error(one.plain(steps.clone()).await, "Unknown", "was not saved: no room");
     assert_error(one.plain(steps.clone()).await, "Overloaded", "inbox of test.Script/2");
-    order(&stage, Verb::Drop).await;
+    stage.order(Verb::Drop).await;
     pass(SECOND).await;
     assert_eq!(one.plain(steps).await, Ok(1));
 }
 
-/// For all messages of grain 2.
-async fn order(stage: &Stage, verb: Verb) -> u64 {
-    let order =
-        Order { verb, first: MessageId::default(), last: MessageId { due_ms: u64::MAX, number: u64::MAX } };
-    stage
-        .node()
-        .runtime()
-        .commits()
-        .order(&grain_id::<ScriptService>(2), order)
-        .await
-        .expect("the grain is well")
+/// Shows G8.
+#[tokio::test(start_paused = true)]
+async fn g8_a_turn_that_fails_after_a_refused_send_stores_nothing() {
+    for options in [|options| options, GrainOptions::hot] {
+        let stage = Stage::with(options).await;
+        let (one, full) = (stage.get(1), StoreError::full_inbox(&grain_id::<ScriptService>(2)));
+        stage.run(1, vec![PostAfter(2, 3600, vec![])]).await;
+        let trap = stage.cluster.inject(Writes::any().times(usize::MAX), StoreFault::Refuse(full));
+        assert_error(one.plain(vec![Add(1), Post(2, vec![])]).await, "Unknown", "no room");
+        drop(trap);
+        let too_large = Post(3, vec![Pad("x".repeat(1 << 20))]);
+        for (id, send) in (0..).zip([Post(2, vec![]), too_large]) {
+            stage.run(1, vec![Note(id + 1)]).await;
+            assert!(one.plain(vec![Add(1), Post(3, vec![Add(1)]), send.clone()]).await.is_err());
+            let as_own_error = vec![Add(1), Or(send.into(), Refuse.into())];
+            assert_eq!(one.plain(as_own_error.clone()).await, refused());
+            assert_eq!(one.once(id, as_own_error).await, refused());
+            assert_eq!(one.once(id, vec![]).await, Ok(0), "the refusal was not stored");
+            assert_eq!(one.notes().await.unwrap().0, id + 1, "an earlier turn's change is kept");
+        }
+        assert_eq!(one.plain(vec![Or(Post(2, vec![]).into(), Add(7).into())]).await, Ok(1));
+        assert_eq!([stage.log(1).await, stage.log(3).await], [vec![7], vec![]]);
+    }
 }

@@ -1,15 +1,17 @@
 //! One grain type that does what its caller lists, in each kind of turn.
 
-use std::{cell::RefCell, time::Duration};
+use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::BoxFuture};
 use millet::{
-    PagedTable, Table,
+    NodeBuilder, PagedTable, Table,
     core::store::MessageId,
+    counters::CounterCtx as _,
     prelude::*,
+    reminders::Schedule,
     testing::{Cluster, grain_id, pass},
 };
-use millet_commit::inbox::Message;
+use millet_commit::inbox::{Message, Order, Verb};
 use serde::{Deserialize, Serialize};
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -37,6 +39,54 @@ pub enum Step {
     Need(usize),
     Refuse,
     Panic,
+    /// Gives the state its own value, and every row too.
+    Rewrite,
+    /// Clears the state and both tables.
+    Clear,
+    /// Calls the method that its caller's request id names.
+    Pay(u64, Vec<Step>),
+    /// As `Pay`, through a detached reference.
+    PayDetached(u64, Vec<Step>),
+    /// An outside effect.
+    Charge,
+    /// Adds the next id of a sequence.
+    AddId,
+    Times(usize, Vec<Step>),
+    /// In another order each time.
+    Shuffled(Vec<Step>),
+    /// Only the first time that any turn comes to this number.
+    First(u8, Box<Step>),
+    /// Until [`Outside::is_mended`].
+    Broken(Box<Step>),
+    /// The second step if the first fails.
+    Or(Box<Step>, Box<Step>),
+    Pad(String),
+    /// Refuses with so many bytes.
+    RefuseAtLength(usize),
+    Remind(Vec<Step>),
+    NamedTimer(Vec<Step>),
+    CancelTimer,
+    /// Waits for the test to crash its node.
+    Die,
+    AbortProcess,
+}
+
+/// What outlives the nodes.
+#[derive(Default)]
+pub struct Outside {
+    pub charges: BTreeSet<String>,
+    pub is_mended: bool,
+    pub created_count: usize,
+    /// The grain whose activation dies.
+    pub deadly: Option<u64>,
+    /// Grains whose nodes are to crash.
+    pub dying: Vec<u64>,
+    reached: BTreeSet<u8>,
+    shuffle_count: usize,
+}
+
+pub fn outside<T>(see: impl FnOnce(&mut Outside) -> T) -> T {
+    OUTSIDE.with_borrow_mut(see)
 }
 
 pub struct Script {
@@ -50,6 +100,7 @@ pub struct Script {
 thread_local! {
     /// A test and its nodes have one thread.
     static OPTIONS: RefCell<GrainOptions> = RefCell::default();
+    static OUTSIDE: RefCell<Outside> = RefCell::default();
 }
 
 impl Grain for Script {
@@ -58,9 +109,16 @@ impl Grain for Script {
         OPTIONS.with_borrow(Clone::clone)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
+        outside(|outside| outside.created_count += 1);
         let (behind, manual) =
             (c.state::<u32>("behind").write_behind(3600 * SECOND), c.state::<u32>("manual").manual());
         Self { log: c.state("log"), whole: c.table("whole"), paged: c.paged_table("paged"), behind, manual }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        if outside(|outside| outside.deadly) == Some(ctx.int_key()) {
+            die(ctx).await;
+        }
+        Ok(())
     }
     millet::states!(log, whole, paged, behind, manual);
 }
@@ -69,9 +127,7 @@ impl Grain for Script {
 #[millet::grain(name = "test.Script", key = int)]
 impl Script {
     async fn plain(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
-        for step in steps {
-            self.take(ctx, step).await?;
-        }
+        self.take_all(ctx, steps).await?;
         Ok(self.log.len())
     }
 
@@ -101,6 +157,11 @@ impl Script {
         self.plain(ctx, steps).await
     }
 
+    #[once]
+    async fn pay(&mut self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
+        self.plain(ctx, steps).await
+    }
+
     #[transaction(join)]
     async fn only_joins(&mut self, _: &Ctx<Self>) {}
 
@@ -118,7 +179,25 @@ impl Script {
     }
 }
 
+async fn die(ctx: &Ctx<Script>) {
+    outside(|outside| outside.dying.push(ctx.int_key()));
+    std::future::pending().await
+}
+
 impl Script {
+    fn take_all<'a>(
+        &'a mut self,
+        ctx: &'a Ctx<Self>,
+        steps: Vec<Step>,
+    ) -> BoxFuture<'a, Result<(), CallError<String>>> {
+        Box::pin(async move {
+            for step in steps {
+                self.take(ctx, step).await?;
+            }
+            Ok(())
+        })
+    }
+
     async fn take(&mut self, ctx: &Ctx<Self>, step: Step) -> Result<(), CallError<String>> {
         let other = |key: u64| ctx.get::<ScriptService>(key);
         match step {
@@ -150,6 +229,58 @@ impl Script {
             Step::Need(count) if self.log.len() >= count => {}
             Step::Need(_) | Step::Refuse => return Err(CallError::App("no".into())),
             Step::Panic => panic!("this test panics on purpose"),
+            Step::Rewrite => {
+                *self.log = self.log.clone();
+                self.whole.extend((0..).zip(self.log.iter().copied()));
+            }
+            Step::Clear => {
+                self.whole.clear();
+                self.paged.clear().await?;
+                self.log.clear(ctx).await?;
+            }
+            Step::Pay(key, steps) => _ = other(key).pay(steps).await?,
+            Step::PayDetached(key, steps) => {
+                _ = ScriptRef::from((*other(key)).clone().detached()).pay(steps).await?
+            }
+            Step::Charge => _ = outside(|outside| outside.charges.insert(ctx.effect_key(0).to_string())),
+            Step::AddId => {
+                let id = ctx.id_sequence("items").next().await?;
+                self.take_all(ctx, vec![Step::Add(id as u32)]).await?;
+            }
+            Step::Times(count, steps) => self.take_all(ctx, vec![steps; count].concat()).await?,
+            Step::Shuffled(mut steps) => {
+                outside(|outside| outside.shuffle_count += 1);
+                let by = outside(|outside| outside.shuffle_count) % steps.len();
+                steps.rotate_left(by);
+                self.take_all(ctx, steps).await?;
+            }
+            Step::First(number, step) if outside(|outside| outside.reached.insert(number)) => {
+                self.take_all(ctx, vec![*step]).await?
+            }
+            Step::Broken(step) if !outside(|outside| outside.is_mended) => {
+                self.take_all(ctx, vec![*step]).await?
+            }
+            Step::First(..) | Step::Broken(_) | Step::Pad(_) => {}
+            Step::Or(first, second) => {
+                if self.take_all(ctx, vec![*first]).await.is_err() {
+                    self.take_all(ctx, vec![*second]).await?;
+                }
+            }
+            Step::RefuseAtLength(bytes) => return Err(CallError::App("n".repeat(bytes))),
+            Step::Remind(steps) => {
+                ctx.remind::<script::Pay>(
+                    "r",
+                    script::PayArgs { steps },
+                    Schedule::after(SECOND).repeat_on_error(),
+                )
+                .await?;
+            }
+            Step::NamedTimer(steps) => {
+                _ = ctx.method_timer::<script::Plain>("t", script::PlainArgs { steps }, 5 * SECOND, None)?
+            }
+            Step::CancelTimer => ctx.find_timer("t").into_iter().for_each(|timer| timer.cancel()),
+            Step::Die => die(ctx).await,
+            Step::AbortProcess => std::process::abort(),
         }
         Ok(())
     }
@@ -167,8 +298,17 @@ impl Stage {
     }
 
     pub async fn with(options: fn(GrainOptions) -> GrainOptions) -> Self {
+        Self::built(options, |node| node).await
+    }
+
+    pub async fn built(
+        options: fn(GrainOptions) -> GrainOptions,
+        more: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
+    ) -> Self {
         OPTIONS.set(options(GrainOptions::sharded(12)));
-        let mut cluster = Cluster::start(3, |node| node.grain::<Script>()).await.expect("nodes start");
+        OUTSIDE.take();
+        let mut cluster =
+            Cluster::start(3, move |node| more(node.grain::<Script>())).await.expect("nodes start");
         let caller = cluster.add_caller().await.expect("a node starts");
         // The shards have spread, and the sweeps of the start are over.
         pass(4 * SECOND).await;
@@ -206,6 +346,27 @@ impl Stage {
         page.expect("it is in memory").items.iter().flat_map(|stored| Message::decode(&stored.body)).collect()
     }
 
+    /// The reasons of a grain's parked messages.
+    pub async fn parked(&self, key: u64) -> Vec<String> {
+        self.inbox(key)
+            .await
+            .into_iter()
+            .flat_map(|message| message.parked)
+            .map(|parked| parked.why)
+            .collect()
+    }
+
+    /// A plain turn that succeeds.
+    pub async fn run(&self, key: u64, steps: Vec<Step>) {
+        self.get(key).plain(steps).await.expect("the turn succeeds");
+    }
+
+    /// For a page of the messages of grain 2.
+    pub async fn order(&self, verb: Verb) -> u64 {
+        let (commits, grain) = (self.node().runtime().commits(), grain_id::<ScriptService>(2));
+        commits.order(&grain, for_all(verb)).await.expect("the grain is well")
+    }
+
     pub async fn host_of(&self, key: u64) -> usize {
         self.log(key).await;
         self.cluster.node_of::<ScriptService>(key).await.expect("it is active")
@@ -229,6 +390,15 @@ impl Stage {
         }
         panic!("one node has all shards")
     }
+}
+
+pub fn for_all(verb: Verb) -> Order {
+    Order { verb, first: MessageId::default(), last: MessageId { due_ms: u64::MAX, number: u64::MAX } }
+}
+
+/// Grains with leases of their own.
+pub fn leased(_: GrainOptions) -> GrainOptions {
+    GrainOptions::default()
 }
 
 #[track_caller]

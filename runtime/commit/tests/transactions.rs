@@ -178,3 +178,28 @@ async fn g3_a_transaction_holds_nothing_while_it_waits_for_a_failover() {
     };
     assert_eq!(join!(one.atomic(vec![Add(1), Join(far, vec![Add(1)])]), read), (Ok(1), Ok(Ok(vec![]))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn t9_a_timer_is_cancelled_only_if_the_transaction_commits() {
+    let stage = Stage::start().await;
+    for (key, last, log) in [(1, Refuse, &[1][..]), (2, Need(0), &[])] {
+        for owner in [key, key + 10] {
+            stage.run(owner, vec![NamedTimer(vec![Add(1)])]).await;
+        }
+        let _heard = stage.get(key).atomic(vec![CancelTimer, Join(key + 10, vec![CancelTimer]), last]).await;
+        pass(6 * SECOND).await;
+        assert_eq!([stage.log(key).await, stage.log(key + 10).await], [log; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_two_plain_turns_whose_transactions_need_each_others_grain_one_goes_on() {
+    let stage = Stage::start().await;
+    let began = tokio::time::Instant::now();
+    let ring =
+        async |a, b| stage.get(a).plain(vec![WaitMs(10), Join(b + 10, vec![Join(b, vec![Add(1)])])]).await;
+    let (one, two) = tokio::join!(ring(1, 2), ring(2, 1));
+    assert_eq!(one, Ok(0));
+    assert_error(two, "Aborted", "test.Script/1 -> test.Script/2");
+    assert!(began.elapsed() < 2 * SECOND, "of simulated time");
+}

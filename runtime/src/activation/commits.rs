@@ -1,6 +1,6 @@
 //! An activation's part in sends, transactions and shared commits. The package `millet-commit` has their rules.
 
-use std::sync::Arc;
+use std::{sync::Arc, task::Waker};
 
 use bytes::Bytes;
 use millet_commit::fields::Owner as _;
@@ -31,6 +31,17 @@ impl<G: Runnable> Activation<G> {
         self.flags.set(Flag::Commits);
         Active::new(self.clone(), inner.cold().commits.get_or_insert_default().clone())
     }
+
+    /// For a dormant activation: true if its grain is needed, false if it is to end. Else the waker is kept.
+    pub(crate) fn needs_grain(&self, waker: &Waker) -> Option<bool> {
+        let (has_ended, mut inner) = (self.has_ended(), self.inner.lock());
+        let cold = inner.cold();
+        cold.reader_wake = Some(waker.clone());
+        if has_ended || cold.system.iter().any(|item| matches!(item, System::End(..))) {
+            return Some(false);
+        }
+        (cold.has_messages() || !cold.system.is_empty()).then_some(true)
+    }
 }
 
 impl<G: Runnable> Resident for Activation<G> {
@@ -43,6 +54,8 @@ impl<G: Runnable> Resident for Activation<G> {
             waiting_calls: options.mailbox.saturating_mul(2),
             requests_kept: options.requests_kept,
             message_tries: options.message_tries,
+            player_answer_bytes: options.player_answer_bytes,
+            versions: (*options.versions.start(), *options.versions.end()),
         }
     }
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
@@ -53,6 +66,9 @@ impl<G: Runnable> Resident for Activation<G> {
     }
     fn lend(self: Arc<Self>) {
         self.push_system(System::Lend);
+    }
+    fn watch_for_rings(self: Arc<Self>) {
+        self.watch();
     }
     fn end(self: Arc<Self>, why: &ErrorKind) {
         self.fail(why);

@@ -9,7 +9,7 @@ use std::{
 };
 
 use millet_core::{
-    BootTime, BoxFuture, SessionId,
+    BootTime, BoxFuture, GrainId, SessionId,
     control::{Point, reached},
     limits,
 };
@@ -174,6 +174,9 @@ impl<G: Runnable> Fence for Activation<G> {
     #[inline]
     fn gate(&self) -> Option<Gate> {
         Gate::of(self.commits()?)
+    }
+    fn grain_id(&self) -> GrainId {
+        self.id()
     }
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool> {
         Box::pin(async move {

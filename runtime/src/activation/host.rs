@@ -116,18 +116,20 @@ impl<G: Runnable> Host<G> {
 
     /// Activates a grain without a message, unless it is active.
     pub(crate) fn begin(&self, key: &Key) {
-        self.begin_with(key, &mut |_| ());
+        self.begin_with(key, &mut |act, _| act.commits().into_iter().for_each(|_| act.active().rouse()));
     }
 
-    /// As `begin`. `prepare` sees the activation before a new one starts.
-    pub(crate) fn begin_with(&self, key: &Key, prepare: &mut dyn FnMut(&Arc<Activation<G>>)) {
+    /// As `begin`. `prepare` sees the activation, and whether it is new, before a new one starts.
+    pub(crate) fn begin_with(&self, key: &Key, prepare: &mut impl FnMut(&Arc<Activation<G>>, bool)) {
         let Some(me) = self.me.upgrade() else { return };
         let mut is_new = false;
         let make = || {
             is_new = true;
             Activation::called(key.clone(), me)
         };
-        if let Some(act) = self.catalog.find_or(key, make).inspect(prepare).filter(|_| is_new) {
+        if let Some(act) =
+            self.catalog.find_or(key, make).inspect(|act| prepare(act, is_new)).filter(|_| is_new)
+        {
             G::start_run(act, &*self.deps.spawner, None, None, FirstPoll::Spawned);
         }
     }

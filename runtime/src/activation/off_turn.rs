@@ -6,6 +6,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::future::AbortHandle;
 use millet_collections::slab::SlabKey;
+use millet_commit::transaction::Scope;
 use millet_core::{BootTime, Service as _};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -255,6 +256,8 @@ impl<G: Runnable> Timed for Activation<G> {
 
 /// An activation without its type, as a timer handle needs it.
 pub(crate) trait HasTimers: Send + Sync {
+    /// The transaction that the calling code is a turn of.
+    fn scope(&self) -> Option<Arc<Scope>>;
     fn cancel_timer(&self, id: SlabKey);
     /// Lowers how many more times it fires to `most`, if that is given. Returns the number; `None`: without end.
     fn times_left(&self, id: SlabKey, most: Option<u32>) -> Option<u32>;
@@ -262,6 +265,10 @@ pub(crate) trait HasTimers: Send + Sync {
 }
 
 impl<G: Runnable> HasTimers for Activation<G> {
+    fn scope(&self) -> Option<Arc<Scope>> {
+        self.commits()?.scope()
+    }
+
     fn cancel_timer(&self, id: SlabKey) {
         let timer = self.inner.lock().cold.as_mut().and_then(|c| c.timers.remove(id));
         if let Some(armed) = timer.as_ref().and_then(|t| t.armed) {

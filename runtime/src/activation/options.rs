@@ -31,6 +31,8 @@ pub struct GrainOptions {
     pub requests_kept: Duration,
     /// How often the turn of a sent message may fail before the message is parked.
     pub message_tries: u32,
+    /// The bytes of `#[once]` answers that one player may add to a grain within `requests_kept`.
+    pub player_answer_bytes: u64,
 }
 
 impl Default for GrainOptions {
@@ -46,6 +48,7 @@ impl Default for GrainOptions {
             is_hot: false,
             requests_kept: Duration::from_secs(24 * 60 * 60),
             message_tries: 8,
+            player_answer_bytes: 8 << 20,
         }
     }
 }
@@ -113,6 +116,13 @@ impl GrainOptions {
     #[must_use]
     pub fn requests_kept(self, time: Duration) -> Self {
         Self { requests_kept: time, ..self }
+    }
+
+    /// Sets how many bytes of `#[once]` answers one player may add to a grain for as long as they are kept, instead of
+    /// 8 MiB: some 70,000 short ones. Further requests of that player are `Overloaded`; retries still get their answers.
+    #[must_use]
+    pub fn player_answer_bytes(self, bytes: u64) -> Self {
+        Self { player_answer_bytes: bytes, ..self }
     }
 
     /// Sets how often the turn of a sent message may fail, instead of 8 times. The pauses double from 250 ms to 30 s.

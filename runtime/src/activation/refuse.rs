@@ -78,7 +78,7 @@ impl<G: Runnable> Activation<G> {
             sender: Some(Sender { session: session.id(), epoch: None }),
             grant: None,
             one_way: true,
-            context: header.trail.context().cloned().unwrap_or_default(),
+            context: header.trail.wire_context(),
         };
         deps.send_away(envelope, Source::Mailbox { pause, is_of_a_peer: header.is_routed })
     }

@@ -84,15 +84,22 @@ impl<G: Runnable> Activation<G> {
             return;
         };
         let Some((request, chain)) = rings::search(deps, self.id(), waits).await else { return };
-        for message in self.take_where(&|header| header.request == request && !header.one_way) {
+        let (calls, why) = (
+            self.take_where(&|header| header.request == request && !header.one_way),
+            ErrorKind::CallCycle { chain: chain.clone() },
+        );
+        if !calls.is_empty()
+            || self.commits().is_some_and(|commits| commits.refuse_waiting(request, why.clone()))
+        {
             tracing::warn!(ring = chain, "calls wait for each other's grains; one of them fails");
-            self.refuse(message, ErrorKind::CallCycle { chain: chain.clone() });
         }
+        calls.into_iter().for_each(|message| self.refuse(message, why.clone()));
     }
 
     /// The oldest calls of other grains that wait here.
     pub(crate) fn waits(&self, now: BootTime) -> Waits {
         let turn_ms = self.blocker().map_or(0, |blocker| rings::millis(blocker.busy_for));
+        let of_transactions = self.commits().map(|commits| commits.waiting_callers()).unwrap_or_default();
         let inner = self.inner.lock();
         let readers_since = inner.cold.as_ref().and_then(|cold| cold.readers_since);
         let busy_ms =
@@ -100,11 +107,15 @@ impl<G: Runnable> Activation<G> {
         let headers = inner.cold.iter().flat_map(|cold| cold.headers());
         let of_grains =
             headers.filter(|header| !header.trail.chain().frames().is_empty() && header.deadline > now);
-        let calls = of_grains.take(rings::WIDTH).map(|header| WaitingCall {
-            request: header.request,
-            chain: header.trail.chain().frames().iter().map(|frame| frame.grain.clone()).collect(),
-            waited_ms: rings::millis(now.since(header.sent)),
-        });
+        let callers = of_grains.map(|header| (header.request, header.trail.chain().clone(), header.sent));
+        let calls =
+            of_transactions.into_iter().chain(callers).take(rings::WIDTH).map(|(request, chain, since)| {
+                WaitingCall {
+                    request,
+                    chain: chain.frames().iter().map(|frame| frame.grain.clone()).collect(),
+                    waited_ms: rings::millis(now.since(since)),
+                }
+            });
         Waits { busy_ms, calls: calls.collect() }
     }
 

@@ -6,12 +6,16 @@ use std::{
 };
 
 use bytes::Bytes;
+use millet_commit::{Try, rules::fault::Fault};
 use millet_core::{
-    BoxFuture, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError, RequestId,
-    Sender, SessionId, limits,
+    BoxFuture, CallError, Chain, Clock, Envelope, ErrorKind, GrainId, MethodId, Outcome, PlatformError,
+    RequestId, Sender, SessionId, limits,
 };
 
-use super::origin::{Fence, Gate};
+use super::{
+    message::with_entry,
+    origin::{Fence, Gate},
+};
 use crate::deps::Deps;
 
 /// The entry of a request's context that marks the call of a reminder. Millet repeats such a call at its own pace, so its
@@ -52,7 +56,17 @@ impl Detached {
         context: Arc<Vec<(String, String)>>,
         within: Duration,
     ) -> Outcome {
-        self.call_as(self.deps.fresh_request(), to, args, context, within).await
+        let own = || Some(self.from.as_ref()?.1.upgrade()?.grain_id());
+        let Some(running) = Try::running().filter(|running| Some(running.grain()) == own().as_ref()) else {
+            return self.call_as(self.deps.fresh_request(), to, args, context, within).await;
+        };
+        let (request, retry) = running.next_call((&to.0.ty, &to.0.key, to.1), None);
+        let context = retry.map(|retry| with_entry(&context, &retry)).unwrap_or(context);
+        let outcome = self.call_as(request, to, args, context, within).await;
+        if let Err(CallError::Platform(error)) = &outcome {
+            running.note(Fault::of(error.kind()));
+        }
+        outcome
     }
 
     /// As [`call`](Self::call), for a request that keeps its id when it is repeated (R14).

@@ -6,7 +6,11 @@ use crate::hooks::{
     Cause, Turn,
     run::{HookedTurn, Hooks},
 };
-use millet_core::{BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, limits};
+use millet_commit::{Retry, Try};
+use millet_core::{
+    BootTime, Chain, ErrorKind, GrainId, GrainType, Key, PlatformError, RequestId, envelope::no_context,
+    limits,
+};
 
 use super::receipt::Receipt;
 use crate::{
@@ -42,6 +46,11 @@ fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<
     Ok(Some(Arc::new(all)))
 }
 
+#[cold]
+pub(super) fn with_entry(context: &Context, retry: &Retry) -> Context {
+    Arc::new(context.iter().cloned().chain([retry.entry()]).collect())
+}
+
 /// What few messages have. It lies behind one pointer.
 #[derive(Clone, Default)]
 pub(crate) struct Trail(Option<Arc<Parts>>);
@@ -53,6 +62,10 @@ struct Parts {
     charge: Option<Arc<Charge>>,
     receipt: Option<Arc<Receipt>>,
     hooked: Option<Arc<HookedTurn>>,
+    /// Of a call that belongs to work which may run again.
+    retry: Option<Arc<Retry>>,
+    /// Of such a call, once its turn runs.
+    running: Option<Arc<Try>>,
 }
 
 impl Trail {
@@ -60,7 +73,55 @@ impl Trail {
     #[inline]
     pub(crate) fn new(chain: Chain, context: Option<Context>) -> Self {
         let is_needed = chain.0.is_some() || context.is_some();
-        Self(is_needed.then(|| Arc::new(Parts { chain, context, charge: None, receipt: None, hooked: None })))
+        Self(is_needed.then(|| Arc::new(Parts { chain, context, ..Parts::default() })))
+    }
+
+    /// Takes Millet's own entry out of the context.
+    #[inline]
+    pub(crate) fn from_wire(chain: Chain, context: &Context) -> Self {
+        if context.is_empty() { Self::new(chain, None) } else { Self::split(chain, context) }
+    }
+
+    #[inline(never)]
+    fn split(chain: Chain, context: &Context) -> Self {
+        let Some(retry) = Retry::of(context) else { return Self::new(chain, Some(context.clone())) };
+        let rest = Vec::from_iter(context.iter().filter(|(name, _)| name != limits::RETRY_ENTRY).cloned());
+        let context = (!rest.is_empty()).then(|| Arc::new(rest));
+        Self(Some(Arc::new(Parts { chain, context, retry: Some(Arc::new(retry)), ..Parts::default() })))
+    }
+
+    /// The context with Millet's own entry.
+    #[inline]
+    pub(crate) fn wire_context(&self) -> Context {
+        let context = self.context().cloned().unwrap_or_else(no_context);
+        match self.retry() {
+            Some(retry) => with_entry(&context, retry),
+            None => context,
+        }
+    }
+
+    /// Whether the turn may need a span or a [`Try`].
+    #[inline]
+    pub(crate) fn has_context(&self) -> bool {
+        self.0.as_ref().is_some_and(|parts| parts.context.is_some() || parts.retry.is_some())
+    }
+
+    #[inline]
+    pub(crate) fn retry(&self) -> Option<&Arc<Retry>> {
+        self.0.as_ref()?.retry.as_ref()
+    }
+
+    pub(super) fn set_retry(&mut self, retry: Arc<Retry>) {
+        self.own().retry = Some(retry);
+    }
+
+    #[inline]
+    pub(crate) fn running(&self) -> Option<&Arc<Try>> {
+        self.0.as_ref()?.running.as_ref()
+    }
+
+    pub(crate) fn set_running(&mut self, running: Arc<Try>) {
+        self.own().running = Some(running);
     }
 
     #[inline]

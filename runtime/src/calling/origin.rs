@@ -5,12 +5,17 @@ use std::sync::{
     atomic::{AtomicU32, Ordering},
 };
 
-use millet_commit::{Commits, transaction::Scope};
+use millet_commit::{
+    Commits, Try,
+    rules::{
+        fault::Fault,
+        ids::{self, CallCounts, Callee},
+    },
+    transaction::Scope,
+};
 use millet_core::{
     BootTime, BoxFuture, Epoch, ErrorKind, GrainId, PlatformError, Ran, RequestId, Sender, SessionId,
-    hash::grain_hash,
 };
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::message::Trail;
 use crate::checks::LeaseStatus;
@@ -27,6 +32,7 @@ pub(crate) trait Fence: Send + Sync {
     /// Whether an output may leave at once: the lease is valid, and there is no gate.
     fn is_open(&self) -> bool;
     fn gate(&self) -> Option<Gate>;
+    fn grain_id(&self) -> GrainId;
     /// Waits for a valid lease, and for the commit of a gate.
     fn leave(self: Arc<Self>, until: BootTime) -> BoxFuture<'static, bool>;
     /// Notes a call that belongs to no turn. The turn that runs now may have made it.
@@ -62,25 +68,71 @@ pub(crate) struct Origin {
     pub(crate) calls: AtomicU32,
     /// Of those, the ones that are known not to have run.
     pub(crate) refused: AtomicU32,
-    pub(crate) is_detached: bool,
+    pub(crate) ids: Ids,
+}
+
+/// Where the ids of a turn's calls come from (R14, T14).
+pub(crate) enum Ids {
+    /// The callee, and how often the turn has called it.
+    ByCallee(CallCounts),
+    /// Their position in the turn, while the cluster has nodes that know no other way.
+    ByPosition,
+    /// The turn may run again.
+    OfTry(Arc<Try>),
+    /// The reference belongs to no turn. A turn of its grain that may run again gives the ids while it runs.
+    Detached,
 }
 
 impl Origin {
-    /// The id of this turn's next call: the same if the same request runs the same turn again (R14).
-    pub(crate) fn next_request(&self, now: BootTime) -> RequestId {
-        if self.is_detached {
+    /// The id of this turn's next call: the same if the same request runs the same turn again. Tells `trail` if it may.
+    #[inline]
+    pub(crate) fn next_request(&self, callee: Callee<'_>, trail: &mut Trail, now: BootTime) -> RequestId {
+        let position = self.calls.fetch_add(1, Ordering::Relaxed);
+        match &self.ids {
+            Ids::ByCallee(counts) => counts.next(ids::of_callee(self.request, &self.grain, callee)),
+            Ids::ByPosition | Ids::OfTry(_) | Ids::Detached => {
+                self.other_request(callee, position, trail, now)
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn other_request(
+        &self,
+        callee: Callee<'_>,
+        position: u32,
+        trail: &mut Trail,
+        now: BootTime,
+    ) -> RequestId {
+        let is_detached = matches!(self.ids, Ids::Detached);
+        if is_detached {
             self.fence.upgrade().inspect(|fence| fence.note_detached_call(now));
         }
-        let n = self.calls.fetch_add(1, Ordering::Relaxed);
-        let mut bytes = [0u8; 28];
-        bytes[..16].copy_from_slice(&self.request.0.to_le_bytes());
-        bytes[16..24].copy_from_slice(&grain_hash(&self.grain).to_le_bytes());
-        bytes[24..].copy_from_slice(&n.to_le_bytes());
-        RequestId(xxh3_128(&bytes))
+        let Some(running) = self.running() else {
+            return ids::of_position(self.request, &self.grain, position);
+        };
+        let (request, retry) = running.next_call(callee, Some(position).filter(|_| !is_detached));
+        retry.into_iter().for_each(|retry| trail.set_retry(retry));
+        request
+    }
+
+    /// The try that a call made now belongs to.
+    pub(crate) fn running(&self) -> Option<Arc<Try>> {
+        match &self.ids {
+            Ids::OfTry(running) => Some(running.clone()),
+            Ids::Detached => Try::running().filter(|running| *running.grain() == self.grain),
+            Ids::ByCallee(_) | Ids::ByPosition => None,
+        }
+    }
+
+    /// Notes whose fault it is if the turn fails with this error (T16).
+    pub(crate) fn note_fault(&self, error: &PlatformError) {
+        self.running().inspect(|running| running.note(Fault::of(error.kind())));
     }
 
     /// Notes a call that the platform has failed. In a transaction, no such error can be ignored (T5).
     pub(crate) fn note_failed(&self, error: &PlatformError) {
+        self.note_fault(error);
         self.refused.fetch_add(u32::from(error.ran() == Ran::No), Ordering::Relaxed);
         if let Some(Gate::Transaction(scope)) = self.gate() {
             scope.fail(error);

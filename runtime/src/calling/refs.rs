@@ -2,24 +2,29 @@
 //!
 //! Local calls move the value; remote calls encode it once. They differ only in speed.
 
-use std::{sync::Arc, time::Duration};
+mod telling;
+
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, Outcome,
-    PlatformError, Service, envelope::no_context, limits,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, MethodId,
+    Outcome, PlatformError, Service, limits,
+    marks::{Marks, OnceMark},
 };
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
     binding::{Activate, Binding, NotDelivered},
     message::{FirstPoll, Header, Message, Trail, check_chain, merged},
-    origin::{Gate, Origin, frozen},
+    origin::{Gate, Ids, Origin},
     reply::Answer,
-    tell::Source,
     wait::{Heard, hear, too_late},
     wire_reply::unanswered,
 };
-use crate::{Hosted, HostedMethod, Reply, backlog::Weight, checks::LeaseStatus, metrics::meter::Waited};
+use crate::{Hosted, HostedMethod, Reply, backlog::Weight, metrics::meter::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
@@ -75,7 +80,8 @@ impl<S: Hosted> GrainRef<S> {
     }
 
     /// A reference that belongs to no turn, for grain fields and spawned work: default deadline, no chain.
-    /// What it sends from an activation is still fenced by that activation's lease.
+    /// What it sends from an activation is still fenced by that activation's lease. In the turn of a message, a reminder
+    /// or a `#[once]` method, its calls get that turn's ids.
     #[must_use]
     pub fn detached(mut self) -> Self {
         self.origin = self.origin.map(|o| {
@@ -89,7 +95,7 @@ impl<S: Hosted> GrainRef<S> {
                 fence: o.fence.clone(),
                 calls: 0.into(),
                 refused: 0.into(),
-                is_detached: true,
+                ids: Ids::Detached,
             })
         });
         self
@@ -145,11 +151,30 @@ impl<S: Hosted> GrainRef<S> {
             Called::Away(outcome) => M::decode_result(outcome.await),
         }
         .map_err(|error| {
-            if let CallError::Platform(error) = &error {
-                self.note_failed(error);
+            match &error {
+                CallError::Platform(error) => self.note_failed(error),
+                CallError::App(_) => self.note_refusal(to, M::INFO.id),
             }
             error.at(&to.id())
         })
+    }
+
+    /// A call that Millet makes for its node while a turn waits. It is not one of the turn's, and joins no transaction.
+    #[doc(hidden)]
+    pub async fn call_for_node<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Ended<M> {
+        let until = self.origin.as_ref().map_or(BootTime::NEVER, |origin| origin.deadline);
+        let limit = until.since(self.binding.deps.clock.boottime()).min(self.limit);
+        let answer = Self { origin: None, limit, is_apart: true, ..self.clone() }.call::<M>(args).await;
+        if let (Err(CallError::Platform(error)), Some(origin)) = (&answer, &self.origin) {
+            origin.note_fault(error);
+        }
+        answer
+    }
+
+    #[cold]
+    fn note_refusal(&self, to: Target<'_>, method: MethodId) {
+        let running = self.origin.as_ref().and_then(|origin| origin.running());
+        running.inspect(|running| running.note_refusal((to.ty, to.key, method)));
     }
 
     #[cold]
@@ -248,60 +273,6 @@ impl<S: Hosted> GrainRef<S> {
         }
     }
 
-    /// Sends without waiting for a reply, at most once. `Ok` means that the tell was accepted here or is on its way. A
-    /// later loss is counted and logged (R29). One sender's tells to one grain keep their order, unless a node fails. A
-    /// later call may overtake a tell while the grain is found or moves.
-    ///
-    /// # Errors
-    /// Why the tell was refused before it left. It will not run.
-    pub fn tell<M: HostedMethod<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
-        let to = self.target()?;
-        let now = self.binding.deps.clock.boottime();
-        let mut header = self.header::<M>(to, now, true)?;
-        if let Some(origin) = self.origin.as_ref().filter(|origin| !origin.is_open()) {
-            return self
-                .tell_gated(origin, self.envelope::<M>(to, &args, &header))
-                .map_err(|error| error.at(&to.id()));
-        }
-        let outbox = &self.binding.deps.outbox;
-        let has_none_away = || outbox.is_quiet(now) || !outbox.has_line(&to.id(), now);
-        let Some(host) = self.binding.host.as_ref().filter(|_| has_none_away()) else {
-            return self.tell_elsewhere::<M>(to, args, header);
-        };
-        header.weight = Weight::of(M::heap_bytes(&args));
-        host.tell(to.key, Message::new(header, M::into_msg(args, Reply::nobody()))).or_else(|back| {
-            let (args, header) = taken_back::<M>(*back).map_err(|error| error.at(&to.id()))?;
-            self.tell_elsewhere::<M>(to, args, header)
-        })
-    }
-
-    /// Refuses the tell of an activation whose lease is not valid (R12), or has it pass its gate.
-    #[cold]
-    fn tell_gated(
-        &self,
-        origin: &Arc<Origin>,
-        tell: Result<Envelope, ErrorKind>,
-    ) -> Result<(), PlatformError> {
-        match origin.lease_status() {
-            LeaseStatus::Valid => Ok(self.binding.deps.send_gated(origin.clone(), tell?)?),
-            LeaseStatus::Frozen => Err(frozen().into()),
-            LeaseStatus::Ended => Err(self.fenced()),
-        }
-    }
-
-    /// Sends a tell through the directory.
-    #[inline(never)]
-    fn tell_elsewhere<M: HostedMethod<Service = S>>(
-        &self,
-        to: Target<'_>,
-        args: M::Args,
-        header: Header,
-    ) -> Result<(), PlatformError> {
-        self.envelope::<M>(to, &args, &header)
-            .and_then(|envelope| self.binding.deps.send_away(envelope, Source::Sender))
-            .map_err(|kind| to.refused(kind))
-    }
-
     /// Builds the header. Refuses a call without time, a call cycle, and a context that is too large.
     #[inline(always)]
     fn header<M: HostedMethod<Service = S>>(
@@ -310,13 +281,22 @@ impl<S: Hosted> GrainRef<S> {
         now: BootTime,
         one_way: bool,
     ) -> Result<Header, PlatformError> {
-        let request = match &self.origin {
-            Some(origin) => origin.next_request(now),
-            None => self.binding.deps.fresh_request(),
-        };
-        let trail = match self.origin.is_none() && self.context.is_empty() {
+        let mut trail = match self.origin.is_none() && self.context.is_empty() {
             true => Trail::default(),
-            false => self.trail(to, M::INFO.shared, one_way).map_err(|kind| to.refused(kind))?,
+            false => self.trail(to, M::INFO.shared, one_way).map_err(|kind| {
+                // It has had its position.
+                self.origin.iter().for_each(|origin| _ = origin.calls.fetch_add(1, Relaxed));
+                to.refused(kind)
+            })?,
+        };
+        let request = match &self.origin {
+            Some(origin) => origin.next_request((to.ty, to.key, M::INFO.id), &mut trail, now),
+            None => {
+                if Marks::of::<S>(M::INFO.id).once == Some(OnceMark::ByRequest) {
+                    self.binding.deps.commits.note_fresh_id(M::INFO.name);
+                }
+                self.binding.deps.fresh_request()
+            }
         };
         // Nobody waits for a tell, so it has a deadline of its own.
         let inherited = self.origin.as_ref().filter(|_| !one_way).map_or(BootTime::NEVER, |o| o.deadline);
@@ -382,7 +362,7 @@ impl<S: Hosted> GrainRef<S> {
             sender: self.origin.as_ref().map(|o| o.sender()),
             grant: None,
             one_way: header.one_way,
-            context: header.trail.context().cloned().unwrap_or_else(no_context),
+            context: header.trail.wire_context(),
         })
     }
 }

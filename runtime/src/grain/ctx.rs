@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures::future::{AbortHandle, Abortable};
-use millet_commit::Cause;
+use millet_commit::{Cause, Try, rules::fault::Fault};
 use millet_core::{
     BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId, Sender,
     Service as _, SessionId,
@@ -27,7 +27,7 @@ use crate::{
     activation::{Activation, Lease, cold::System, flags::Flag},
     calling::{
         message::{Header, Trail},
-        origin::{Fence, Origin},
+        origin::{Fence, Ids, Origin},
         routed,
     },
     tasks::note_woken_task,
@@ -197,7 +197,11 @@ impl<G: Grain> Ctx<G> {
                 Err(NoId::NotReserved { .. } | NoId::NoSession) if self.deadline_left() > 2 * ID_PAUSE => {
                     tokio::time::sleep(ID_PAUSE).await;
                 }
-                Err(why) => return Err(ErrorKind::Unavailable { what: why.to_string() }.into()),
+                Err(why) => {
+                    let error = ErrorKind::Unavailable { what: why.to_string() };
+                    self.note_fault(&error);
+                    return Err(error.into());
+                }
             }
         }
     }
@@ -232,9 +236,20 @@ impl<G: Grain> Ctx<G> {
         self.header.deadline.since(self.act.host.deps.clock.boottime())
     }
 
-    /// The request this turn serves, as its first caller numbered it.
+    /// The request this turn serves, as its first caller numbered it. With `#[once(argument)]` it follows from grain,
+    /// method and argument instead (T13).
     pub fn request_id(&self) -> RequestId {
-        self.header.request
+        self.running().map_or(self.header.request, |running| running.request())
+    }
+
+    /// The try that this turn is, if it may run again.
+    pub(crate) fn running(&self) -> Option<&Arc<Try>> {
+        self.header.trail.running()
+    }
+
+    /// Notes whose fault it is if the turn fails with this error (T16).
+    pub(super) fn note_fault(&self, error: &ErrorKind) {
+        self.running().inspect(|running| running.note(Fault::of(error)));
     }
 
     /// The id that the caller gave this call. It differs from `request_id` where an argument names the request.
@@ -250,7 +265,8 @@ impl<G: Grain> Ctx<G> {
 
     /// Names the `n`-th outside effect of this turn (R14).
     pub fn effect_key(&self, n: u32) -> EffectKey {
-        EffectKey { grain: self.grain(), request: self.header.request, n }
+        self.running().inspect(|running| running.note_effect());
+        EffectKey { grain: self.grain(), request: self.request_id(), n }
     }
 
     /// A resource given to the builder; `Unavailable` names its type if there is none.
@@ -318,7 +334,11 @@ impl<G: Grain> Ctx<G> {
                 fence: Arc::downgrade(&fence),
                 calls: AtomicU32::new(0),
                 refused: AtomicU32::new(0),
-                is_detached: false,
+                ids: match self.running() {
+                    Some(running) => Ids::OfTry(running.clone()),
+                    None if self.act.host.deps.owners.has_old_nodes() => Ids::ByPosition,
+                    None => Ids::ByCallee(Default::default()),
+                },
             })
         })
     }

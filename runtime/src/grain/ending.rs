@@ -13,7 +13,7 @@ use millet_commit::fields::Owner as _;
 use millet_commit::{Cause, Commits};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Method, MethodId, MethodInfo, Outcome,
-    PlatformError, Sender, envelope::no_context, marks::Marks, passed,
+    PlatformError, Sender, marks::Marks, passed,
 };
 
 use crate::{
@@ -87,7 +87,15 @@ impl<G: Grain> Ctx<G> {
         if self.act.commits().is_some_and(|commits| commits.scope().is_some()) {
             return Err(error.into());
         }
-        Err(passed::as_heard(error, &self.grain(), is_dirty || self.has_acted()).into())
+        let heard = passed::as_heard(error, &self.grain(), is_dirty || self.has_acted());
+        match (heard.kind(), self.running().filter(|running| running.is_of_stored_work())) {
+            (ErrorKind::Unknown { why }, Some(running)) if self.lent_for != Some(Cause::Message) => {
+                let error =
+                    PlatformError::new(ErrorKind::Unknown { why: running.fault().named_in(why.clone()) });
+                Err(error.at(heard.grain().unwrap_or(&self.grain())).into())
+            }
+            _ => Err(heard.into()),
+        }
     }
 
     async fn save_and_reply<M: Method>(&self, g: &mut G, reply: Reply<M>, answer: Answer<M>) {
@@ -101,7 +109,9 @@ impl<G: Grain> Ctx<G> {
             self.act.host.meter.note_error(matches!(answer, Err(CallError::App(_))));
             return reply.send(answer);
         }
-        if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
+        if self.has(Note::SendFailed) && (answer.is_err() || self.has(Note::Failed)) {
+            Box::pin(saving::discard_turn(&self.act, g)).await;
+        } else if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
             // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).
             let why = match kind {
                 ErrorKind::Unknown { why } => why,
@@ -177,12 +187,17 @@ impl<G: Grain> Ctx<G> {
         self.lent_for.is_some()
     }
 
+    /// Whether the turn is that of a message or of a reminder.
+    pub(crate) fn is_stored_work(&self) -> bool {
+        self.lent_for == Some(Cause::Message) || self.is_repeated()
+    }
+
     /// The method's answer is an `Err` that its callers get as a value, because its type is an alias. Inboxes and
     /// reminders get it as an error.
     #[doc(hidden)]
     pub fn note_err<M: Method>(&self, reply: Reply<M>) -> Reply<M> {
         self.note(Note::Failed);
-        if self.lent_for == Some(Cause::Message) || self.is_repeated() { reply.into_failing() } else { reply }
+        if self.is_stored_work() { reply.into_failing() } else { reply }
     }
 
     /// Gives the call of a marked method to `millet-commit`, which runs it next and answers it.
@@ -198,7 +213,7 @@ impl<G: Grain> Ctx<G> {
 
     fn hand_over_encoded(&self, method: MethodId, args: Bytes, reply: Box<dyn FnOnce(Outcome) + Send>) {
         let Header { request, deadline, one_way, ref trail, .. } = self.header;
-        let (chain, context) = (trail.chain().clone(), trail.context().cloned().unwrap_or_else(no_context));
+        let (chain, context) = (trail.chain().clone(), trail.wire_context());
         let (target, sender) = (self.grain(), Some(Sender { session: self.session(), epoch: None }));
         let call = Envelope {
             target,

@@ -1,10 +1,6 @@
 //! Saves that a turn asks for before its end.
 
-use millet_commit::fields::{
-    field::Field as _,
-    saving::save_now,
-    writing::{failed, write},
-};
+use millet_commit::fields::{saving::save, staging::Due};
 use millet_core::PlatformError;
 
 use crate::{
@@ -17,34 +13,23 @@ impl<T: Storable> Persistent<T> {
     /// output leaves, and the caller gets `Unknown`.
     ///
     /// The turn of a transaction, of a sent message or of a `#[once]` method has one commit, at its end. So has a turn
-    /// from its first send on. There this only puts the state into that commit, and `clear` stores the default value.
+    /// from its first send on. There this only puts the state into that commit.
     ///
     /// Cancel safety: a dropped future leaves the outcome unknown and so ends the activation (R3).
     pub async fn save<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
+        self.join_commit();
         if ctx.is_lent() || has_sent(&ctx.act) {
-            self.join_commit();
             return Ok(());
         }
         ctx.note_act();
         staged(&*ctx.act).await?;
-        save_now(&*ctx.act, self, ctx.deadline())
-            .await
-            .map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
+        let saved = save(&*ctx.act, &mut |see| see(self), Due::Through, ctx.deadline()).await;
+        saved.map(drop).map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
     }
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
-        if ctx.is_lent() || has_sent(&ctx.act) {
-            self.reset();
-            return self.save(ctx).await;
-        }
-        ctx.note_act();
-        staged(&*ctx.act).await?;
-        let cleared = write(&*ctx.act, self.slot(), self.version(), None, ctx.deadline()).await;
-        let version = cleared
-            .map_err(|kind| PlatformError::new(failed(&*ctx.act, self.slot(), kind)).at(&ctx.grain()))?;
-        self.reset();
-        self.saved(version, None);
-        Ok(())
+        self.mark_cleared();
+        self.save(ctx).await
     }
 }

@@ -28,6 +28,7 @@ pub struct Sending<'a, S> {
 
 trait Turn: Sync {
     fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind>;
+    fn refused(&self, why: ErrorKind) -> PlatformError;
 }
 
 impl<S: Hosted> Sending<'_, S> {
@@ -35,19 +36,21 @@ impl<S: Hosted> Sending<'_, S> {
     ///
     /// # Errors
     /// `BadKey`. `TooLarge` above 1 MiB. `BadArgument` in a `&self` method, for a pool, and beyond 4,000 sends in a turn.
+    /// `Overloaded` while the inbox is known to be full. A turn that returns an error after any of these stores nothing.
     pub fn send<M: Method<Service = S>>(&self, args: M::Args) -> Result<(), PlatformError> {
-        Ok(self.turn.add(self.to.clone()?, self.due_ms, M::INFO.name, M::encode_args(&args)?)?)
+        let add = || self.turn.add(self.to.clone()?, self.due_ms, M::INFO.name, M::encode_args(&args)?);
+        add().map_err(|why| self.turn.refused(why))
     }
 }
 
 impl<G: Grain> Ctx<G> {
     /// As [`send`](Self::send), for a receiver whose type this code does not know. The message carries no request
-    /// context.
+    /// context and no version.
     ///
     /// # Errors
     /// As [`Sending::send`].
     pub fn send_encoded(&self, to: GrainId, method: &str, args: Bytes) -> Result<(), PlatformError> {
-        Ok(self.add_with(to, 0, method, args, &[])?)
+        self.add_message(to, 0, &self.message(method, args)).map_err(|why| self.refused(why))
     }
 
     /// A send could not be made. If the turn returns an error now, it stores nothing.
@@ -87,27 +90,34 @@ impl<G: Grain> Ctx<G> {
 
 impl<G: Grain> Turn for Ctx<G> {
     fn add(&self, to: GrainId, due_ms: u64, method: &str, args: Bytes) -> Result<(), ErrorKind> {
-        self.add_with(to, due_ms, method, args, if self.is_repeated() { &[] } else { self.context() })
+        let mut message = self.message(method, args);
+        message.version = self.act.host.deps.owners.needed_version(&to.ty);
+        if !self.is_repeated() {
+            message.context = self.context().to_vec();
+        }
+        self.add_message(to, due_ms, &message)
+    }
+
+    fn refused(&self, why: ErrorKind) -> PlatformError {
+        self.note_failed_send();
+        self.note_fault(&why);
+        why.into()
     }
 }
 
 impl<G: Grain> Ctx<G> {
-    fn add_with(
-        &self,
-        to: GrainId,
-        due_ms: u64,
-        method: &str,
-        args: Bytes,
-        context: &[(String, String)],
-    ) -> Result<(), ErrorKind> {
+    fn message(&self, method: &str, args: Bytes) -> Message {
+        let deps = &self.act.host.deps;
+        let mut message = Message::new(self.grain(), method, args, deps.clock.wall_ms());
+        (message.request, message.has_ids_by_callee) = (deps.fresh_request().0, !deps.owners.has_old_nodes());
+        message
+    }
+
+    fn add_message(&self, to: GrainId, due_ms: u64, message: &Message) -> Result<(), ErrorKind> {
         if self.shared {
             let why = "a `&self` method has no commit, so it cannot send; make it `&mut self`".into();
             return Err(ErrorKind::BadArgument { why });
         }
-        let deps = &self.act.host.deps;
-        let mut message = Message::new(self.grain(), method, args, deps.clock.wall_ms());
-        message.request = deps.fresh_request().0;
-        message.context = context.to_vec();
-        self.act.active().send(to, due_ms, &message).inspect(|()| self.note_act())
+        self.act.active().send(to, due_ms, message).inspect(|()| self.note_act())
     }
 }

@@ -9,7 +9,8 @@ use crate::{
     time::rate::LateTicks,
 };
 
-/// A timer of an activation. Dropping the handle leaves it running; it ends with the activation.
+/// A timer of an activation. Dropping the handle leaves it running; it ends with the activation. In a
+/// transaction, changes of a timer take effect with the commit.
 pub struct TimerHandle(Option<(Weak<dyn HasTimers>, SlabKey)>);
 
 impl TimerHandle {
@@ -20,33 +21,34 @@ impl TimerHandle {
 
     /// Stops the timer. A firing that is already queued does not run.
     pub fn cancel(self) {
-        if let Some((owner, id)) = self.live() {
-            owner.cancel_timer(id);
-        }
+        self.change(|owner, id| owner.cancel_timer(id));
     }
 
     /// Ends the timer after at most so many more firings: `ctx.timer(…).times(5)`.
     pub fn times(self, times: u32) -> Self {
-        if let Some((owner, id)) = self.live() {
-            match times {
-                0 => owner.cancel_timer(id),
-                _ => drop(owner.times_left(id, Some(times))),
-            }
-        }
+        self.change(move |owner, id| match times {
+            0 => owner.cancel_timer(id),
+            _ => drop(owner.times_left(id, Some(times))),
+        });
         self
     }
 
     /// Says what becomes of ticks that are overdue; without this, [`LateTicks::CatchUp`].
     pub fn late_ticks(self, late: LateTicks) -> Self {
-        if let Some((owner, id)) = self.live() {
-            owner.set_late_ticks(id, late);
-        }
+        self.change(move |owner, id| owner.set_late_ticks(id, late));
         self
     }
 
     /// How many firings are still to begin: 0 in the turn of the last one. `None`: it fires until it is cancelled.
     pub fn times_left(&self) -> Option<u32> {
         self.live().map_or(Some(0), |(owner, id)| owner.times_left(id, None))
+    }
+
+    fn change(&self, change: impl FnOnce(&dyn HasTimers, SlabKey) + Send + 'static) {
+        let Some((owner, id)) = self.live() else { return };
+        let Some(scope) = owner.scope() else { return change(&*owner, id) };
+        let owner = Arc::downgrade(&owner);
+        scope.on_commit(Box::new(move || owner.upgrade().map_or((), |owner| change(&*owner, id))));
     }
 
     fn live(&self) -> Option<(Arc<dyn HasTimers>, SlabKey)> {

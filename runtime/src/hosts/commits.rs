@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use millet_commit::{Active, wire::Request};
+use millet_commit::{Active, InboxUser, wire::Request};
 use millet_core::{Envelope, ErrorKind, PlatformError};
 
 use crate::{
@@ -23,14 +23,17 @@ pub(super) fn answer<G: Grain>(host: &Host<G>, envelope: &Envelope, reply: WireR
     }
 }
 
+/// An activation, and what keeps it if it is dormant.
+type Found = (Active, Option<InboxUser>);
+
 fn find<G: Grain>(
     host: &Host<G>,
     envelope: &Envelope,
     request: &Request,
-) -> Result<Option<Active>, ErrorKind> {
+) -> Result<Option<Found>, ErrorKind> {
     let key = &envelope.target.key;
     if !request.activates() {
-        return Ok(host.catalog.find(key).map(|act| act.active()));
+        return Ok(host.catalog.find(key).map(|act| (act.active(), None)));
     }
     if let Placement::Pool(_) = host.options.placement {
         return Err(ErrorKind::BadKey {
@@ -39,17 +42,21 @@ fn find<G: Grain>(
     }
     host.may_activate(key)?;
     let mut found = None;
-    host.begin_with(key, &mut |act: &Arc<Activation<G>>| {
-        found = (!act.flags.has(Flag::Lost)).then(|| act.active())
+    host.begin_with(key, &mut |act: &Arc<Activation<G>>, is_new| {
+        let active = (!act.flags.has(Flag::Lost)).then(|| act.active());
+        let user = active.as_ref().filter(|_| request.is_for_inbox()).map(|active| active.use_inbox(is_new));
+        found = active.map(|active| (active, user));
     });
     found.map(Some).ok_or(ErrorKind::Fenced)
 }
 
-fn start(deps: &Deps, request: Request, active: Active, envelope: &Envelope, reply: WireReply) {
+fn start(deps: &Deps, request: Request, (active, user): Found, envelope: &Envelope, reply: WireReply) {
     let (grain, may_wait) = (envelope.target.clone(), request.activates());
     let answer = request.answer(active, envelope.clone());
-    let mut answer = answer
-        .map(move |answer| reply.send(answer.map_err(|kind| PlatformError::new(kind).at(&grain).into())));
+    let mut answer = answer.map(move |answer| {
+        drop(user);
+        reply.send(answer.map_err(|kind| PlatformError::new(kind).at(&grain).into()));
+    });
     if may_wait || (&mut answer).now_or_never().is_none() {
         deps.spawner.spawn("commit-request", Box::pin(answer));
     }

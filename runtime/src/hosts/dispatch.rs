@@ -138,7 +138,7 @@ fn accept<G: Grain>(
             return Err((kind, WireReply::nobody()));
         }
     };
-    let mut trail = Trail::new(chain, (!context.is_empty()).then(|| context.clone()));
+    let mut trail = Trail::from_wire(chain, context);
     charge.into_iter().for_each(|charge| trail.keep_charge(charge));
     receipt.into_iter().for_each(|receipt| trail.keep_receipt(receipt));
     let waited = Waited::default();

@@ -42,7 +42,13 @@ pub(crate) async fn activate<G: Grain>(
     let host = &act.host;
     let refuse_order = |why: &ErrorKind| host.orders.refuse(&act.key, why);
     let (previous, created) = match progress {
-        Progress::Unclaimed(now) => (claim(act, now).await.inspect_err(refuse_order)?, create_checked(act)),
+        Progress::Unclaimed(now) => {
+            let previous = claim(act, now).await.inspect_err(refuse_order)?;
+            if act.flags.has(Flag::Commits) {
+                Box::pin(doze(act, previous.is_some())).await?;
+            }
+            (previous, create_checked(act))
+        }
         Progress::Created(created) => (None, created),
     };
     let Created { grain: mut g, slots } = created.map_err(failed).inspect_err(refuse_order)?;
@@ -63,6 +69,16 @@ pub(crate) async fn activate<G: Grain>(
     let now = host.deps.clock.boottime();
     act.touch(now);
     Ok((g, now))
+}
+
+/// An activation that was begun for its inbox waits here until its grain is needed. One that has moved here has timers.
+async fn doze<G: Grain>(act: &Arc<Activation<G>>, has_moved: bool) -> Result<(), ErrorKind> {
+    let active = act.active();
+    if has_moved {
+        active.rouse();
+    }
+    act.note_done();
+    active.doze(&|waker| act.needs_grain(waker)).await.then_some(()).ok_or(ErrorKind::Fenced)
 }
 
 /// Loads the states and runs `activate`. Returns when that began. A panic of `persist` is left to the caller.

@@ -43,8 +43,24 @@ pub struct Persistent<T> {
     /// Stored fields that this build does not know.
     kept: Option<Box<Kept>>,
     mode: Packed,
-    dirty: bool,
-    awaits_commit: bool,
+    edit: Edit,
+    /// [`AWAITS_COMMIT`] and [`MAY_BE_SWEPT`].
+    marks: u8,
+}
+
+/// See [`Field::awaits_commit`].
+const AWAITS_COMMIT: u8 = 1;
+/// See [`Field::may_be_swept`].
+const MAY_BE_SWEPT: u8 = 2;
+
+/// How the value differs from the stored one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Edit {
+    None,
+    /// A turn that has ended has changed it.
+    Earlier,
+    Changed,
+    Cleared,
 }
 
 /// A [`Mode`] in four bytes: there are millions of idle states.
@@ -74,13 +90,19 @@ impl<T: Default> Persistent<T> {
             digest: None,
             kept: None,
             mode: Packed::THROUGH,
-            dirty: false,
-            awaits_commit: false,
+            edit: Edit::None,
+            marks: 0,
         }
     }
 
+    /// Its next save removes the stored value, unless it is changed before.
+    pub(crate) fn mark_cleared(&mut self) {
+        self.reset();
+        self.edit = Edit::Cleared;
+    }
+
     /// Resets the value to its default, for a state with nothing stored.
-    pub(crate) fn reset(&mut self) {
+    fn reset(&mut self) {
         (self.value, self.kept) = (T::default(), None);
     }
 }
@@ -108,12 +130,15 @@ impl<T> Persistent<T> {
     }
 
     pub(crate) fn join_commit(&mut self) {
-        (self.dirty, self.awaits_commit) = (true, true);
+        self.marks |= AWAITS_COMMIT;
+        if self.edit != Edit::Cleared {
+            self.edit = Edit::Changed;
+        }
     }
 
     /// Whether it differs from what the store has, as far as is known.
     pub fn is_dirty(&self) -> bool {
-        self.dirty
+        self.edit != Edit::None
     }
 
     /// The version of the last write that the store has accepted, as far as this activation knows; 0
@@ -131,7 +156,7 @@ impl<T> Deref for Persistent<T> {
 }
 impl<T> DerefMut for Persistent<T> {
     fn deref_mut(&mut self) -> &mut T {
-        self.dirty = true;
+        self.edit = Edit::Changed;
         &mut self.value
     }
 }
@@ -156,13 +181,30 @@ impl<T: Storable> Field for Persistent<T> {
         self.mode.mode()
     }
     fn dirty(&self) -> bool {
-        self.dirty
+        self.is_dirty()
     }
     fn version(&self) -> Version {
         self.version
     }
     fn awaits_commit(&self) -> bool {
-        self.awaits_commit
+        self.marks & AWAITS_COMMIT != 0
+    }
+    fn is_cleared(&self) -> bool {
+        self.edit == Edit::Cleared
+    }
+    fn is_touched(&self) -> bool {
+        matches!(self.edit, Edit::Changed | Edit::Cleared)
+    }
+    fn leave_behind(&mut self) {
+        if self.edit == Edit::Changed {
+            self.edit = Edit::Earlier;
+        }
+    }
+    fn may_be_swept(&self) -> bool {
+        self.marks & MAY_BE_SWEPT != 0
+    }
+    fn opened(&mut self, version: Version) {
+        (self.version, self.marks) = (version, self.marks & !MAY_BE_SWEPT);
     }
     fn digest(&self) -> Option<Digest> {
         self.digest
@@ -186,16 +228,19 @@ impl<T: Storable> Field for Persistent<T> {
                 (self.value, self.kept) = (loaded.value, loaded.kept.map(Box::new));
             }
         }
-        (self.dirty, self.awaits_commit) = (false, false);
+        (self.edit, self.marks) =
+            (Edit::None, if value.is_none() && version > Version(0) { MAY_BE_SWEPT } else { 0 });
         Ok(())
     }
     fn load_unsaved(&mut self, json: &[u8]) -> Result<(), String> {
+        let marks = self.marks & MAY_BE_SWEPT;
         self.load(self.version, Some(json))?;
-        (self.digest, self.dirty) = (None, true);
+        (self.digest, self.edit, self.marks) = (None, Edit::Changed, marks);
         Ok(())
     }
     fn saved(&mut self, version: Version, digest: Option<Digest>) {
-        (self.version, self.digest, self.dirty, self.awaits_commit) = (version, digest, false, false);
+        (self.version, self.digest, self.edit) = (version, digest, Edit::None);
+        self.marks &= MAY_BE_SWEPT;
     }
     fn table(&mut self) -> Option<&mut Rows> {
         None

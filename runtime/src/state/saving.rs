@@ -2,12 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use millet_commit::Resident as _;
 pub(crate) use millet_commit::fields::loading::load_into;
 use millet_commit::fields::{
     Owner,
     field::{Field, Mode, Visitor},
     purging::purge_some,
-    saving::save_where,
+    saving::save,
+    staging::Due,
 };
 use millet_core::{BootTime, ErrorKind, limits};
 
@@ -84,6 +86,7 @@ pub(crate) async fn settle<G: Stateful>(
     visit(g, |f| {
         if let (true, Mode::Behind(ms)) = (f.dirty(), f.mode()) {
             behind = Some(behind.map_or(ms, |b| b.min(ms)));
+            f.leave_behind();
         }
     });
     if let Some(ms) = behind {
@@ -99,11 +102,28 @@ pub(crate) async fn settle<G: Stateful>(
             staged(&**act).await
         };
     }
-    let needs_purge = save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;
-    if needs_purge {
-        act.arm_flush(PURGE_PAUSE);
+    let has_tables = save(&**act, &mut fields(g), Due::Through, until).await?;
+    if has_tables {
+        arm_purge(act, g);
     }
     Ok(())
+}
+
+/// The end of a plain turn that fails after a refused send: it stores nothing (G8). Such a turn cannot be rolled back, so
+/// if it has changed anything, the activation ends. What earlier turns have left in other states is saved first.
+pub(crate) async fn discard_turn<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
+    act.active().commits().drop_sent();
+    note_turn(act);
+    let mut has_changed = false;
+    visit(g, |field| has_changed |= field.is_touched());
+    let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
+    if has_changed
+        && staged(&**act).await.is_ok()
+        && save(&**act, &mut fields(g), Due::Earlier, until).await.is_ok()
+    {
+        let why = "the turn has failed after a refused send, so its changes were not saved".into();
+        act.clone().end(&ErrorKind::Unknown { why });
+    }
 }
 
 /// Saves changed write-behind and write-through states.
@@ -114,8 +134,8 @@ pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> R
     staged(&**act).await?;
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     // Apart, so that a write-behind state cannot keep the others from their commit (G8).
-    save_where(&**act, &mut fields(g), |m| m == Mode::Through, until).await?;
-    save_where(&**act, &mut fields(g), |m| matches!(m, Mode::Behind(_)), until).await.map(drop)
+    save(&**act, &mut fields(g), Due::Through, until).await?;
+    save(&**act, &mut fields(g), Due::Automatic, until).await.map(drop)
 }
 
 /// The work of the flush timer: [`flush`], and a page of a cleared table's rows.

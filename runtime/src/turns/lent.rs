@@ -3,25 +3,26 @@
 use std::sync::Arc;
 
 use crate::hooks::{End, Turn, run::HookedTurn};
+use futures::TryFutureExt as _;
 use millet_commit::fields::{Owner as _, field::Visitor};
-use millet_commit::{Cause, Lent};
+use millet_commit::{Cause, Finished, Lent, Try};
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
 use tokio::sync::oneshot;
-use tracing::{Instrument as _, Span};
 
 use super::{
-    traced,
-    turn::{ended, has_panicked, may_start},
+    around::Around,
+    turn::{ended, exclusive_turn, may_start},
 };
 use crate::{
-    Ctx, Dispatch as _, EndReason, Grain, Hosted as _,
+    Ctx, EndReason, Grain, Hosted as _,
     activation::{Activation, flags::Flag, panics::answer_panic},
     calling::{
         message::{Header, Trail},
         wire_reply::unanswered,
     },
+    grain::ctx::Note,
     state::saving,
-    unwind::caught,
+    unwind::{caught, caught_now},
 };
 
 /// Runs the oldest work that waits for the grain. An error ends the activation.
@@ -61,8 +62,52 @@ impl<G: Grain> LentGrain<'_, G> {
             (Some(hooks), Cause::Message) => (hooks, crate::hooks::Cause::Message),
         };
         let method = self.act.host.method(call.method).map_or("", |info| info.name);
-        let turn = Turn::new(self.act.id(), method, cause, call.request, Some(call.context.clone()));
+        let turn = Turn::new(
+            self.act.id(),
+            method,
+            cause,
+            call.request,
+            Trail::from_wire(Default::default(), &call.context).context().cloned(),
+        );
         Ok(Some(hooks.before(turn)?))
+    }
+
+    /// The activation goes on showing this turn until the loan ends: to others, the grain is busy with it.
+    async fn turn(
+        &mut self,
+        call: Envelope,
+        cause: Cause,
+        running: Arc<Try>,
+    ) -> Result<Finished, PlatformError> {
+        let act = self.act;
+        let now = may_start(act).await.map_err(|_| ErrorKind::Fenced)?;
+        if now >= call.deadline {
+            return Err(ErrorKind::DeadlineExceeded { blocker: None }.into());
+        }
+        let hooked = self.ask_hooks(&call, cause)?;
+        let Envelope { method, args, request, deadline, chain, context, .. } = call;
+        let mut header =
+            Header { deadline, trail: Trail::from_wire(chain, &context), ..Header::background(now, request) };
+        match cause {
+            Cause::Call => act.show_turn(method, now),
+            Cause::Joined | Cause::Message => _ = act.mark_turn(method, &mut header, now),
+        }
+        let name = act.host.method(method).map_or("", |info| info.name);
+        let around = Around::of(act, &mut header, name, Some(running));
+        let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
+        let outcome = match caught_now(|| G::Service::decode(method, args, reply.into())) {
+            Ok(Ok(msg)) => {
+                self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, Some(&around), name, || ());
+                answer.try_recv().map_err(|_| unanswered())
+            }
+            Ok(Err((kind, _))) => Err(kind),
+            Err(panic) => Err(ErrorKind::BadArgument { why: panic.in_hook("Deserialize") }),
+        };
+        let outcome = outcome.unwrap_or_else(|kind| Err(PlatformError::new(kind).into()));
+        act.warn_if_slow(name, act.now());
+        hooked.inspect(|turn| turn.end(&End::of(&outcome)));
+        let has_failed = outcome.is_err() || ctx.has(Note::Failed);
+        Ok(Finished { outcome, has_failed, has_failed_send: ctx.has(Note::SendFailed) })
     }
 }
 
@@ -71,40 +116,8 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
         saving::visit(self.g, see);
     }
 
-    /// The activation goes on showing this turn until the loan ends: to others, the grain is busy with it.
-    fn run(&mut self, call: Envelope, cause: Cause) -> BoxFuture<'_, Outcome> {
-        Box::pin(async move {
-            let act = self.act;
-            let now = may_start(act).await.map_err(|_| PlatformError::new(ErrorKind::Fenced))?;
-            if now >= call.deadline {
-                return Err(PlatformError::new(ErrorKind::DeadlineExceeded { blocker: None }).into());
-            }
-            let hooked = self.ask_hooks(&call, cause)?;
-            let Envelope { method, args, request, deadline, chain, context, .. } = call;
-            let trail = Trail::new(chain, Some(context).filter(|context| !context.is_empty()));
-            let mut header = Header { deadline, trail, ..Header::background(now, request) };
-            match cause {
-                Cause::Call => act.show_turn(method, now),
-                Cause::Joined | Cause::Message => _ = act.mark_turn(method, &mut header, now),
-            }
-            let name = act.host.method(method).map_or("", |info| info.name);
-            let span = traced::begin(act, &mut header, name).map_or_else(Span::none, |span| *span);
-            let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
-            let turn = async {
-                match G::Service::decode(method, args, reply.into()) {
-                    Ok(msg) => G::Service::write(self.g, &ctx, msg).await,
-                    Err((kind, reply)) => reply.send(Err(PlatformError::new(kind).into())),
-                }
-            };
-            self.has_panicked |= has_panicked(&ctx, caught(turn).instrument(span).await, name);
-            if self.has_panicked && cause == Cause::Message {
-                act.flags.set(Flag::Excused);
-            }
-            act.warn_if_slow(name, act.now());
-            let outcome = answer.try_recv().unwrap_or_else(|_| Err(PlatformError::new(unanswered()).into()));
-            hooked.inspect(|turn| turn.end(&End::of(&outcome)));
-            outcome
-        })
+    fn run(&mut self, call: Envelope, cause: Cause, running: Arc<Try>) -> BoxFuture<'_, Finished> {
+        Box::pin(self.turn(call, cause, running).unwrap_or_else(|error| Err(error.into()).into()))
     }
 
     fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome {

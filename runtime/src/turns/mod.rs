@@ -1,7 +1,8 @@
 //! Runs the messages of an activation. `schedule` decides the next step, `run` carries it out, and `turn` calls the
 //! grain's method. `readers` overlaps shared turns, `system_queue` runs timers and continuations, `traced` opens spans.
-//! `lent` runs the turns of transactions, inboxes and requests with an id.
+//! `around` has what surrounds a method. `lent` runs the turns of transactions, inboxes and requests with an id.
 
+mod around;
 mod lent;
 pub(crate) mod readers;
 pub(crate) mod run;

@@ -24,7 +24,7 @@
 //! | the grain is busy | no new run: `turns` takes the message | `tell`, `overload` |
 //!
 //! `later` picks `first_turn` for a call, `first_run` without a grain, else `run`. Further turns run in `turns`.
-//! A turn's body is in both `first_turn` and `turns`, so that a single call skips the loop. Change them together.
+//! A single call skips that loop. Both run the bodies of `turn`.
 
 use std::{
     future::poll_fn,
@@ -37,14 +37,14 @@ use millet_collections::slab::SlabKey;
 use millet_core::{BootTime, BoxFuture, RequestId, Service as _, limits, wait::yield_once, world::Spawner};
 
 use super::{
+    around::Around,
     readers::readers,
     schedule::{LastTurn, Schedule, Step},
     system_queue::{system_queue, timer_turn},
-    traced,
     turn::{ended, exclusive_turn, may_run, read_turn, refuse, shared_turn},
 };
 use crate::{
-    Ctx, Dispatch, EndReason, Grain, Hosted,
+    Ctx, EndReason, Grain, Hosted,
     activation::{
         Activation, Batch, Runnable,
         fence::{watching_mailbox, why_lease_ended},
@@ -264,20 +264,18 @@ fn first_turn<G: Grain>(
 ) -> impl Future<Output = ()> + Send {
     let info = G::Service::info(&message.msg);
     act.mark_turn(info.id, &mut message.header, now);
-    let span = traced::begin(&act, &mut message.header, info.name);
+    let around = Around::begin(&act, &mut message.header, info.name);
     let (shared, msg) = (info.shared, message.msg);
     let ctx = Ctx::new(act, message.header, shared);
     async move {
         let panicked = if shared {
-            let lead = pin!(shared_turn(&ctx, &g, msg, span, info.name));
+            let lead = pin!(shared_turn(&ctx, &g, msg, around, info.name));
             let mut none = Batch::<G>::new();
             let turns = pin!(readers(ctx.activation(), &g, lead, &mut none));
             watching_mailbox(ctx.activation(), turns, || ()).await
         } else {
-            let span = span; // It ends with this turn, not with the run.
-            let method = pin!(G::Service::write(&mut *g, &ctx, msg));
-            let turn = exclusive_turn(&ctx, method, span.as_deref(), info.name);
-            watching_mailbox(ctx.activation(), turn, || ()).await
+            let around = around; // It ends with this turn, not with the run.
+            exclusive_turn!(ctx, &mut *g, msg, around.as_deref(), info.name, || ())
         };
         let act = ctx.activation();
         if let Some(end) = ended(act, panicked) {
@@ -379,12 +377,11 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                     let lead = pin!(read_turn(act, &g, message));
                     watching_mailbox(act, pin!(readers(act, &g, lead, &mut batch)), || ()).await
                 } else {
-                    let span = traced::begin(act, &mut message.header, info.name);
+                    let around = Around::begin(act, &mut message.header, info.name);
                     ctx.next(message.header);
-                    let method = pin!(G::Service::write(&mut *g, &ctx, message.msg));
-                    let turn = exclusive_turn(&ctx, method, span.as_deref(), info.name);
                     let act = ctx.activation();
-                    watching_mailbox(act, turn, || act.return_to_mailbox(&mut batch)).await
+                    exclusive_turn!(ctx, &mut *g, message.msg, around.as_deref(), info.name, || act
+                        .return_to_mailbox(&mut batch))
                 };
                 if let Some(end) = ended(ctx.activation(), panicked) {
                     break end;

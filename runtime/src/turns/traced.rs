@@ -1,5 +1,5 @@
 //! Tracing spans of turns. A call whose request context has a sampled `traceparent` runs in its own span, which is the
-//! parent of the turn's calls. Most calls have no context, and pay only for that check.
+//! parent of the turn's calls.
 
 use millet_core::trace::{TRACEPARENT, TRACESTATE, TraceParent};
 use tracing::Span;
@@ -9,19 +9,12 @@ use crate::{Grain, activation::Activation, calling::message::Header};
 /// The `tracing` target of turn spans. Enable it to record them.
 pub const TARGET: &str = "millet::turn";
 
-/// The span of a turn that is about to start, if its caller traces and a subscriber records. Boxed, because most turns
-/// have none.
-#[inline]
-pub(crate) fn begin<G: Grain>(
+/// The span of a turn that is about to start, if its caller traces and a subscriber records.
+pub(super) fn begin<G: Grain>(
     act: &Activation<G>,
     header: &mut Header,
     method: &'static str,
-) -> Option<Box<Span>> {
-    if header.trail.context().is_some() { below(act, header, method) } else { None }
-}
-
-#[cold]
-fn below<G: Grain>(act: &Activation<G>, header: &mut Header, method: &'static str) -> Option<Box<Span>> {
+) -> Option<Span> {
     let caller = TraceParent::of(header.trail.context()?).filter(TraceParent::is_sampled)?;
     if !tracing::enabled!(target: TARGET, tracing::Level::INFO) {
         return None;
@@ -47,5 +40,5 @@ fn below<G: Grain>(act: &Activation<G>, header: &mut Header, method: &'static st
         .iter_mut()
         .filter(|(name, _)| name == TRACEPARENT)
         .for_each(|(_, value)| *value = own.to_string());
-    Some(Box::new(span))
+    Some(span)
 }

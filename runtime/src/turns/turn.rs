@@ -9,9 +9,8 @@ use std::{
 
 use crate::hooks::End;
 use millet_core::{BootTime, ErrorKind};
-use tracing::{Instrument as _, Span};
 
-use super::{schedule::LastTurn, traced};
+use super::{around::Around, schedule::LastTurn};
 use crate::{
     Ctx, Dispatch, EndReason, Grain, Hosted,
     activation::{Activation, fence::why_lease_ended, flags::Flag, panics::answer_panic},
@@ -35,9 +34,9 @@ pub(crate) async fn read_turn<G: Grain>(
     mut message: Message<G::Service>,
 ) -> Read {
     let name = G::Service::info(&message.msg).name;
-    let span = traced::begin(act, &mut message.header, name);
+    let around = Around::begin(act, &mut message.header, name);
     let ctx = Ctx::new(act.clone(), message.header, true);
-    shared_turn(&ctx, g, message.msg, span, name).await
+    shared_turn(&ctx, g, message.msg, around, name).await
 }
 
 /// Runs a shared turn.
@@ -45,13 +44,19 @@ pub(crate) async fn shared_turn<G: Grain>(
     ctx: &Ctx<G>,
     g: &G,
     msg: <G::Service as Hosted>::Msg,
-    span: Option<Box<Span>>,
+    around: Option<Box<Around>>,
     name: &'static str,
 ) -> Read {
-    let turn = Caught(pin!(G::Service::read(g, ctx, msg)));
-    let ended = match span {
+    let mut turn = Caught(pin!(G::Service::read(g, ctx, msg)));
+    let ended = match around {
         None => turn.await,
-        Some(span) => Box::pin(turn.instrument(*span)).await,
+        Some(around) => {
+            let entered = poll_fn(move |cx| {
+                let _entered = around.enter();
+                Pin::new(&mut turn).poll(cx)
+            });
+            Box::pin(entered).await
+        }
     };
     Read { panicked: has_panicked(ctx, ended, name), wakes_a_lane: ctx.wakes_a_lane() }
 }
@@ -59,7 +64,8 @@ pub(crate) async fn shared_turn<G: Grain>(
 /// Whether a turn panicked. If so, answers its callers.
 pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
     let Err(panic) = ended else { return false };
-    if ctx.is_repeated() {
+    // One piece of stored work counts as one panic at most (T16).
+    if ctx.is_stored_work() || ctx.running().is_some_and(|running| running.has_failed_before()) {
         ctx.activation().flags.set(Flag::Excused);
     }
     answer_panic(ctx.activation(), panic, name);
@@ -79,18 +85,27 @@ pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<End
     }
 }
 
-/// Runs the method of an exclusive turn; true if it panicked. Not an `async fn`, whose state would cost as much as a
-/// short method.
+/// The body of every exclusive turn; true if it panicked. `$on_wait` runs whenever the method waits. A macro, so that the
+/// method's future is built in its caller's: the state of an `async fn` would cost as much as a short method.
+macro_rules! exclusive_turn {
+    ($ctx:expr, $grain:expr, $msg:expr, $around:expr, $name:expr, $on_wait:expr) => {{
+        let method = std::pin::pin!(<G::Service as $crate::Dispatch<G>>::write($grain, &$ctx, $msg));
+        let turn = $crate::turns::turn::poll_exclusive(&$ctx, method, $around, $name);
+        $crate::activation::fence::watching_mailbox($ctx.activation(), turn, $on_wait).await
+    }};
+}
+pub(super) use exclusive_turn;
+
 #[inline(always)]
-pub(super) fn exclusive_turn<G: Grain>(
+pub(super) fn poll_exclusive<G: Grain>(
     ctx: &Ctx<G>,
     mut method: Pin<&mut (impl Future<Output = ()> + Send)>,
-    span: Option<&Span>,
+    around: Option<&Around>,
     name: &'static str,
 ) -> impl Future<Output = bool> + Send + Unpin {
     let mut cut_off = (!turn_outlives_caller()).then(|| Box::pin(tokio::time::sleep(ctx.deadline_left())));
     poll_fn(move |cx| {
-        let entered = span.map(Span::enter);
+        let entered = around.map(Around::enter);
         let polled = Pin::new(&mut Caught(method.as_mut())).poll(cx);
         drop(entered);
         match (polled, &mut cut_off) {

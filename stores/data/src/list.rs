@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Bound};
 
 use millet_core::{
     GrainType, Key,
-    store::{Scan, Stored},
+    store::{INBOX_SLOT, Scan, Stored},
 };
 
 use crate::{
@@ -46,7 +46,8 @@ pub(crate) async fn grains(stores: &Stores, scan: Scan) -> Result<GrainPage, Dat
     let mut page = GrainPage::default();
     let searched: Vec<_> = stores.distinct().filter(|(_, store)| store.has_tables()).collect();
     for (store_name, store) in searched {
-        for name in store.slots(&scan.ty).await? {
+        // The counts of an inbox are no data of its grain.
+        for name in store.slots(&scan.ty).await?.into_iter().filter(|name| name != INBOX_SLOT) {
             let found = store.scan(Scan { slot: name.clone(), ..scan.clone() }).await?;
             let end = found.items.last().filter(|_| found.has_more).map(|last| last.key.clone());
             let place = Place { store: store_name.clone(), name };

@@ -7,7 +7,11 @@ use millet_runtime::{Ctx, Grain, Runtime};
 
 use crate::{
     blocks::Blocks,
-    bucket::{BucketRef, BucketService, Overflow, key_of},
+    bucket::{
+        BucketRef, BucketService, Overflow,
+        bucket::{TakeBlock, TakeBlockArgs},
+        key_of,
+    },
 };
 
 /// A longer name is `TooLarge`. Any name of this length fits into a row's key.
@@ -93,7 +97,10 @@ impl IdSequence {
         loop {
             match ids.next() {
                 Some(id) => return Ok(id),
-                None => *ids = bucket.take_block(name.clone()).await?,
+                // The block is the node's: it is not one of the turn's calls, and no transaction rolls it back.
+                None => {
+                    *ids = bucket.call_for_node::<TakeBlock>(TakeBlockArgs { name: name.clone() }).await?
+                }
             }
         }
     }

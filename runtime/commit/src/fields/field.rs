@@ -1,15 +1,11 @@
 //! A stored field of a grain, state or table, without its type.
 
-use std::{
-    hash::{DefaultHasher, Hasher as _},
-    num::NonZeroU16,
-    sync::Arc,
-};
+use std::{num::NonZeroU16, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::store::Version;
 
-use crate::fields::{rows::Rows, slots::Slot};
+use crate::fields::{rows::Rows, slots::Slot, stored::panic_as_error};
 
 /// A state or a table.
 pub trait Field {
@@ -23,6 +19,20 @@ pub trait Field {
     fn awaits_commit(&self) -> bool {
         false
     }
+    /// Whether its grain has cleared it, and not changed it since.
+    fn is_cleared(&self) -> bool {
+        false
+    }
+    /// Whether the turn that runs may have changed it. A write-behind state stays dirty beyond its turn.
+    fn is_touched(&self) -> bool {
+        self.dirty()
+    }
+    /// Its turn has ended, and a later flush saves it.
+    fn leave_behind(&mut self) {}
+    /// Whether it was loaded from a cleared row that nobody has opened since. The store may sweep such a row.
+    fn may_be_swept(&self) -> bool;
+    /// Its cleared row was opened, and has this version.
+    fn opened(&mut self, version: Version);
     /// The version that it last loaded or saved.
     fn version(&self) -> Version;
     /// Of the value that the store has at that version, if it is known.
@@ -53,6 +63,29 @@ pub type Fields<'a> = &'a mut (dyn FnMut(Visitor<'_>) + Send);
 /// Sees one field after another.
 pub type Visitor<'a> = &'a mut dyn FnMut(&mut dyn Field);
 
+/// Visits fields until one fails. A panic of a user's `Serialize` is such a failure.
+pub(crate) fn try_each(
+    fields: Fields<'_>,
+    mut see: impl FnMut(&mut dyn Field) -> Result<(), String>,
+) -> Result<(), String> {
+    let mut result = Ok(());
+    fields(&mut |field| {
+        if result.is_ok() {
+            result = panic_as_error(|| see(field));
+        }
+    });
+    result
+}
+
+/// Visits the field of one slot.
+pub(crate) fn with_field(fields: Fields<'_>, slot: &Arc<Slot>, mut see: impl FnMut(&mut dyn Field)) {
+    fields(&mut |field| {
+        if Arc::ptr_eq(field.slot(), slot) {
+            see(field);
+        }
+    });
+}
+
 /// When a changed state is saved.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mode {
@@ -71,9 +104,7 @@ pub struct Digest(NonZeroU16);
 impl Digest {
     /// The digest of this JSON.
     pub fn of(json: &[u8]) -> Self {
-        let mut hasher = DefaultHasher::new();
-        hasher.write(json);
-        Self(NonZeroU16::MIN.saturating_add(hasher.finish() as u16))
+        Self(NonZeroU16::MIN.saturating_add(xxhash_rust::xxh3::xxh3_64(json) as u16))
     }
 }
 
@@ -89,6 +120,12 @@ impl Field for Rows {
     #[inline]
     fn dirty(&self) -> bool {
         self.is_dirty()
+    }
+    fn may_be_swept(&self) -> bool {
+        self.may_be_swept
+    }
+    fn opened(&mut self, version: Version) {
+        (self.version, self.may_be_swept) = (version, false);
     }
     fn version(&self) -> Version {
         self.version

@@ -13,11 +13,11 @@ use millet_core::{
 use crate::fields::{
     field::{Field, Fields},
     key::Span,
-    owner::{Owner, STORE_BACKOFF},
+    owner::Owner,
     reading::Cursor,
     slots::Slot,
     stored::panic_as_error,
-    writing::answered,
+    writing::{is_outage, retry},
 };
 
 /// Loads every field, given in the order of `slots`. Unless `reopen` is set, a shard's floor guards them, and they are
@@ -115,29 +115,21 @@ async fn load_one(
     reopen: bool,
     until: BootTime,
 ) -> Result<Stored, ErrorKind> {
-    let mut backoff = STORE_BACKOFF;
-    loop {
+    let ask = || async {
         reached(Point::BeforeOpen);
-        let answer = answered(async {
-            match owner.shard() {
-                Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, owner.token()).await,
-                _ => slot.store.open(grain, slot.name, owner.token()).await,
-            }
-        });
-        let error = match answer.await {
-            Ok(stored) => return Ok(stored),
-            // Opening again is safe whatever became of this try: the token is the same.
-            Err(error @ (StoreError::Unavailable(_) | StoreError::Unknown(_))) => error,
-            Err(StoreError::Fenced { .. } | StoreError::SessionEnded(_)) => return Err(ErrorKind::Fenced),
-            Err(error) => {
-                return Err(ErrorKind::ActivateFailed { why: format!("state {:?}: {error}", slot.name) });
-            }
-        };
-        if owner.has_ended() {
-            return Err(ErrorKind::Fenced);
+        match owner.shard() {
+            Some(shard) if !reopen => slot.store.load(grain, slot.name, shard, owner.token()).await,
+            _ => slot.store.open(grain, slot.name, owner.token()).await,
         }
-        if !owner.pause(backoff.pause(), until).await {
-            return Err(ErrorKind::Unavailable { what: format!("state {:?}: {error}", slot.name) });
+    };
+    // Opening again is safe whatever became of a try: the token is the same.
+    retry(owner, until, ask, is_outage).await.map_err(|error| {
+        let why = format!("state {:?}: {error}", slot.name);
+        match error {
+            StoreError::Fenced { .. } | StoreError::SessionEnded(_) => ErrorKind::Fenced,
+            _ if !is_outage(&error) => ErrorKind::ActivateFailed { why },
+            _ if owner.has_ended() => ErrorKind::Fenced,
+            _ => ErrorKind::Unavailable { what: why },
         }
-    }
+    })
 }

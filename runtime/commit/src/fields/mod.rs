@@ -1,10 +1,11 @@
 //! A grain's tables, and how its tables and states are loaded and saved. It knows an activation only as an [`Owner`].
 //!
 //! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s. A paged one has a `cache`.
-//! - `loading`, `saving`: all of a grain's stored fields, at its activation and at the end of a turn.
-//! - `staging`: a turn's changes as parts of a commit that is sent elsewhere or later, and how they are taken back.
+//! - `loading`: all of a grain's stored fields, at its activation.
+//! - `staging`: encodes a turn's changes, for every kind of turn. `undo` rolls them back. `saving` stores them at once;
+//!   the `pipeline` and transactions store them later.
 //! - `purging`: removes the rows of a large table after it was cleared.
-//! - `reading`, `writing`: requests to a store, their retries, and what a failure means.
+//! - `reading`, `writing`: requests to a store, the loop that retries them, and what a failure means.
 //! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
 
 mod cache;
@@ -22,12 +23,13 @@ pub mod staging;
 pub mod stored;
 #[cfg(test)]
 mod tests;
+pub(crate) mod undo;
 mod whole;
 pub mod writing;
 
 pub use key::RowKey;
 pub use millet_core::store::KeyPart;
-pub use owner::{Owner, STORE_BACKOFF};
+pub use owner::Owner;
 pub use paged::PagedTable;
 pub use rows::Rows;
 pub use whole::Table;

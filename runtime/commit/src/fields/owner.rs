@@ -5,11 +5,7 @@ use std::{sync::Arc, time::Duration};
 use millet_core::{
     BootTime, BoxFuture, ErrorKind, GrainId, ShardId,
     store::{Token, Version, Write},
-    wait::Backoff,
 };
-
-/// Backoff while a store is unavailable. A failover of the built-in store takes up to 2.5 s.
-pub const STORE_BACKOFF: Backoff = Backoff::from_millis(20, 500);
 
 /// An activation that has its lease.
 pub trait Owner: Send + Sync {

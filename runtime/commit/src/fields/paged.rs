@@ -2,7 +2,7 @@
 
 use std::{borrow::Borrow, fmt, ops::RangeBounds, sync::Arc};
 
-use millet_core::PlatformError;
+use millet_core::{PlatformError, store::Page};
 
 use crate::fields::{
     cache::Cache,
@@ -154,6 +154,12 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     ) -> Result<Vec<(K, V)>, PlatformError> {
         let span = Span::of(&keys);
         Ok(self.touched.rows.list(span, true, limit).await?.into_iter().map(Self::owned).collect())
+    }
+
+    /// Up to `limit` stored rows from `start` on, and fewer if they are large. It does not see the turn's changes.
+    pub(crate) async fn stored_page(&self, start: K, limit: usize) -> Result<Page<(K, V)>, String> {
+        let Page { items, has_more } = self.touched.rows.stored_page(Span::of(&(start..)), limit).await?;
+        Ok(Page { items: items.into_iter().map(|pair| pair.into_typed()).collect(), has_more })
     }
 
     fn owned(found: Found<'_>) -> (K, V) {

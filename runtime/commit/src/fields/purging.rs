@@ -8,14 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, ErrorKind, limits,
-    store::{Change, Part, RowRange, StoreError, TableHeader, Version},
+    store::{Change, Commit, Part, RowRange, TableHeader, Version},
 };
 
 use crate::fields::{
     field::Fields,
-    owner::{Owner, STORE_BACKOFF},
+    owner::Owner,
     slots::Slot,
-    writing::{answered, commit_parts, failed},
+    writing::{InDoubt, Request, failed, failure, is_outage, retry, store},
 };
 
 /// Removes one page of a table that the activation has cleared. False if there was nothing to do.
@@ -33,8 +33,7 @@ pub fn purge_some<'a>(owner: &'a dyn Owner, fields: Fields<'a>) -> BoxFuture<'a,
     });
     Box::pin(async move {
         let Some((slot, version, start)) = next else { return Ok(false) };
-        let rest =
-            purge_page(owner, &slot, version, start).await.map_err(|kind| failed(owner, &slot, kind))?;
+        let rest = purge_page(owner, &slot, version, start).await.map_err(|kind| failed(owner, kind))?;
         fields(&mut |field| {
             if let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, &slot)) {
                 table.mark_purged(version.next(), rest.clone());
@@ -65,23 +64,19 @@ async fn purge_page(
     version: Version,
     start: Bytes,
 ) -> Result<Option<Bytes>, ErrorKind> {
-    let (grain, mut backoff) = (owner.grain(), STORE_BACKOFF);
+    let grain = owner.grain();
     let until = owner.now().after(limits::DEFAULT_DEADLINE);
     let range = RowRange { start, ..RowRange::all(&grain, slot.name) };
-    let page = loop {
-        let error = match answered(async { slot.store.rows(range.clone()).await }).await {
-            Ok(page) => break page.rows,
-            Err(error) => error,
-        };
-        if !matches!(error, StoreError::Unavailable(_)) || !owner.pause(backoff.pause(), until).await {
-            let what = format!("the old rows of table {:?} cannot be removed: {error}", slot.name);
-            return Err(ErrorKind::Unavailable { what });
-        }
-    };
+    let page = retry(owner, until, || async { slot.store.rows(range.clone()).await }, is_outage).await;
+    let page = page.map(|page| page.rows).map_err(|error| ErrorKind::Unavailable {
+        what: format!("the old rows of table {:?} cannot be removed: {error}", slot.name),
+    })?;
     let rest = page.items.last().filter(|_| page.has_more).map(|(key, _)| Bytes::copy_from_slice(key));
     let change = if rest.is_some() { Change::Save(TableHeader::Void.encode()) } else { Change::Clear };
     let removals = page.items.into_iter().map(|(key, _)| (key, None)).collect();
     let part = Part::new(owner.write(&grain, slot.name, version), change).with_rows(removals);
-    commit_parts(owner, vec![part], &*slot.store, until).await?;
+    let not_saved = |error| failure("the commit", &error);
+    let (commit, in_doubt) = (Commit::new(vec![part]).map_err(not_saved)?, InDoubt::new(owner));
+    in_doubt.end(store(owner, &*slot.store, Request::Commit(&commit), until).await).map_err(not_saved)?;
     Ok(rest)
 }

@@ -13,15 +13,15 @@ use bytes::Bytes;
 use futures::future::join_all;
 use millet_core::{
     BoxFuture, ErrorKind, PlatformError, limits,
-    store::{Page, RowRange, StoreError, Version},
+    store::{Page, RowRange, Version},
 };
 
 use crate::fields::{
     key::Span,
-    owner::{Owner, STORE_BACKOFF},
+    owner::Owner,
     rows::{CLEARED_ROWS, HELD_BYTES, Paging, Pair, Rows},
     slots::Slot,
-    writing::answered,
+    writing::{is_outage, retry},
 };
 
 /// Reads of single rows that one call has under way.
@@ -77,26 +77,17 @@ impl Cursor {
         if let Some(stored) = owner.staged_commits() {
             stored.await.map_err(|error| format!("table {name:?} cannot be read: {error}"))?;
         }
-        let (until, mut backoff) = (owner.now().after(limits::DEFAULT_DEADLINE), STORE_BACKOFF);
-        loop {
-            let error = match answered(async { self.slot.store.rows(self.range.clone()).await }).await {
-                Ok(page) if page.version == self.version => return Ok(page.rows),
-                Ok(page) => {
-                    let (stored, own) = (page.version.0, self.version.0);
-                    let why = format!(
-                        "table {name:?} has version {stored} in its store, and {own} in this activation"
-                    );
-                    tracing::warn!(grain = %self.range.grain, why, "the activation ends");
-                    owner.clone().end_stale(&why);
-                    return Err(why);
-                }
-                Err(error) => error,
-            };
-            let may_pass = matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_));
-            if !may_pass || owner.has_ended() || !owner.pause(backoff.pause(), until).await {
-                return Err(format!("table {name:?} cannot be read: {error}"));
-            }
+        let ask = || async { self.slot.store.rows(self.range.clone()).await };
+        let page = retry(&**owner, owner.now().after(limits::DEFAULT_DEADLINE), ask, is_outage).await;
+        let page = page.map_err(|error| format!("table {name:?} cannot be read: {error}"))?;
+        if page.version == self.version {
+            return Ok(page.rows);
         }
+        let (stored, own) = (page.version.0, self.version.0);
+        let why = format!("table {name:?} has version {stored} in its store, and {own} in this activation");
+        tracing::warn!(grain = %self.range.grain, why, "the activation ends");
+        owner.clone().end_stale(&why);
+        Err(why)
     }
 }
 
@@ -137,6 +128,14 @@ impl Rows {
             let found = found.into_values();
             Ok(if is_reverse { found.rev().take(limit).collect() } else { found.take(limit).collect() })
         })
+    }
+
+    /// The stored rows of a span that one read returns.
+    pub(crate) async fn stored_page(&self, span: Span, limit: usize) -> Result<Page<Box<dyn Pair>>, String> {
+        let mut cursor = self.cursor(&span, false)?;
+        let rows = cursor.next(limit).await?;
+        let items = rows.iter().map(|(key, json)| self.parse(key, json)).collect::<Result<_, _>>()?;
+        Ok(Page { items, has_more: cursor.has_more })
     }
 
     /// Takes the stored rows with these keys into memory, for a change.

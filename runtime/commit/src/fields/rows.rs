@@ -41,6 +41,8 @@ pub struct Rows {
     pub(crate) version: Version,
     /// What the store has at `version`.
     header: Option<TableHeader>,
+    /// See [`Field::may_be_swept`](super::field::Field::may_be_swept).
+    pub(crate) may_be_swept: bool,
     /// The number of rows, with the turn's changes.
     pub(crate) len: usize,
     /// All rows; of a paged table only those that the turn has touched.
@@ -74,7 +76,6 @@ pub(crate) struct Row {
 /// A table's part of a commit.
 pub(crate) struct RowChanges {
     pub(crate) rows: Vec<RowChange>,
-    pub(crate) was: Option<TableHeader>,
     pub(crate) header: TableHeader,
 }
 
@@ -146,6 +147,7 @@ impl Rows {
             decode,
             version,
             header,
+            may_be_swept: false,
             len,
             held,
             held_bytes,
@@ -166,6 +168,7 @@ impl Rows {
         *self = Self {
             version,
             header,
+            may_be_swept: header.is_none() && version > Version(0),
             paging: self.paging.take(),
             ..Self::empty(self.slot.clone(), self.decode)
         };
@@ -279,8 +282,8 @@ impl Rows {
         }
         self.fits_size(self.len as u64, self.bytes_when_saved())?;
         Ok(match self.becomes_void() {
-            true => RowChanges { rows: Vec::new(), was: self.header, header: TableHeader::Void },
-            false => RowChanges { rows, was: self.header, header: TableHeader::Rows(self.len as u64) },
+            true => RowChanges { rows: Vec::new(), header: TableHeader::Void },
+            false => RowChanges { rows, header: TableHeader::Rows(self.len as u64) },
         })
     }
 
@@ -300,7 +303,14 @@ impl Rows {
         }
     }
 
-    /// Takes back all changes since the last save (T9).
+    /// [`changes`](Self::changes) has found none.
+    pub(crate) fn mark_unchanged(&mut self) {
+        let stored = (self.header, self.purge_from.take());
+        self.mark_saved(self.version);
+        (self.header, self.purge_from) = stored;
+    }
+
+    /// Rolls back all changes since the last save (T9).
     pub(crate) fn restore(&mut self) -> Result<(), String> {
         let before = std::mem::take(&mut self.before);
         (self.is_cleared, self.failure) = (false, None);

@@ -1,202 +1,211 @@
-//! A turn's changes as parts of a commit that is sent elsewhere or later, and how they are taken back (T9).
+//! Encodes what a turn has changed. Every kind of turn comes through here, so all store the same for the same changes.
+//! They differ in which fields are [`Due`], and in when they wait for the store.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use millet_core::{
-    ErrorKind, sabotage,
+    BoxFuture, ErrorKind, GrainId, limits,
     store::{Change, Part, RowChange, StateStore, TableHeader, Version},
 };
 
-use crate::fields::{
-    field::{Digest, Field, Fields, Mode},
+use super::{
+    field::{Digest, Field, Fields, Mode, try_each, with_field},
+    loading,
     owner::Owner,
     purging::purge_all,
     slots::Slot,
-    stored::panic_as_error,
-    writing::failed,
+    undo::Undo,
+    writing::{answered, failed},
 };
 
-/// The plain states of a grain as they were before a turn. Tables remember their own rows.
-pub struct Undo(Vec<Before>);
-
-struct Before {
-    slot: Arc<Slot>,
-    json: Bytes,
-    digest: Option<Digest>,
-    /// A manual state had unsaved changes.
-    was_dirty: bool,
-}
-
-impl Undo {
-    /// Encodes every plain state. The error says which one cannot be.
-    pub fn take(fields: Fields<'_>) -> Result<Self, String> {
-        let mut states = Vec::new();
-        try_each(fields, |field| {
-            if field.table().is_none() {
-                let (json, slot) = (field.encode()?, field.slot().clone());
-                states.push(Before { slot, json, digest: field.digest(), was_dirty: field.dirty() });
-            }
-            Ok(())
-        })?;
-        Ok(Self(states))
-    }
-
-    /// Takes all changes back. After an error, memory is neither old nor new.
-    pub fn restore(&self, fields: Fields<'_>) -> Result<(), String> {
-        sabotage!(T9, return Ok(()));
-        try_each(fields, |field| match self.of(field) {
-            _ if !field.dirty() => Ok(()),
-            Some(before) => field.load_unsaved(&before.json).map(|()| before.mark(field)),
-            None => field.table().map_or(Ok(()), |table| table.restore()),
-        })
-    }
-
-    /// Makes these changes final, so that a later [`restore`](Self::restore) keeps them.
-    pub fn keep(&mut self, parts: &[Part]) {
-        for (name, json) in parts.iter().filter_map(|part| Some((part.write().slot, part.value()?))) {
-            if let Some(before) = self.0.iter_mut().find(|before| before.slot.name == name) {
-                (before.json, before.digest, before.was_dirty) = (json.clone(), None, false);
-            }
-        }
-    }
-
-    fn of(&self, field: &dyn Field) -> Option<&Before> {
-        self.0.iter().find(|before| Arc::ptr_eq(&before.slot, field.slot()))
-    }
-}
-
-impl Before {
-    /// Notes that the field has this value again.
-    fn mark(&self, field: &mut dyn Field) {
-        if !self.was_dirty {
-            field.saved(field.version(), self.digest);
-        }
-    }
-}
-
-/// Which touched fields go into a commit, beside those whose `save` was called.
+/// Which changed fields go into a commit, beside those whose `save` or `clear` was called.
 #[derive(Clone, Copy)]
-pub enum Changed<'a> {
+pub enum Due<'a> {
     /// The write-through ones.
     Through,
     /// Write-behind ones too.
     Automatic,
+    /// Only write-behind ones that the running turn has left alone.
+    Earlier,
     /// All that differ from what they were.
     Since(&'a Undo),
 }
 
-/// A part for each field in `store`: its change, or else a check.
+/// One field's share of a commit.
+pub(crate) struct Staged {
+    pub(crate) slot: Arc<Slot>,
+    /// The stored version that the change builds on.
+    pub(crate) version: Version,
+    pub(crate) change: Change,
+    pub(crate) rows: Vec<RowChange>,
+    pub(crate) digest: Option<Digest>,
+    pub(crate) is_table: bool,
+    /// The turn has written what memory believes to be stored. Only the store can confirm that: another activation may
+    /// have written since (G2a).
+    pub(crate) seems_stored: bool,
+    may_be_swept: bool,
+    refills_void: bool,
+}
+
+/// Encodes the fields that are due. Every other field of the store `checked` gets a check.
 ///
 /// # Errors
-/// A field cannot be encoded, or has changed and is in another store.
-pub fn parts(
-    owner: &dyn Owner,
+/// Names the field that cannot be encoded.
+pub(crate) fn encode(
     fields: Fields<'_>,
-    store: &Arc<dyn StateStore>,
-    changed: Changed<'_>,
-) -> Result<Vec<Part>, String> {
-    let (grain, mut parts) = (owner.grain(), Vec::new());
+    due: Due<'_>,
+    checked: Option<&Arc<dyn StateStore>>,
+) -> Result<Vec<Staged>, String> {
+    let mut staged = Vec::new();
     try_each(fields, |field| {
-        let (change, rows) = change_of(field, changed)?;
-        if Arc::ptr_eq(&field.slot().store, store) {
-            parts.push(
-                Part::new(owner.write(&grain, field.slot().name, field.version()), change).with_rows(rows),
-            );
-        } else if change != Change::Check {
-            return Err(in_another_store(field));
+        if field.dirty() && due.covers(field) {
+            staged.push(Staged::change_of(field, due)?);
+        } else if checked.is_some_and(|store| Arc::ptr_eq(&field.slot().store, store)) {
+            staged.push(Staged::check_of(field));
         }
         Ok(())
     })?;
-    Ok(parts)
+    Ok(staged)
 }
 
-/// Fails unless every field is in `store`.
-pub fn check_store(fields: Fields<'_>, store: &Arc<dyn StateStore>) -> Result<(), String> {
-    try_each(fields, |field| match Arc::ptr_eq(&field.slot().store, store) {
-        true => Ok(()),
-        false => Err(in_another_store(field)),
-    })
-}
-
-/// Notes that the field `name` of `store` has, or will have, this version with what it holds now.
-pub fn mark_saved(fields: Fields<'_>, store: &Arc<dyn StateStore>, name: &str, version: Version) {
-    fields(&mut |field| {
-        if field.slot().name == name && Arc::ptr_eq(&field.slot().store, store) {
-            field.saved(version, None);
-        }
-    });
-}
-
-/// Removes the old rows of void tables that the turn has added to. Call it before [`parts`].
+/// Does what the store needs before it can take these changes, and turns those that it has already into checks. Mostly
+/// there is nothing to do.
 ///
 /// # Errors
-/// Those of a write. They end the activation, and so does dropping the future.
-pub async fn purge_refilled(owner: &dyn Owner, fields: Fields<'_>) -> Result<(), ErrorKind> {
-    let mut refilled = Vec::new();
-    fields(&mut |field| {
-        let table = field.table().filter(|table| table.refills_void());
-        refilled.extend(table.map(|table| (table.slot.clone(), table.version)));
-    });
-    for (slot, version) in refilled {
-        if let Some(stored) = owner.staged_commits() {
-            stored.await?;
+/// Those of a write. They end the activation.
+pub(crate) fn prepare<'a>(
+    owner: &'a dyn Owner,
+    fields: Fields<'a>,
+    staged: &'a mut [Staged],
+) -> Option<BoxFuture<'a, Result<(), ErrorKind>>> {
+    staged.iter().find(|one| one.may_be_swept || one.refills_void || one.may_be_the_same())?;
+    Some(Box::pin(async move {
+        for one in staged {
+            one.prepare(owner, fields).await.map_err(|kind| failed(owner, kind))?;
         }
-        let version =
-            Box::pin(purge_all(owner, &slot, version)).await.map_err(|kind| failed(owner, &slot, kind))?;
-        fields(&mut |field| {
-            if let Some(table) = field.table().filter(|table| Arc::ptr_eq(&table.slot, &slot)) {
-                table.mark_emptied(version);
+        Ok(())
+    }))
+}
+
+impl Due<'_> {
+    fn covers(self, field: &dyn Field) -> bool {
+        match (self, field.mode()) {
+            (Self::Earlier, mode) => matches!(mode, Mode::Behind(_)) && !field.is_touched(),
+            (_, Mode::Through) | (Self::Automatic, Mode::Behind(_)) | (Self::Since(_), _) => true,
+            (Self::Through | Self::Automatic, Mode::Behind(_) | Mode::Manual) => field.awaits_commit(),
+        }
+    }
+}
+
+impl Staged {
+    pub(crate) fn is_change(&self) -> bool {
+        self.change != Change::Check
+    }
+
+    /// Its part of a commit, which takes the rows along.
+    pub(crate) fn take_part(&mut self, owner: &dyn Owner, grain: &GrainId) -> Part {
+        let part = Part::new(owner.write(grain, self.slot.name, self.version), self.change.clone());
+        part.with_rows(std::mem::take(&mut self.rows))
+    }
+
+    /// Whether it is a state's value whose digest is that of the stored one.
+    pub(crate) fn may_be_the_same(&self) -> bool {
+        self.seems_stored && self.is_change()
+    }
+
+    /// The value is the one that the state has at its version.
+    pub(crate) fn take_as_unchanged(&mut self, fields: Fields<'_>) {
+        self.change = Change::Check;
+        with_field(fields, &self.slot, |field| field.saved(self.version, self.digest));
+    }
+
+    /// Whether the store has this version, and this value if it is a change.
+    pub(crate) async fn is_stored(&self, grain: &GrainId) -> bool {
+        answered(async { self.slot.store.look(grain, self.slot.name).await }).await.is_ok_and(|stored| {
+            let has_value =
+                !self.is_change() || stored.value.map(Change::Save).as_ref() == Some(&self.change);
+            stored.version == self.version && has_value
+        })
+    }
+
+    #[inline]
+    fn check_of(field: &dyn Field) -> Self {
+        Self {
+            slot: field.slot().clone(),
+            version: field.version(),
+            change: Change::Check,
+            rows: Vec::new(),
+            digest: None,
+            is_table: false,
+            seems_stored: false,
+            may_be_swept: field.may_be_swept(),
+            refills_void: false,
+        }
+    }
+
+    #[inline]
+    fn change_of(field: &mut dyn Field, due: Due<'_>) -> Result<Self, String> {
+        let mut staged = Self::check_of(field);
+        if let Some(table) = field.table() {
+            let changes = table.changes()?;
+            (staged.is_table, staged.refills_void) = (true, table.refills_void());
+            staged.seems_stored = changes.rows.is_empty() && changes.header != TableHeader::Void;
+            match staged.seems_stored {
+                true => table.mark_unchanged(),
+                false => (staged.change, staged.rows) = (Change::Save(changes.header.encode()), changes.rows),
             }
-        });
-    }
-    Ok(())
-}
-
-fn change_of(field: &mut dyn Field, changed: Changed<'_>) -> Result<(Change, Vec<RowChange>), String> {
-    let unchanged = Ok((Change::Check, Vec::new()));
-    let (is_due, undo) = match changed {
-        _ if field.awaits_commit() => (true, None),
-        Changed::Through => (field.mode() == Mode::Through, None),
-        Changed::Automatic => (field.mode() != Mode::Manual, None),
-        Changed::Since(undo) => (true, Some(undo)),
-    };
-    if !field.dirty() || !is_due {
-        return unchanged;
-    }
-    if let Some(table) = field.table() {
-        let changes = table.changes()?;
-        if changes.rows.is_empty() && changes.header != TableHeader::Void {
-            return table.restore().and(unchanged);
+        } else if field.is_cleared() {
+            staged.change = Change::Clear;
+        } else {
+            let json = field.encode()?;
+            staged.digest = Some(Digest::of(&json));
+            match due {
+                _ if field.awaits_commit() => {}
+                Due::Since(undo) if undo.take_as_unchanged(field, &json) => return Ok(staged),
+                Due::Since(_) => {}
+                Due::Through | Due::Automatic | Due::Earlier => {
+                    staged.seems_stored = staged.digest == field.digest()
+                }
+            }
+            staged.change = Change::Save(json);
         }
-        return Ok((Change::Save(changes.header.encode()), changes.rows));
+        Ok(staged)
     }
-    let json = field.encode()?;
-    let Some(before) = undo.and_then(|undo| undo.of(field)).filter(|before| before.json == json) else {
-        return Ok((Change::Save(json), Vec::new()));
-    };
-    before.mark(field);
-    unchanged
-}
 
-fn in_another_store(field: &dyn Field) -> String {
-    format!(
-        "state {:?} is not in the store \"default\", which has the commits of sends, transactions, `#[once]` and hot \
-         grains; declare it there",
-        field.slot().name
-    )
-}
-
-/// Visits fields until one fails. A panic of a user's `Serialize` is such a failure.
-fn try_each(
-    fields: Fields<'_>,
-    mut see: impl FnMut(&mut dyn Field) -> Result<(), String>,
-) -> Result<(), String> {
-    let mut result = Ok(());
-    fields(&mut |field| {
-        if result.is_ok() {
-            result = panic_as_error(|| see(field));
+    async fn prepare(&mut self, owner: &dyn Owner, fields: Fields<'_>) -> Result<(), ErrorKind> {
+        if self.may_be_swept {
+            self.open_cleared(owner).await?;
+            with_field(fields, &self.slot, |field| field.opened(self.version));
         }
-    });
-    result
+        if self.refills_void {
+            // The old rows must be gone before a commit makes the table's rows count again.
+            if let Some(stored) = owner.staged_commits() {
+                stored.await?;
+            }
+            self.version = purge_all(owner, &self.slot, self.version).await?;
+            with_field(fields, &self.slot, |field| {
+                field.table().into_iter().for_each(|table| table.mark_emptied(self.version));
+            });
+        }
+        if self.may_be_the_same() {
+            self.seems_stored = false;
+            if self.is_stored(&owner.grain()).await {
+                self.take_as_unchanged(fields);
+            }
+        }
+        Ok(())
+    }
+
+    /// A sharded grain loads without raising its own floor, so the sweep may remove a cleared row that it has loaded. The
+    /// version begins at 0 again then. An opened row stays.
+    async fn open_cleared(&mut self, owner: &dyn Owner) -> Result<(), ErrorKind> {
+        if owner.shard().is_some() {
+            let until = owner.now().after(limits::DEFAULT_DEADLINE);
+            // Any other difference is another activation's write, for which the store refuses the commit.
+            if loading::open(owner, &self.slot, until).await?.version == Version(0) {
+                self.version = Version(0);
+            }
+        }
+        Ok(())
+    }
 }

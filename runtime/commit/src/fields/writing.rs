@@ -1,25 +1,104 @@
-//! Sends writes to a store, repeats them while it is unavailable, and says what a failure means.
+//! The way of every request to a store: the one loop that retries it, and what a failed write means.
 //!
 //! Every store that an activation writes to was opened when it started (R25). A write with an unknown outcome ends the
 //! activation (R3).
 
-use std::panic::AssertUnwindSafe;
+use std::{panic::AssertUnwindSafe, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
 use millet_core::{
-    BootTime, BoxFuture, ErrorKind,
+    BootTime, ErrorKind,
     control::{Point, reached},
-    store::{Commit, Part, StateStore, StoreError, Version},
+    store::{Commit, StateStore, StoreError, Version, Write},
     wait::Backoff,
 };
 
-pub use crate::fields::stored::panic_as_error;
-use crate::fields::{
-    owner::{Owner, STORE_BACKOFF},
-    slots::Slot,
-    stored::panic_message,
-};
+pub use super::stored::panic_as_error;
+use super::{owner::Owner, slots::Slot, stored::panic_message};
+use crate::{rules::fault::Fault, tries::Try};
+
+/// While a store is unavailable. A failover of the built-in store takes up to 2.5 s.
+const BACKOFF: Backoff = Backoff::from_millis(20, 500);
+/// So long a commit waits for room in an inbox. It slows a sender down to its receiver's pace.
+const FULL_PATIENCE: Duration = Duration::from_secs(2);
+/// What errors call a turn's changes.
+pub(crate) const TURN: &str = "the turn's commit";
+
+/// A write, in the form in which the store gets it.
+#[derive(Clone, Copy)]
+pub(crate) enum Request<'a> {
+    /// The value of one state, or none to clear it. Every store takes this.
+    State(&'a Write<'a>, Option<&'a Bytes>),
+    /// It waits for a store that has no commits yet, as the built-in one just after a cluster's first start.
+    Commit(&'a Commit),
+    /// It may fail with `Unsupported`, after which it may still arrive.
+    CommitIfSupported(&'a Commit),
+}
+
+/// Asks a store until it answers, or fails with an error that may not pass, or `until` is near.
+pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
+    owner: &dyn Owner,
+    until: BootTime,
+    ask: impl Fn() -> F,
+    mut may_pass: impl FnMut(&StoreError) -> bool,
+) -> Result<T, StoreError> {
+    let mut backoff = BACKOFF;
+    loop {
+        let error = match answered(ask()).await {
+            Err(error) if may_pass(&error) => error,
+            answer => return answer,
+        };
+        if owner.has_ended() || !owner.pause(backoff.pause(), until).await {
+            Try::running().inspect(|running| running.note(Fault::Blocked));
+            return Err(error);
+        }
+    }
+}
+
+/// Whether a request that is safe to repeat should be.
+pub(crate) fn is_outage(error: &StoreError) -> bool {
+    matches!(error, StoreError::Unavailable(_) | StoreError::Unknown(_))
+}
+
+/// Writes under the activation's lease. Returns the new version of a single state. Every error but `Unknown` and
+/// `Unsupported` is certain (T6).
+pub(crate) async fn store(
+    owner: &dyn Owner,
+    store: &dyn StateStore,
+    request: Request<'_>,
+    until: BootTime,
+) -> Result<Version, StoreError> {
+    let ask = || async {
+        if !owner.may_write_now() && !owner.may_write().await {
+            return Err(StoreError::SessionEnded(owner.token().session));
+        }
+        reached(Point::BeforeSave);
+        match request {
+            Request::State(write, Some(value)) => store.save(*write, value.clone()).await,
+            Request::State(write, None) => store.clear(*write).await,
+            Request::Commit(commit) | Request::CommitIfSupported(commit) => {
+                store.commit(commit.clone()).await.map(|()| Version(0))
+            }
+        }
+    };
+    let (mut may_arrive, mut full_since) = (false, None);
+    let may_pass = |error: &StoreError| {
+        may_arrive |= !is_definite(error);
+        match (error, request) {
+            (StoreError::Unavailable(_), _) | (StoreError::Unsupported(_), Request::Commit(_)) => true,
+            (StoreError::Full(_), Request::Commit(commit)) if !commit.growing_inboxes().is_empty() => {
+                owner.now().since(*full_since.get_or_insert(owner.now())) < FULL_PATIENCE
+            }
+            _ => false,
+        }
+    };
+    retry(owner, until, ask, may_pass).await.map_err(|error| match (&error, request) {
+        (StoreError::Unknown(_), _) | (StoreError::Unsupported(_), Request::CommitIfSupported(_)) => error,
+        _ if may_arrive => StoreError::Unknown(error.to_string()),
+        _ => error,
+    })
+}
 
 /// Writes one state. A `value` of `None` clears it.
 ///
@@ -34,57 +113,20 @@ pub async fn write(
     value: Option<Bytes>,
     until: BootTime,
 ) -> Result<Version, ErrorKind> {
-    let (grain, mut tries) = (owner.grain(), Tries::new(owner, until));
-    let mut write = owner.write(&grain, slot.name, version);
-    let what = || format!("state {:?}", slot.name);
-    while tries.begin().await {
-        let answer = answered(async {
-            match &value {
-                Some(bytes) => slot.store.save(write, bytes.clone()).await,
-                None => slot.store.clear(write).await,
-            }
-        });
-        match tries.end(answer.await) {
-            Ok(version) => return Ok(version),
-            // A sharded grain loads without raising its own floor, so the sweep may remove the cleared row that it loaded.
-            // No other write came since: the store would have a version then, or refuse this session.
-            Err(StoreError::Version { stored: Version(0), .. })
-                if write.shard.is_some() && write.version > Version(0) =>
-            {
-                write.version = Version(0);
-            }
-            Err(error) => tries.pause(error).await.map_err(|error| failure(&what(), error))?,
-        }
-    }
-    Err(lease_ended(&what()))
+    let (grain, in_doubt) = (owner.grain(), InDoubt::new(owner));
+    let write = owner.write(&grain, slot.name, version);
+    let stored = store(owner, &*slot.store, Request::State(&write, value.as_ref()), until).await;
+    in_doubt.end(stored).map_err(|error| failure(&format!("state {:?}", slot.name), &error))
 }
 
-/// Commits parts whose states the activation has opened. Errors and cancel safety as [`write()`].
-pub fn commit_parts<'a>(
-    owner: &'a dyn Owner,
-    parts: Vec<Part>,
-    store: &'a dyn StateStore,
-    until: BootTime,
-) -> BoxFuture<'a, Result<(), ErrorKind>> {
-    Box::pin(async move {
-        let (what, mut tries) = ("the commit", Tries::new(owner, until));
-        let commit = Commit::new(parts).map_err(|error| failure(what, error))?;
-        while tries.begin().await {
-            let Err(error) = tries.end(answered(async { store.commit(commit.clone()).await }).await) else {
-                return Ok(());
-            };
-            tries.pause(error).await.map_err(|error| failure(what, error))?;
-        }
-        Err(lease_ended(what))
-    })
-}
-
-/// Ends the activation after a failed save. The turn has run, so the error must not invite a repeat (R13).
-pub fn failed(owner: &dyn Owner, slot: &Slot, kind: ErrorKind) -> ErrorKind {
-    let kind =
-        if let ErrorKind::Unavailable { what } = kind { ErrorKind::Unknown { why: what } } else { kind };
+/// Ends the activation after a failed save. The turn has run, so the error must not invite a retry (R13).
+pub(crate) fn failed(owner: &dyn Owner, kind: ErrorKind) -> ErrorKind {
+    let kind = match kind {
+        ErrorKind::TooLarge { .. } => kind,
+        kind => ErrorKind::Unknown { why: crate::errors::reason(kind) },
+    };
     owner.fail(&kind);
-    tracing::warn!(grain = %owner.grain(), state = slot.name, error = %kind, "save failed; the activation ends");
+    tracing::warn!(grain = %owner.grain(), error = %kind, "save failed; the activation ends");
     kind
 }
 
@@ -98,7 +140,7 @@ pub async fn answered<T>(call: impl Future<Output = Result<T, StoreError>> + Sen
 }
 
 /// Whether nothing was written. `Unknown`, and whatever a newer store may say, is not definite.
-pub fn is_definite(error: &StoreError) -> bool {
+fn is_definite(error: &StoreError) -> bool {
     matches!(
         error,
         StoreError::Fenced { .. }
@@ -112,61 +154,45 @@ pub fn is_definite(error: &StoreError) -> bool {
     )
 }
 
-/// The tries of one write. Unless the last has a definite outcome, dropping this ends the activation (R3).
-pub(crate) struct Tries<'a> {
-    owner: &'a dyn Owner,
-    until: BootTime,
-    backoff: Backoff,
-    pub(crate) is_definite: bool,
-}
+/// A write that its activation waits for. Dropping this before its outcome is certain ends the activation (R3).
+pub(crate) struct InDoubt<'a>(&'a dyn Owner);
 
-impl<'a> Tries<'a> {
-    pub(crate) fn new(owner: &'a dyn Owner, until: BootTime) -> Self {
-        Self { owner, until, backoff: STORE_BACKOFF, is_definite: true }
+impl<'a> InDoubt<'a> {
+    pub(crate) fn new(owner: &'a dyn Owner) -> Self {
+        Self(owner)
     }
 
-    /// The exit check. False if the lease has ended.
-    pub(crate) async fn begin(&mut self) -> bool {
-        if !self.owner.may_write_now() && !self.owner.may_write().await {
-            return false;
+    pub(crate) fn end<T>(self, answer: Result<T, StoreError>) -> Result<T, StoreError> {
+        if answer.as_ref().err().is_none_or(is_definite) {
+            self.settle();
         }
-        self.is_definite = false;
-        reached(Point::BeforeSave);
-        true
-    }
-
-    pub(crate) fn end<T>(&mut self, answer: Result<T, StoreError>) -> Result<T, StoreError> {
-        self.is_definite = answer.as_ref().err().is_none_or(is_definite);
         answer
     }
 
-    /// Waits for the next try. Returns the error if there is to be none.
-    pub(crate) async fn pause(&mut self, error: StoreError) -> Result<(), StoreError> {
-        let may_pass = matches!(error, StoreError::Unavailable(_));
-        if may_pass && self.owner.pause(self.backoff.pause(), self.until).await { Ok(()) } else { Err(error) }
+    pub(crate) fn settle(self) {
+        std::mem::forget(self);
     }
 }
 
-impl Drop for Tries<'_> {
+impl Drop for InDoubt<'_> {
     fn drop(&mut self) {
-        if !self.is_definite {
-            self.owner.unsettle();
-        }
+        self.0.unsettle();
     }
 }
 
-pub(crate) fn failure(what: &str, error: StoreError) -> ErrorKind {
-    match error {
+/// What the caller of a failed write hears.
+pub(crate) fn failure(what: &str, error: &StoreError) -> ErrorKind {
+    match *error {
         StoreError::TooLarge { bytes, limit } => {
             ErrorKind::TooLarge { what: format!("{what} of {bytes} bytes"), limit }
         }
         StoreError::Full(_) | StoreError::Moved(_) | StoreError::Invalid(_) => {
             ErrorKind::Unavailable { what: format!("{what} was not saved: {error}") }
         }
-        error => ErrorKind::Unknown { why: format!("{what} may not be saved: {error}") },
+        StoreError::SessionEnded(_) => {
+            ErrorKind::Unknown { why: format!("{what} was not saved: the lease has ended") }
+        }
+        _ if is_definite(error) => ErrorKind::Unknown { why: format!("{what} was not saved: {error}") },
+        _ => ErrorKind::Unknown { why: format!("{what} may not be saved: {error}") },
     }
-}
-
-pub(crate) fn lease_ended(what: &str) -> ErrorKind {
-    ErrorKind::Unknown { why: format!("{what} was not saved: the lease has ended") }
 }

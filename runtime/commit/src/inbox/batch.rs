@@ -1,117 +1,107 @@
 //! Runs the messages of one pass. Plain ones share commits. One for a `#[transaction]` method has its own.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use crate::fields::staging::Undo;
 use bytes::Bytes;
 use millet_core::{
-    AppError, CallError, ErrorKind, MethodId, Ran, limits, sabotage,
+    AppError, CallError, Envelope, ErrorKind, Outcome, Ran, limits, sabotage,
     store::{MessageId, Outgoing, StoreError},
 };
 use parking_lot::Mutex;
+use tokio::time::timeout;
 
+use super::work::{Entry, Next, UNREADABLE, Work};
 use crate::{
-    Active, Cause, Counter,
+    Active, Cause,
     errors::reason,
+    fields::undo::Undo,
     loan::Loan,
     message::{Message, Parked},
     once::{FORGET, OnRefusal},
-    rules::plan::{Pass, Step},
+    rules::{fault::Fault, plan::Step},
+    state::Reader,
 };
 
 /// After so much time with messages, the grain's callers have a turn.
 const BATCH_TIME: Duration = Duration::from_millis(20);
-/// Stands for the method of a message that this build cannot read.
-pub(super) const UNREADABLE: &str = "(unreadable)";
-
-/// A pass, with the messages that it has not come to.
-pub(super) struct Work {
-    pub(super) pass: Pass,
-    pub(super) left: VecDeque<(MessageId, Message)>,
-    pub(super) has_taken: bool,
-}
+/// A sent transaction that takes longer waits for another grain. Other senders' messages go on meanwhile.
+const SLOW: Duration = Duration::from_secs(1);
+/// The slow transactions of one inbox. Further ones hold the inbox up.
+const SLOW_AT_ONCE: usize = 64;
 
 impl Active {
-    pub(super) async fn work_off(&self, work: &Arc<Mutex<Work>>) -> Result<(), ErrorKind> {
+    /// Without a `reader`, nothing is left running.
+    pub(super) async fn work_off(
+        &self,
+        work: &Arc<Mutex<Work>>,
+        mut reader: Option<&mut Reader>,
+    ) -> Result<(), ErrorKind> {
         loop {
             let Some(next) = work.lock().next(self) else { return Ok(()) };
             if next.is_transaction {
-                Box::pin(self.transact_message(work, next)).await?;
+                Box::pin(self.transact_message(work, next, reader.as_deref_mut())).await?;
             } else {
-                let work = work.clone();
-                self.borrow(|loan| Box::pin(async move { loan.batch(&work, next).await })).await??;
+                let (work, needs) = (work.clone(), next.entry.needs(&next.step));
+                self.borrow(needs, |loan| Box::pin(async move { loan.batch(&work, next).await })).await??;
             }
         }
     }
 
-    async fn transact_message(&self, work: &Mutex<Work>, next: Next) -> Result<(), ErrorKind> {
-        let call =
-            next.message.to_call(&self.owner().grain(), self.owner().now().after(limits::DEFAULT_DEADLINE));
-        match self.transact(call, Some(next.id)).await {
-            Ok(_) => work.lock().taken(next.id),
+    async fn transact_message(
+        &self,
+        work: &Mutex<Work>,
+        next: Next,
+        reader: Option<&mut Reader>,
+    ) -> Result<(), ErrorKind> {
+        if self.state().dormant.is_some() {
+            // An activation that fails is not the message's failure.
+            self.borrow(next.entry.needs(&next.step), |_| Box::pin(async {})).await?;
+        }
+        let mut outcome = self.transact(self.call_of(&next), Some(next.entry.id));
+        if let Ok(outcome) = timeout(SLOW, &mut outcome).await {
+            return self.end_transaction(&mut work.lock(), &next, outcome);
+        }
+        let reader = reader.filter(|reader| reader.slow.len() < SLOW_AT_ONCE);
+        let Some((reader, no_order)) = reader.zip(self.commits.slow_messages.clone().try_read_owned().ok())
+        else {
+            let outcome = outcome.await;
+            return self.end_transaction(&mut work.lock(), &next, outcome);
+        };
+        reader.slow.insert(next.entry.id, next.entry.message.from.clone());
+        work.lock().pass.stays(next.entry.id, &next.entry.message.from);
+        let active = self.clone();
+        let rest = async move {
+            let (outcome, mut reader, _no_order) =
+                (outcome.await, active.commits.inbox.lock().await, no_order);
+            let mut work = Work::begin(&active, active.node().clock.wall_ms());
+            // After an error the activation ends, and the next one reads the inbox.
+            drop(active.end_transaction(&mut work, &next, outcome));
+            reader.slow.remove(&next.entry.id);
+            work.pass.look_again(0);
+            work.end(&active);
+        };
+        self.node().spawner.spawn("sent-transaction", Box::pin(rest));
+        Ok(())
+    }
+
+    fn end_transaction(&self, work: &mut Work, next: &Next, outcome: Outcome) -> Result<(), ErrorKind> {
+        match outcome {
+            Ok(_) => work.taken(self, next),
             Err(CallError::Platform(error)) if error.ran() == Ran::Unknown || error.kind().is_followed() => {
                 return Err(error.into_parts().0);
             }
-            Err(error) => work.lock().failed(self, &next, &describe(error)),
+            Err(CallError::Platform(error)) => {
+                work.failed(self, next, Fault::of(error.kind()), error.to_string())
+            }
+            Err(error) => work.failed(self, next, Fault::Own, describe(error)),
         }
         Ok(())
     }
-}
 
-/// A message that does not stay.
-struct Next {
-    id: MessageId,
-    message: Message,
-    step: Step,
-    is_transaction: bool,
-}
-
-impl Work {
-    fn next(&mut self, active: &Active) -> Option<Next> {
-        loop {
-            let (id, message) = self.left.pop_front()?;
-            let (step, method) =
-                (self.pass.step(id, &message.from), active.resident.method(MethodId::of(&message.method)));
-            let (step, is_transaction) = match (step, method) {
-                (Step::Skip, _) => continue,
-                (step @ Step::Park(_), _) => (step, false),
-                (step, Some((_, marks))) => (step, marks.transaction.is_some()),
-                (step, None) if message.method == FORGET => (step, false),
-                (_, None) if self.pass.waits_for_method(id, &message.from) => {
-                    if message.method == UNREADABLE {
-                        // Any later message may be its sender's.
-                        self.left.clear();
-                    }
-                    continue;
-                }
-                (_, None) => {
-                    (Step::Park(format!("the receiver's build has no method `{}`", message.method)), false)
-                }
-            };
-            return Some(Next { id, message, step, is_transaction });
-        }
-    }
-
-    /// The next message, if it can share a commit.
-    fn next_in_batch(&mut self, active: &Active) -> Option<Next> {
-        let next = self.next(active)?;
-        if next.step == Step::Run && !next.is_transaction {
-            return Some(next);
-        }
-        self.left.push_front((next.id, next.message));
-        None
-    }
-
-    fn taken(&mut self, id: MessageId) {
-        self.pass.taken(id);
-        self.has_taken = true;
-    }
-
-    fn failed(&mut self, active: &Active, Next { id, message, .. }: &Next, why: &str) {
-        let (grain, from) = (active.owner().grain(), &message.from);
-        tracing::debug!(%grain, %from, method = message.method, why, "the turn of a message has failed");
-        active.node().count(Counter::MessageFailures, 1);
-        self.pass.failed(*id, from, why, active.node().clock.wall_ms());
+    fn call_of(&self, Next { entry, step, .. }: &Next) -> Envelope {
+        let deadline = self.owner().now().after(limits::DEFAULT_DEADLINE);
+        let may_have_failed = *step == Step::Retry || self.state().deaths.has(entry.id);
+        entry.message.to_call(&self.owner().grain(), may_have_failed, deadline)
     }
 }
 
@@ -121,11 +111,11 @@ impl Loan<'_> {
         let (active, mut undo) = (self.active.clone(), self.begin().await?);
         let (until, mut next, mut staged) = (active.owner().now().after(BATCH_TIME), Some(first), Vec::new());
         while let Some(message) = next {
-            let may_share = message.step == Step::Run;
+            let may_share = message.shares();
             match self.take(&message, &mut undo).await {
                 Ok(()) => staged.push(message),
                 Err(_) if active.owner().has_ended() || active.state().pipeline.failure.is_some() => break,
-                Err(why) => work.lock().failed(&active, &message, &why),
+                Err((fault, why)) => work.lock().failed(&active, &message, fault, why),
             }
             let goes_on = may_share
                 && !self.lent.is_broken()
@@ -134,61 +124,55 @@ impl Loan<'_> {
             next = goes_on.then(|| work.lock().next_in_batch(&active)).flatten();
         }
         let stored = active.commits.stored().await;
-        let (failure, mut work) = (active.state().pipeline.failure.clone(), work.lock());
-        match (failure.as_deref(), &staged[..]) {
-            (None, _) => staged.iter().for_each(|message| note_taken(&active, &mut work, message)),
-            (Some(error), [one]) if is_of_content(error) => work.failed(&active, one, &error.to_string()),
-            (Some(error), _) if is_of_content(error) => {
-                staged.iter().for_each(|message| work.pass.suspect(message.id))
-            }
-            (Some(_), _) => {}
+        let failure = active.state().pipeline.failure.clone();
+        let mut work = work.lock();
+        match (failure.as_deref().map(|error| (error, fault_of(error))), &staged[..]) {
+            (None, _) => staged.iter().for_each(|message| work.taken(&active, message)),
+            (Some((error, Some(fault))), [one]) => work.failed(&active, one, fault, error.to_string()),
+            (Some((_, Some(_))), _) => staged.iter().for_each(|message| work.pass.suspect(message.entry.id)),
+            (Some((_, None)), _) => {}
         }
-        stored.and(if self.lent.is_broken() || active.owner().has_ended() {
-            Err(ErrorKind::Fenced)
-        } else {
-            Ok(())
-        })
+        let has_ended = self.lent.is_broken() || active.owner().has_ended();
+        stored.and(if has_ended { Err(ErrorKind::Fenced) } else { Ok(()) })
     }
 
-    /// Stages the message's effect with its removal (T10), or takes its turn back (T12).
-    async fn take(&mut self, Next { id, message, step, .. }: &Next, undo: &mut Undo) -> Result<(), String> {
-        let (grain, now) = (self.active.owner().grain(), self.active.owner().now());
-        let ran = match step {
+    /// Stages the message's effect with its removal (T10), or rolls its turn back (T12).
+    async fn take(&mut self, next: &Next, undo: &mut Undo) -> Result<(), (Fault, String)> {
+        let (Entry { id, message }, failure) =
+            (&next.entry, |error: ErrorKind| (Fault::of(&error), reason(error)));
+        let ran = match &next.step {
             Step::Park(why) => {
-                let body = parked(message, why, self.active.node().clock.wall_ms());
-                self.active.state().sent.0.push(Outgoing { to: grain, due_ms: MessageId::NEVER_MS, body });
+                let (to, body) =
+                    (self.active.owner().grain(), parked(message, why, self.active.node().clock.wall_ms()));
+                self.active.state().sent.0.push(Outgoing { to, due_ms: MessageId::NEVER_MS, body });
                 Ok(())
             }
             _ if message.method == FORGET => {
-                Box::pin(self.forget(&message.args)).await.map_err(CallError::Platform)
+                Box::pin(self.forget(&message.args)).await.map_err(|error| failure(error.into_parts().0))
             }
             _ => {
-                let call = message.to_call(&grain, now.after(limits::DEFAULT_DEADLINE));
-                self.turn(call, Cause::Message, undo, OnRefusal::Fail).await.map(drop)
+                let (outcome, fault) =
+                    self.turn(self.active.call_of(next), Cause::Message, undo, OnRefusal::Fail).await;
+                outcome.map(drop).map_err(|error| (fault, describe(error)))
             }
         };
         let ran = ran.inspect_err(|_| self.restore(undo));
         sabotage!(T12, let ran = Ok(()));
-        ran.map_err(describe)?;
+        ran?;
         sabotage!(T10, {
-            self.stage(undo, Vec::new()).await.map_err(reason)?;
-            self.active.commits.stored().await.map_err(reason)?
+            self.stage(undo, Default::default()).await.map_err(failure)?;
+            self.active.commits.stored().await.map_err(failure)?
         });
-        self.stage(undo, vec![*id]).await.map_err(reason)
+        self.stage(undo, vec![*id].into()).await.map_err(failure)
     }
 }
 
-/// Whether the store has refused a commit for what it holds.
-fn is_of_content(error: &StoreError) -> bool {
-    matches!(error, StoreError::Full(_) | StoreError::Invalid(_) | StoreError::TooLarge { .. })
-}
-
-fn note_taken(active: &Active, work: &mut Work, Next { id, message, step, .. }: &Next) {
-    work.taken(*id);
-    if let Step::Park(why) = step {
-        active.node().count(Counter::Parked, 1);
-        let (grain, from, method) = (active.owner().grain(), &message.from, &message.method);
-        tracing::warn!(%grain, %from, method, why, "a message was parked; see `milletctl inbox list`");
+/// `None` unless the store has refused a commit for what it holds.
+fn fault_of(error: &StoreError) -> Option<Fault> {
+    match error {
+        StoreError::Full(_) => Some(Fault::Blocked),
+        StoreError::Invalid(_) | StoreError::TooLarge { .. } => Some(Fault::Own),
+        _ => None,
     }
 }
 

@@ -1,12 +1,18 @@
 //! Sends (G9). The sender's commit adds a message to the receiver's inbox, and its node wakes the receiver. The receiver's
-//! `driver` reads the inbox. Its `batch` runs messages, and removes each in the commit that stores its effect. `orders`
-//! are an operator's.
+//! `driver` makes passes over the inbox. `search` finds the `work` of one, and `counting` counts its tries after a death.
+//! `batch` runs messages, and removes each in the commit that stores its effect. `orders` are an operator's.
 
 mod batch;
+mod counting;
 mod driver;
 mod orders;
+mod search;
+mod work;
 
-use millet_core::{ErrorKind, GrainId, limits, store::Outgoing};
+use millet_core::{
+    ErrorKind, GrainId, limits,
+    store::{Budget, Outgoing},
+};
 
 use crate::{Active, Commits};
 pub use crate::{
@@ -35,7 +41,7 @@ impl Active {
             )));
         }
         if to != message.from {
-            node.check_room(&to)?;
+            node.check_room(&to, Budget::of(due_ms))?;
         }
         let (sent, bytes) = &mut self.state().sent;
         for (what, bytes, limit) in [
@@ -58,6 +64,11 @@ impl Active {
 }
 
 impl Commits {
+    /// Drops the sends of the turn that runs.
+    pub fn drop_sent(&self) {
+        self.state().sent = Default::default();
+    }
+
     /// Whether the turn that runs has sent anything.
     pub fn has_sent(&self) -> bool {
         !self.state().sent.0.is_empty()

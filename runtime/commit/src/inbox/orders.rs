@@ -1,14 +1,14 @@
 //! An operator retries or drops messages. Only the receiver's activation may take them, so the order goes there.
 
-use millet_core::{
-    CallError, ErrorKind, GrainId, PlatformError, limits,
-    store::{MessageId, Outgoing},
-};
+use millet_core::{CallError, ErrorKind, GrainId, PlatformError, limits, store::Outgoing};
 
 use crate::{
     Active, Node,
     errors::unanswered,
     message::Message,
+    node::reading::FIRST_PARKED,
+    rules::{deaths::ACTIVATION, millis},
+    storing::InboxChange,
     wire::{Kind, Order, Verb, decode},
 };
 
@@ -32,33 +32,38 @@ impl Node {
 impl Active {
     pub(crate) async fn carry_out(self, Order { verb, first, last }: Order) -> Result<u64, ErrorKind> {
         self.take_inbox_over().await?;
+        let _none_runs = self.commits.slow_messages.write().await;
         let _reading = self.commits.inbox.lock().await;
-        let parked = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
-        let mut messages =
-            self.read_inbox(if verb != Verb::Drop { first.max(parked) } else { first }).await?.items;
+        let (grain, first) =
+            (self.owner().grain(), if verb == Verb::Drop { first } else { first.max(FIRST_PARKED) });
+        let mut messages = self.node().read_inbox(&grain, first, limits::PAGE_ITEMS).await?.items;
         messages.retain(|message| message.id <= last);
         let again = messages.iter().filter(|_| verb != Verb::Drop).map(|stored| {
-            let body =
-                Message::decode(&stored.body).map(|message| Message { parked: None, ..message }.encode());
-            Outgoing {
-                to: self.owner().grain(),
-                due_ms: 0,
-                body: body.unwrap_or_else(|| stored.body.clone()),
-            }
+            let body = Message::decode(&stored.body).map(|message| self.unparked(message, verb).encode());
+            Outgoing { to: grain.clone(), due_ms: 0, body: body.unwrap_or_else(|| stored.body.clone()) }
         });
         let (again, taken): (Vec<_>, _) =
             (again.collect(), messages.iter().map(|message| message.id).collect());
-        let stored = self.borrow(|mut loan| {
-            Box::pin(async move {
-                let mut undo = loan.begin().await?;
-                loan.active.state().sent.0 = again;
-                loan.stage(&mut undo, taken).await?;
-                loan.active.commits.stored().await
-            })
-        });
-        stored.await??;
+        let counts = (!again.is_empty()).then(|| self.state().deaths.clone().without(&[ACTIVATION]));
+        self.change_inbox(InboxChange { taken, counts }, again).await?;
         // Others may have waited behind a dropped one.
-        self.node().wake_at(&self.owner().grain(), 0);
+        self.node().wake_at(&grain, 0);
         Ok(messages.len() as u64)
+    }
+
+    fn unparked(&self, message: Message, verb: Verb) -> Message {
+        let parked_ms = message
+            .parked
+            .as_ref()
+            .map_or(0, |parked| self.node().clock.wall_ms().saturating_sub(parked.at_ms));
+        if !message.has_ids_by_callee && parked_ms >= millis(self.resident.settings().requests_kept) {
+            let (grain, method) = (self.owner().grain(), &message.method);
+            tracing::warn!(%grain, method, "a message of Millet 0.1.1 is retried; `#[once]` methods may have forgotten its calls");
+        }
+        Message {
+            parked: None,
+            version: message.version.filter(|_| verb != Verb::RetryAnyVersion),
+            ..message
+        }
     }
 }

@@ -5,10 +5,9 @@ use std::{
     time::Duration,
 };
 
-use crate::fields::writing::answered;
 use millet_core::{
-    ErrorKind, GrainId, limits,
-    store::{Commit, MessageId, StoreError},
+    ErrorKind, GrainId,
+    store::{Budget, Commit, MessageId, StoreError},
 };
 
 use super::Node;
@@ -21,31 +20,34 @@ const LOOKS: usize = 60;
 const INBOXES: usize = 256;
 
 impl Node {
-    pub(crate) fn check_room(&self, receiver: &GrainId) -> Result<(), ErrorKind> {
-        if !self.full.lock().contains(receiver) {
+    pub(crate) fn check_room(&self, receiver: &GrainId, budget: Budget) -> Result<(), ErrorKind> {
+        if !self.full.lock().contains(&(receiver.clone(), budget)) {
             return Ok(());
         }
-        let what = format!("the inbox of {receiver} has {} messages", limits::INBOX_MESSAGES);
+        let kind = if budget == Budget::Timed { " for timed messages" } else { "" };
+        let what = format!("the inbox of {receiver} has no room{kind}");
         Err(ErrorKind::Overloaded { retry_after: LOOK_EVERY, what })
     }
 
     /// Notes the inbox that a commit was refused for, if that was the reason.
     pub(crate) fn note_refusal(self: &Arc<Self>, commit: &Commit, error: &StoreError) {
-        let Some(grain) =
-            commit.growing_inboxes().into_iter().find(|to| StoreError::full_inbox(to) == *error)
-        else {
-            return;
+        // An older store has one budget for all messages.
+        let is_meant = |(to, budget): &(&GrainId, Budget)| {
+            [budget.refusal(to), StoreError::full_inbox(to)].contains(error)
         };
+        let Some((grain, budget)) = commit.growing_budgets().into_iter().find(is_meant) else { return };
         let mut full = self.full.lock();
-        if full.len() < INBOXES && full.insert(grain.clone()) {
+        if full.len() < INBOXES && full.insert((grain.clone(), budget)) {
             drop(full);
-            self.spawner
-                .spawn("full-inbox", Box::pin(forget_when_it_moves(Arc::downgrade(self), grain.clone())));
+            self.spawner.spawn(
+                "full-inbox",
+                Box::pin(forget_when_it_moves(Arc::downgrade(self), grain.clone(), budget)),
+            );
         }
     }
 }
 
-async fn forget_when_it_moves(node: Weak<Node>, grain: GrainId) {
+async fn forget_when_it_moves(node: Weak<Node>, grain: GrainId, budget: Budget) {
     let first = first_message(&node, &grain).await;
     for _ in 0..LOOKS {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -53,11 +55,10 @@ async fn forget_when_it_moves(node: Weak<Node>, grain: GrainId) {
             break;
         }
     }
-    node.upgrade().inspect(|node| _ = node.full.lock().remove(&grain));
+    node.upgrade().inspect(|node| _ = node.full.lock().remove(&(grain, budget)));
 }
 
 async fn first_message(node: &Weak<Node>, grain: &GrainId) -> Option<MessageId> {
-    let store = node.upgrade()?.store().ok()?.clone();
-    let page = answered(async { store.inbox(grain, MessageId::default(), 1).await }).await;
+    let page = node.upgrade()?.read_inbox(grain, MessageId::default(), 1).await;
     Some(page.ok()?.items.first()?.id)
 }

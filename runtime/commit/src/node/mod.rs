@@ -2,6 +2,7 @@
 
 pub(crate) mod counters;
 mod full;
+pub(crate) mod reading;
 pub(crate) mod waking;
 
 use std::{
@@ -13,11 +14,20 @@ use std::{
     },
 };
 
-use millet_core::{Clock, GrainId, store::StateStore, world::Spawner};
+use futures::FutureExt as _;
+use millet_core::{
+    Clock, GrainId, RequestId, SessionId,
+    store::{Budget, StateStore},
+    world::Spawner,
+};
 use millet_directory::Owners;
 use parking_lot::Mutex;
 
-use crate::rules::plan::Failures;
+use crate::{
+    Retry, Try,
+    rules::{allowance::Allowances, plan::Failures},
+    tries::LastCalls,
+};
 use counters::Counter;
 use waking::Wakes;
 
@@ -28,15 +38,20 @@ pub struct Node {
     pub(crate) owners: Arc<dyn Owners>,
     store: Option<Arc<dyn StateStore>>,
     wakes: Wakes,
-    full: Mutex<BTreeSet<GrainId>>,
+    full: Mutex<BTreeSet<(GrainId, Budget)>>,
     /// Not with their activations, which a failure may end.
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
+    last_calls: Arc<LastCalls>,
+    /// What players have added to the stored answers of this node's grains.
+    pub(crate) allowances: Mutex<Allowances>,
     /// The store is known to take commits.
     pub(crate) is_upgraded: AtomicBool,
     /// The [`Viewer`](crate::watch::Viewer), if the program has views.
     pub(crate) viewer: OnceLock<Box<dyn Any + Send + Sync>>,
     /// Held by stored work that runs alone (T17).
     alone: Arc<tokio::sync::Mutex<()>>,
+    /// Calls of `#[once]` methods that a retry of their turn would double.
+    unsafe_calls: AtomicU64,
     numbers: AtomicU64,
     counts: [AtomicU64; Counter::COUNT],
 }
@@ -60,7 +75,10 @@ impl Node {
             failures,
             is_upgraded,
             viewer,
+            last_calls: Arc::default(),
+            allowances: Mutex::default(),
             alone: Arc::default(),
+            unsafe_calls: AtomicU64::new(0),
             numbers,
             counts,
         })
@@ -80,6 +98,25 @@ impl Node {
     /// Cancel safety: may be dropped at any time.
     pub async fn alone(&self) -> tokio::sync::OwnedMutexGuard<()> {
         self.alone.clone().lock_owned().await
+    }
+
+    /// Begins the try of a turn that may run again.
+    pub fn begin_try(&self, grain: GrainId, request: RequestId, retry: Option<Arc<Retry>>) -> Arc<Try> {
+        Try::new(grain, request, retry, self.owners.has_old_nodes(), &self.last_calls)
+    }
+
+    /// A `#[once]` method is called through a reference of the node. Warns if a turn that may run again does that.
+    pub fn note_fresh_id(&self, method: &str) {
+        if let Some(running) = Try::running()
+            && (self.unsafe_calls.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two()
+        {
+            let why = "a reference from a `Node` makes a new request on each try; use `ctx.get`";
+            tracing::warn!(grain = %running.grain(), method, why, "a retry of this turn would run a `#[once]` method again");
+        }
+    }
+
+    pub(crate) fn has_ended(&self, session: SessionId) -> bool {
+        self.owners.until_ended(session).now_or_never().is_some()
     }
 
     /// Reads a counter.

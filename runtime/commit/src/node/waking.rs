@@ -54,6 +54,13 @@ impl Node {
         })
     }
 
+    /// Has a grain moved to a host that serves this version, if there is one, and wakes it there (T15).
+    pub(crate) fn wake_for_version(&self, grain: &GrainId, version: u32) {
+        let wake = Kind::Wake.to(grain, self.clock.boottime().after(limits::DEFAULT_DEADLINE));
+        let carried = self.owners.carry(wake, Some(version));
+        self.spawner.spawn("wake", Box::pin(async { drop(carried.await) }));
+    }
+
     fn wake_soon(self: &Arc<Self>, grain: &GrainId) {
         let mut under_way = self.wakes.under_way.lock();
         if under_way.len() >= WAKES && !under_way.contains_key(grain) {

@@ -72,6 +72,15 @@ impl Group {
             });
             self.states.len() - 1
         });
+        debug_assert_eq!(
+            part.write().token,
+            self.states[0].first.write().token,
+            "only one activation's parts merge"
+        );
+        debug_assert!(
+            part.write().version <= self.states[at].first.write().version.next(),
+            "a commit adds one version"
+        );
         let state = Some(&mut self.states[at]).filter(|_| is_change(part))?;
         state.change = part.change().clone();
         state.rows.extend(part.rows().iter().cloned());
@@ -94,6 +103,8 @@ impl Group {
                 Part::new(first.write(), change).with_rows(rows.into_iter().collect()).with_taken(taken);
             if is_change(&part) { part.with_sent(std::mem::take(&mut self.sent)) } else { part }
         });
-        Commit::new(parts.collect())
+        let parts = parts.collect();
+        debug_assert!(self.sent.is_empty(), "a change carries the sends");
+        Commit::new(parts)
     }
 }

@@ -73,10 +73,17 @@ impl<C> Lock<C> {
         self.waiting.len()
     }
 
+    /// The calls that wait.
+    pub fn waiting(&self) -> impl Iterator<Item = &C> {
+        self.waiting.iter().map(|waiter| &waiter.call)
+    }
+
     /// A call arrives.
     pub fn ask(&mut self, attempt: Attempt, holds_others: bool, call: C) -> Asked<C> {
         let waiter = Waiter { attempt, holds_others, call };
         let Some(holder) = self.holder else {
+            debug_assert!(self.waiting.is_empty(), "nobody waits for a free grain");
+            debug_assert!(self.verdict.is_none(), "only a holder has a verdict");
             self.holder = Some(attempt);
             self.waiting.push(waiter);
             return Asked::Granted;
@@ -123,6 +130,10 @@ impl<C> Lock<C> {
             Some(holder) => dead.extend(self.remove(|waiter| !waiter.may_wait_for(holder))),
             None => self.waiting = Vec::new(),
         }
+        debug_assert!(
+            next.is_none() || self.waiting.iter().any(|waiter| Some(waiter.attempt) == next),
+            "the holder has a call"
+        );
         dead
     }
 

@@ -3,7 +3,7 @@
 use millet_core::{Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage, store::Part};
 use serde::{Deserialize, Serialize};
 
-use super::is_change;
+use super::{fault::Fault, is_change};
 use crate::errors::reason;
 
 /// What a joined call and all calls below it have done. Its answer carries this.
@@ -57,14 +57,16 @@ impl Abort {
             ErrorKind::DeadlineExceeded { .. } => true,
             _ => kind.is_retryable() || kind.ran() == Ran::Unknown,
         };
+        let fault = Fault::of(&kind);
         let why = grain.map(|grain| format!("{grain}: ")).unwrap_or_default() + &reason(kind);
+        let why = if fault == Fault::Own { why } else { fault.named_in(why) };
         if may_pass { Self::Retryable(why) } else { Self::Final(why) }
     }
 
     /// What the caller hears.
     pub fn error(&self) -> ErrorKind {
         let why = match self {
-            Self::Conflict(grain) => format!("{grain} is busy"),
+            Self::Conflict(grain) => Fault::Blocked.named_in(format!("{grain} is busy")),
             Self::Retryable(why) | Self::Final(why) => why.clone(),
             Self::Refused(grain) => format!(
                 "{grain} returned an error after a change, and its caller went on; return an error too, or check before \
@@ -121,10 +123,8 @@ impl Members {
             Some(known) if known.hold == member.hold => *known = member,
             Some(known) => {
                 sabotage!(T4, return *known = member);
-                self.abort(Abort::Retryable(format!(
-                    "{} was released before the transaction ended",
-                    member.grain
-                )));
+                let why = format!("{} was released before the transaction ended", member.grain);
+                self.abort(Abort::Retryable(Fault::Blocked.named_in(why)));
                 self.held.push(member);
             }
             None => self.held.push(member),

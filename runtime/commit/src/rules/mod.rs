@@ -1,19 +1,26 @@
 //! The decisions, without clock, store or task. The models of `testkit/model` run these.
 //!
 //! - Transactions: `attempt`, `lock` (who waits, who gives way), `members` (what an attempt has met), `ending`.
-//! - Inboxes: `plan`. Shared commits: `group`.
+//! - Inboxes: `plan` (what runs, waits or is parked), `fault`, `deaths`.
+//! - Turns that run again: `ids`, `retry`, `allowance`. Shared commits: `group`.
 
+pub mod allowance;
 mod attempt;
+pub mod deaths;
 pub mod ending;
+pub mod fault;
 pub mod group;
+pub mod ids;
 pub mod lock;
 pub mod members;
 pub mod plan;
 pub mod retry;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
-pub use attempt::{Timestamp, Attempt, Verdict};
+pub use attempt::{Attempt, Timestamp, Verdict};
 use millet_core::store::{Change, Part};
 
 pub(crate) fn is_change(part: &Part) -> bool {

@@ -1,4 +1,4 @@
-//! Which messages of an inbox run, wait or are parked (T10, T12). Pure.
+//! Which messages of an inbox run, wait or are parked (T10, T12, T16). Pure.
 //!
 //! A pass takes one page. Before it takes any but the first, it reads the inbox from the start again: a slow commit may
 //! have added a message there, which its sender's next one must not overtake.
@@ -7,39 +7,84 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millet_core::{GrainId, error::beginning, sabotage, store::MessageId, wait::Backoff};
 
-use super::millis;
+use super::{
+    deaths::{self, Count},
+    fault::Fault,
+    millis,
+};
 
-/// After a failed try. Eight tries take half a minute, which outlasts a failover.
+/// After a message's own failure. Eight tries take half a minute.
 const BACKOFF: Backoff = Backoff::from_millis(250, 30_000);
-/// So long a message waits for a build that has its method.
-const METHOD_PATIENCE_MS: u64 = 60 * 60 * 1000;
+/// A message that has waited so long behind a parked one has had its pauses.
+const WAITED_MS: u64 = 30_000;
+/// Between the tries of such a message.
+const SHORT_PAUSE_MS: u64 = 100;
+/// After a failure that is not the message's own.
+const DELAY: Backoff = Backoff::from_millis(250, 10_000);
+/// After so many tries with an unclear end, a quarter of an hour or more, further ones count as the message's own.
+const UNCLEAR_TRIES: u32 = 100;
+/// A try that takes so long keeps others from the grain.
+const SLOW_MS: u64 = 1000;
+/// Messages that have lost a call in a death pause for up to so long, so that they do not meet again.
+const SPREAD_MS: u64 = 16_000;
+/// So long a message waits for a build that can run it.
+const BUILD_PATIENCE_MS: u64 = 60 * 60 * 1000;
 /// Between two looks at such a message.
-const METHOD_PAUSE_MS: u64 = 10_000;
+const BUILD_PAUSE_MS: u64 = 10_000;
 /// Of an error's text.
 const WHY_BYTES: usize = 1024;
 
-/// The messages of one inbox that have failed.
+/// What a node remembers of the messages of one inbox that have failed.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
-pub struct Failures(BTreeMap<MessageId, Failure>);
+pub struct Failures {
+    messages: BTreeMap<MessageId, Failure>,
+    /// Senders whose last message was parked, and when.
+    parked: BTreeMap<GrainId, u64>,
+}
 
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
 struct Failure {
-    count: u32,
+    own_count: u32,
+    delay_count: u32,
+    unclear_count: u32,
+    deaths: u32,
+    /// The node's count of deaths at the end of the last try, if that end was unclear.
+    lost_at: Option<u64>,
+    took_ms: u64,
     next_ms: u64,
-    /// When this node first lacked its method.
+    /// When this node first found that its build cannot run it.
     unknown_since_ms: Option<u64>,
     /// Set when it is to be parked.
     last_error: Option<String>,
 }
 
-/// One walk through a page, in its order.
+/// A try that has failed.
+#[derive(Clone, Default, Debug)]
+pub struct Failed {
+    /// Whose fault it is.
+    pub fault: Fault,
+    /// For an operator.
+    pub why: String,
+    /// Since when the message could run.
+    pub ready_ms: u64,
+    /// When the try began and ended.
+    pub times_ms: (u64, u64),
+    /// The node's count of deaths at those times.
+    pub deaths: (u64, u64),
+    /// Any number that differs between messages.
+    pub jitter: u64,
+}
+
+/// One walk through messages, in their order.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Pass {
     failures: Failures,
     tries: u32,
     now_ms: u64,
-    /// Senders with a message that stays.
-    blocked: BTreeSet<GrainId>,
+    /// For each sender with a message that stays, the first such message. Those with higher ids wait.
+    blocked: BTreeMap<GrainId, MessageId>,
+    /// The first message that stays and whose sender is not known.
+    unread: Option<MessageId>,
     next_ms: Option<u64>,
 }
 
@@ -48,8 +93,8 @@ pub struct Pass {
 pub enum Step {
     /// It runs, and may share a commit.
     Run,
-    /// It runs with a commit of its own, so that a refusal of that commit is its own.
-    RunAlone,
+    /// It has failed before. It runs with a commit of its own, so that a refusal of that commit is its own.
+    Retry,
     /// It stays.
     Skip,
     /// It is parked, for this reason.
@@ -59,22 +104,47 @@ pub enum Step {
 impl Failures {
     /// Forgets the messages that a page which begins at `start` shows to be gone.
     pub fn keep_to(&mut self, start: MessageId, page: &[MessageId], has_more: bool) {
-        self.0.retain(|id, _| {
+        debug_assert!(page.is_sorted(), "a store lists an inbox in the order of its ids");
+        self.messages.retain(|id, _| {
             *id < start || (has_more && Some(id) > page.last()) || page.binary_search(id).is_ok()
         });
     }
 
+    /// Takes over a stored count (T17).
+    pub fn note_deaths(&mut self, id: MessageId, deaths: u32) {
+        let failure = self.messages.entry(id).or_default();
+        failure.deaths = failure.deaths.max(deaths);
+    }
+
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.messages.is_empty()
     }
 }
 
 impl Pass {
     /// A pass in which a message may have failed `tries` times. `blocked` are the senders of the messages before its page.
     pub fn new(failures: Failures, blocked: BTreeSet<GrainId>, tries: u32, now_ms: u64) -> Self {
-        sabotage!(T10Start, let blocked = BTreeSet::new());
-        Self { failures, tries, now_ms, blocked, next_ms: None }
+        let mut pass =
+            Self { failures, tries, now_ms, blocked: BTreeMap::new(), unread: None, next_ms: None };
+        blocked.iter().for_each(|sender| pass.stays(MessageId::default(), sender));
+        pass
+    }
+
+    /// A message that this pass does not come to holds its sender's later ones up.
+    pub fn stays(&mut self, id: MessageId, from: &GrainId) {
+        sabotage!(T10Start, return);
+        self.block(id, from);
+    }
+
+    /// A message that cannot be read stays. Any later one may be its sender's.
+    pub fn stays_unread(&mut self, id: MessageId) {
+        self.unread = Some(self.unread.map_or(id, |first| first.min(id)));
+    }
+
+    /// See [`Failures::keep_to`].
+    pub fn keep_to(&mut self, start: MessageId, page: &[MessageId], has_more: bool) {
+        self.failures.keep_to(start, page, has_more);
     }
 
     /// The step for the next message.
@@ -83,64 +153,155 @@ impl Pass {
             self.look_again(id.due_ms);
             return Step::Skip;
         }
-        match self.failures.0.get(&id) {
-            _ if self.blocked.contains(from) => Step::Skip,
+        match self.failures.messages.get(&id) {
+            _ if self.blocked.get(from).into_iter().chain(&self.unread).any(|first| *first <= id) => {
+                Step::Skip
+            }
             None => Step::Run,
+            Some(failure) if failure.deaths >= deaths::PARKED_AT => Step::Park(format!(
+                "it was under way in {} deaths of nodes; its turn, or a call that it makes, may end the process",
+                failure.deaths
+            )),
             Some(Failure { last_error: Some(why), .. }) => Step::Park(why.clone()),
-            Some(failure) if failure.next_ms <= self.now_ms => Step::RunAlone,
+            Some(failure) if failure.next_ms <= self.now_ms => Step::Retry,
             Some(failure) => {
-                self.block(from, failure.next_ms);
+                self.wait(id, from, failure.next_ms);
                 Step::Skip
             }
         }
     }
 
-    /// The message's turn or its own commit has failed.
-    pub fn failed(&mut self, id: MessageId, from: &GrainId, why: &str, now_ms: u64) {
-        let tries = self.tries;
+    /// What must be stored before the message runs, if anything (T17). With any deaths, it runs alone.
+    pub fn count(&self, id: MessageId, is_suspect: bool) -> Option<Count> {
+        sabotage!(T17, return None);
+        let (deaths, is_lost) =
+            self.failures.messages.get(&id).map_or((0, false), |f| (f.deaths, f.lost_at.is_some()));
+        // The death that has cost its last call may not be known yet.
+        (is_suspect || is_lost || deaths > 0).then_some(Count {
+            id,
+            deaths,
+            at_stake: 1 + u32::from(is_lost),
+        })
+    }
+
+    /// The message's turn or its own commit has failed. Returns how many of its tries were delayed.
+    pub fn failed(&mut self, id: MessageId, from: &GrainId, failed: &Failed) -> u32 {
+        let (tries, fault, (began_ms, now_ms)) = (self.tries, failed.fault, failed.times_ms);
         sabotage!(T12Park, let tries = u32::MAX);
-        let failure = self.failures.0.entry(id).or_default();
-        failure.next_ms = now_ms + millis(BACKOFF.after(failure.count));
-        failure.count = failure.count.saturating_add(1);
-        if failure.count >= tries {
-            (failure.next_ms, failure.last_error) = (now_ms, Some(beginning(why, WHY_BYTES).to_owned()));
-        }
-        let next_ms = failure.next_ms;
-        self.block(from, next_ms);
+        sabotage!(T16, let fault = Fault::Own);
+        let Failures { messages, parked } = &mut self.failures;
+        let has_waited =
+            parked.get(from).is_some_and(|at_ms| at_ms.saturating_sub(failed.ready_ms) >= WAITED_MS);
+        let busy_ms: u64 = messages.values().map(|failure| failure.took_ms).sum();
+        let failure = messages.entry(id).or_default();
+        let spread_ms = failure.count_deaths(fault, failed);
+        let pause_ms =
+            match fault == Fault::Own || (fault == Fault::Unclear && failure.unclear_count > UNCLEAR_TRIES) {
+                true => failure.use_try(tries, has_waited, &failed.why),
+                false => failure.delay(now_ms.saturating_sub(began_ms), busy_ms),
+            };
+        failure.next_ms = now_ms + pause_ms + spread_ms;
+        let Failure { next_ms, delay_count, .. } = *failure;
+        self.wait(id, from, next_ms);
+        delay_count
     }
 
     /// A commit that the message shared with others was refused.
     pub fn suspect(&mut self, id: MessageId) {
-        self.failures.0.entry(id).or_default();
+        self.failures.messages.entry(id).or_default();
     }
 
     /// The message has left the inbox.
-    pub fn taken(&mut self, id: MessageId) {
-        self.failures.0.remove(&id);
+    pub fn taken(&mut self, id: MessageId, from: &GrainId) {
+        match self.failures.messages.remove(&id).and_then(|failure| failure.last_error) {
+            Some(_) => self.failures.parked.insert(from.clone(), self.now_ms),
+            None => self.failures.parked.remove(from),
+        };
     }
 
-    /// This build lacks the message's method. Returns whether the message still waits for another build.
-    pub fn waits_for_method(&mut self, id: MessageId, from: &GrainId) -> bool {
-        let since_ms = *self.failures.0.entry(id).or_default().unknown_since_ms.get_or_insert(self.now_ms);
-        let waits = self.now_ms.saturating_sub(since_ms) < METHOD_PATIENCE_MS;
+    /// This build cannot run the message. Returns whether it still waits for another build.
+    pub fn waits_for_build(&mut self, id: MessageId, from: &GrainId) -> bool {
+        let failure = self.failures.messages.entry(id).or_default();
+        let waits = self.now_ms.saturating_sub(*failure.unknown_since_ms.get_or_insert(self.now_ms))
+            < BUILD_PATIENCE_MS;
         if waits {
-            self.block(from, self.now_ms + METHOD_PAUSE_MS);
+            failure.next_ms = self.now_ms + BUILD_PAUSE_MS;
+            self.wait(id, from, self.now_ms + BUILD_PAUSE_MS);
         }
         waits
     }
 
     /// What the next pass begins with, and when a message that has stayed needs one.
-    pub fn end(self) -> (Failures, Option<u64>) {
+    pub fn end(mut self) -> (Failures, Option<u64>) {
+        self.failures.parked.retain(|sender, _| self.blocked.contains_key(sender));
         (self.failures, self.next_ms)
     }
 
-    fn block(&mut self, sender: &GrainId, until_ms: u64) {
+    fn wait(&mut self, id: MessageId, sender: &GrainId, until_ms: u64) {
         self.look_again(until_ms);
         sabotage!(T10Order, return);
-        self.blocked.insert(sender.clone());
+        self.block(id, sender);
     }
 
-    fn look_again(&mut self, at_ms: u64) {
+    fn block(&mut self, id: MessageId, sender: &GrainId) {
+        let first = self.blocked.entry(sender.clone()).or_insert(id);
+        *first = id.min(*first);
+    }
+
+    /// Another pass is needed by then.
+    pub fn look_again(&mut self, at_ms: u64) {
         self.next_ms = Some(self.next_ms.map_or(at_ms, |next_ms| next_ms.min(at_ms)));
     }
+}
+
+impl Failure {
+    /// A call that ends its callee's process fails unclearly. The death is often known only during the next try, so those
+    /// between two such ends count too. Returns a further pause.
+    fn count_deaths(&mut self, fault: Fault, Failed { deaths: (before, after), jitter, .. }: &Failed) -> u64 {
+        debug_assert!(before <= after, "a node's count of deaths only rises");
+        if fault != Fault::Unclear {
+            return 0;
+        }
+        self.unclear_count = self.unclear_count.saturating_add(1);
+        let Some(earlier) = self.lost_at.replace(*after) else {
+            self.deaths += u32::from(before < after);
+            return 0;
+        };
+        self.deaths += u32::from(earlier < *after);
+        if earlier < *after && self.deaths < deaths::PARKED_AT { jitter % SPREAD_MS } else { 0 }
+    }
+
+    /// Returns the pause.
+    fn use_try(&mut self, tries: u32, has_waited: bool, why: &str) -> u64 {
+        let pause_ms = if has_waited { SHORT_PAUSE_MS } else { millis(BACKOFF.after(self.own_count)) };
+        (self.own_count, self.lost_at) = (self.own_count.saturating_add(1), None);
+        self.last_error = (self.own_count >= tries).then(|| beginning(why, WHY_BYTES).to_owned());
+        if self.last_error.is_some() { 0 } else { pause_ms }
+    }
+
+    /// Returns the pause. `busy_ms` is what the last tries of all delayed messages took. Those that are slow again and again
+    /// leave the grain to others for most of the time.
+    fn delay(&mut self, took_ms: u64, busy_ms: u64) -> u64 {
+        let pause_ms = millis(DELAY.after(self.delay_count));
+        self.delay_count = self.delay_count.saturating_add(1);
+        let is_slow = std::mem::replace(&mut self.took_ms, took_ms).min(took_ms) >= SLOW_MS;
+        if is_slow { pause_ms.max(2 * busy_ms) } else { pause_ms }
+    }
+}
+
+/// Puts due messages without a time and with one into one order: a timed one goes ahead of those that were sent after its
+/// time. Each list says whether it goes on unseen; the order ends where that matters.
+pub fn merge<T>(
+    (immediate, has_more_immediate): (Vec<T>, bool),
+    (timed, has_more_timed): (Vec<T>, bool),
+    ready_ms: impl Fn(&T) -> u64,
+) -> Vec<T> {
+    let (mut immediate, mut timed) = (immediate.into_iter().peekable(), timed.into_iter().peekable());
+    let next = || match (immediate.peek(), timed.peek()) {
+        (Some(sent), Some(due)) if ready_ms(due) < ready_ms(sent) => timed.next(),
+        (Some(_), Some(_)) => immediate.next(),
+        (Some(_), None) => immediate.next().filter(|_| !has_more_timed),
+        (None, _) => timed.next().filter(|_| !has_more_immediate),
+    };
+    std::iter::from_fn(next).collect()
 }

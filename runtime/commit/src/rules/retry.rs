@@ -56,7 +56,16 @@ impl Retry {
 
     /// Reads the entry of a request context.
     pub fn of(context: &[(String, String)]) -> Option<Self> {
-        let mut words = context.iter().find(|(name, _)| name == RETRY_ENTRY)?.1.splitn(4, ' ');
+        Self::parse(&context.iter().find(|(name, _)| name == RETRY_ENTRY)?.1)
+    }
+
+    /// Names its stored work, the same in every try. [`parse`](Self::parse) reads it.
+    pub(crate) fn work_name(&self) -> Option<String> {
+        Some(Self { work: Some(self.work?), inbox: self.inbox.clone(), ..Self::default() }.entry().1)
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.splitn(4, ' ');
         let flags = words.next()?;
         let work = words.next().and_then(|id| u128::from_str_radix(id, 16).ok()).map(RequestId);
         let inbox = words.next().zip(words.next()).and_then(|(ty, key)| {

@@ -12,6 +12,8 @@ mod sweep;
 mod wakes;
 
 pub use millet_directory::neighbours::declaration;
-pub use read::{Counts, FIRST_PARKED, Reader, count};
+pub use read::{Counts, Reader, count};
 pub use report::Report;
 pub use sweep::Sweeper;
+
+pub use crate::node::reading::FIRST_PARKED;

@@ -1,13 +1,14 @@
 //! Reads and counts the messages of one inbox, without its grain.
 
-use crate::inbox::Message;
 use millet_core::{
     GrainId, limits,
     store::{Incoming, MessageId, StateStore, StoreError},
 };
 
-/// No parked message has a lower id, and no other message a higher one.
-pub const FIRST_PARKED: MessageId = MessageId { due_ms: MessageId::NEVER_MS, number: 0 };
+use crate::{
+    inbox::Message,
+    node::reading::{FIRST_PARKED, following},
+};
 
 /// Reads an inbox page by page.
 pub struct Reader<'a> {
@@ -33,8 +34,7 @@ impl<'a> Reader<'a> {
     pub async fn next_page(&mut self) -> Result<Option<Vec<Incoming>>, StoreError> {
         let Some(from) = self.from else { return Ok(None) };
         let page = self.store.inbox(self.grain, from, limits::PAGE_ITEMS).await?;
-        let last = page.items.last().filter(|_| page.has_more);
-        self.from = last.map(|last| MessageId { number: last.id.number.saturating_add(1), ..last.id });
+        self.from = following(&page);
         Ok(Some(page.items).filter(|items| !items.is_empty()))
     }
 }
@@ -84,7 +84,7 @@ pub async fn count(
 ) -> Result<Counts, StoreError> {
     let (mut reader, mut counts) = (Reader::new(store, grain, from), Counts::default());
     // Senders may add messages as fast as they are read.
-    while counts.total() < 2 * limits::INBOX_MESSAGES as u64
+    while counts.total() < (2 * limits::INBOX_MESSAGES + limits::INBOX_TIMED_MESSAGES) as u64
         && let Some(page) = reader.next_page().await?
     {
         page.iter().for_each(|message| counts.add(message, now_ms));

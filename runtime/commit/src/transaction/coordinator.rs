@@ -12,10 +12,12 @@ use millet_core::{
 
 use super::scope::record_answer;
 use crate::{
-    Active, Cause, Counter,
-    errors::fail,
+    Active, Cause, Counter, Retry,
+    errors::{fail, reason},
     rules::{
-        Timestamp, Attempt, Verdict, ending, is_change,
+        Attempt, Timestamp, Verdict, ending,
+        fault::Fault,
+        is_change,
         members::{Abort, Members},
         millis,
     },
@@ -71,6 +73,9 @@ impl Active {
 
 impl Coordinator {
     async fn run(mut self, first: BoxFuture<'static, Joined>) -> Outcome {
+        // Stored work counts the deaths that it may cause (T17). So only its first try gets over a lost call, and only one.
+        let work = Retry::of(&self.call.context).filter(|retry| retry.work.is_some());
+        let mut has_lost_a_call = false;
         let (mut joined, mut backoff) = (settled(first.await, Members::default()), BACKOFF);
         let outcome = loop {
             let abort = match self.finish(joined.0, joined.1).await {
@@ -78,11 +83,17 @@ impl Coordinator {
                 Err(abort) => abort,
             };
             let owner = self.root.owner();
+            let lost = work.as_ref().filter(|_| Fault::of(&abort.error()) == Fault::Unclear);
+            let gives_up = lost
+                .is_some_and(|work| std::mem::replace(&mut has_lost_a_call, true) || work.has_failed_before);
             let is_in_time = match abort {
+                _ if gives_up => false,
                 Abort::Conflict(_) => owner.now() < self.call.deadline,
                 _ => owner.pause(backoff.pause(), self.call.deadline).await,
             };
-            if !is_in_time {
+            if !is_in_time && has_lost_a_call {
+                break fail(ErrorKind::Aborted { why: Fault::Unclear.named_in(reason(abort.error())) });
+            } else if !is_in_time {
                 break fail(abort.error());
             }
             if owner.has_ended() {
@@ -110,7 +121,8 @@ impl Coordinator {
             let longer_ms = millis(self.until.since(self.call.deadline));
             let join = Kind::Join(Join { attempt: self.attempt, holds_others: false, longer_ms, call: None });
             let sender = Some(Sender { session: self.attempt.timestamp.session, epoch: None });
-            let envelope = Envelope { sender, ..join.to(&grain, self.call.deadline) };
+            let (request, chain) = (self.call.request, self.call.chain.clone());
+            let envelope = Envelope { sender, request, chain, ..join.to(&grain, self.call.deadline) };
             record_answer(&mut members, &grain, self.root.node().owners.call(envelope).await);
         }
         match &members.abort {
@@ -122,7 +134,9 @@ impl Coordinator {
     fn call_root(&self, holds_others: bool) -> BoxFuture<'static, Joined> {
         let &Self { attempt, until, taken, .. } = self;
         let call = Some((self.call.clone(), if taken.is_some() { Cause::Message } else { Cause::Call }));
-        self.root.join(LockRequest { attempt, holds_others, until, call, taken }, self.call.deadline)
+        let callers =
+            (attempt.count > 0 && !holds_others).then(|| self.root.callers_of(&self.call)).flatten();
+        self.root.join(LockRequest { attempt, holds_others, until, call, taken, callers }, self.call.deadline)
     }
 
     /// Commits or aborts an attempt. Returns the answer, or why there should be another attempt.
@@ -162,15 +176,17 @@ impl Coordinator {
             &members,
             if outcome.is_ok() || verdict == Verdict::Stale { verdict } else { Verdict::Aborted },
         );
+        let blocked = |error: StoreError| Fault::Blocked.named_in(error.to_string());
         let ended = match stored {
             Ok(()) => Ok(self.root.checked(outcome).await),
             Err(StoreError::Unknown(why)) if verdict == Verdict::Unknown => Ok(fail(ErrorKind::Unknown {
                 why: format!("the transaction's commit may be stored or not: {why}"),
             })),
             Err(error @ (StoreError::Unknown(_) | StoreError::Unavailable(_))) => {
-                Err(Abort::Retryable(error.to_string()))
+                Err(Abort::Retryable(blocked(error)))
             }
-            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(error.to_string())),
+            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(blocked(error))),
+            Err(error @ StoreError::Full(_)) => Ok(fail(ErrorKind::Aborted { why: blocked(error) })),
             Err(error) => Ok(fail(ErrorKind::Aborted { why: error.to_string() })),
         };
         self.root.decide(self.attempt, verdict);

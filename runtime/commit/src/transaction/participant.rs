@@ -2,29 +2,31 @@
 
 use std::time::Duration;
 
-use crate::fields::staging::{self, Undo};
 use bytes::Bytes;
-use futures::FutureExt as _;
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, limits, sabotage,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, RequestId, limits,
+    sabotage,
     store::{Change, Commit, MessageId, Part},
 };
 use tokio::{sync::oneshot, time::timeout};
 
 use super::Scope;
 use crate::{
-    Active, Cause,
+    Active, Cause, Commits,
     errors::{fail, unanswered},
-    loan::Loan,
+    fields::{field::try_each, undo::Undo},
+    loan::{Loan, Needs},
     once::OnRefusal,
     rules::{
         Attempt, Verdict,
         ending::{self, Ending},
+        fault::Fault,
         is_change,
         lock::{Asked, Step},
         members::{Abort, Member, Members},
     },
-    state::{Joined, Joining, LockRequest},
+    state::{Callers, Joined, Joining, LockRequest},
+    storing::check_store,
     wire::{Join, Returned, encode},
 };
 
@@ -42,12 +44,14 @@ impl Active {
         let Join { attempt, holds_others, longer_ms, call } = join;
         let (grain, deadline) = (envelope.target.clone(), envelope.deadline);
         let until = deadline.after(Duration::from_millis(longer_ms).min(limits::MAX_DEADLINE));
+        let callers = call.is_none().then(|| self.callers_of(&envelope)).flatten();
         let call = call
             .map(|(method, args)| (Envelope { method: MethodId(method), args, ..envelope }, Cause::Joined));
         if let Some(why) = call.as_ref().and_then(|(call, _)| self.why_not_joined(call.method)) {
             return Box::pin(async { Err(ErrorKind::Aborted { why }) });
         }
-        let joined = self.join(LockRequest { attempt, holds_others, until, call, taken: None }, deadline);
+        let joined =
+            self.join(LockRequest { attempt, holds_others, until, call, taken: None, callers }, deadline);
         Box::pin(async move {
             let (outcome, mut members) = joined.await?;
             if let Err(CallError::Platform(error)) = &outcome {
@@ -64,6 +68,13 @@ impl Active {
             )));
             Ok(encode(&(None::<Returned>, members)))
         })
+    }
+
+    /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may be in a ring.
+    pub(super) fn callers_of(&self, call: &Envelope) -> Option<Callers> {
+        call.chain.frames().first()?;
+        self.resident.clone().watch_for_rings();
+        Some((call.request, call.chain.clone(), self.owner().now()))
     }
 
     fn why_not_joined(&self, method: MethodId) -> Option<String> {
@@ -120,7 +131,7 @@ impl Active {
     }
 
     fn serve_holder(&self) {
-        self.enqueue(|loan| Box::pin(hold(loan)));
+        self.enqueue(Needs::Grain, |loan| Box::pin(hold(loan)));
     }
 
     fn turn_away(&self, calls: impl IntoIterator<Item = Box<Joining>>) {
@@ -128,6 +139,21 @@ impl Active {
             let abort = Abort::Conflict(self.owner().grain());
             drop(joining.answer.send(Ok((fail(abort.error()), Members::aborted(abort)))));
         }
+    }
+}
+
+impl Commits {
+    /// Those who wait for this grain through a transaction.
+    pub fn waiting_callers(&self) -> Vec<Callers> {
+        self.state().lock.waiting().filter_map(|joining| joining.request.callers.clone()).collect()
+    }
+
+    /// Fails the transaction that this call of theirs has begun. False if it does not wait here.
+    pub fn refuse_waiting(&self, call: RequestId, why: ErrorKind) -> bool {
+        let is_meant =
+            |joining: &Joining| joining.request.callers.as_ref().is_some_and(|callers| callers.0 == call);
+        let waiting = self.state().lock.withdraw(|joining| is_meant(joining));
+        waiting.map(|joining| joining.refuse(why)).is_some()
     }
 }
 
@@ -158,7 +184,7 @@ async fn hold(mut loan: Loan<'_>) {
 async fn begin(loan: &mut Loan<'_>) -> Result<Undo, ErrorKind> {
     let store = loan.active.node().store().cloned();
     store
-        .and_then(|store| staging::check_store(&mut loan.fields(), &store))
+        .and_then(|store| try_each(&mut loan.fields(), |field| check_store(field.slot(), &store)))
         .map_err(|why| ErrorKind::Aborted { why })?;
     loan.begin().await
 }
@@ -191,7 +217,7 @@ impl Held<'_, '_> {
                 Step::Wait => {
                     let is_quiet =
                         timeout(LOOK_EVERY, active.commits.holder_has_news.notified()).await.is_err();
-                    let is_orphan = || active.node().owners.until_ended(coordinator).now_or_never().is_some();
+                    let is_orphan = || active.node().has_ended(coordinator);
                     if active.owner().now() >= until
                         || active.owner().has_ended()
                         || (is_quiet && is_orphan())
@@ -207,14 +233,23 @@ impl Held<'_, '_> {
         self.end(verdict).await;
     }
 
-    async fn run(&mut self, LockRequest { attempt, until, call, taken, .. }: LockRequest) -> (Outcome, Members) {
+    async fn run(
+        &mut self,
+        LockRequest { attempt, until, call, taken, .. }: LockRequest,
+    ) -> (Outcome, Members) {
         let (active, mut members) = (self.loan.active.clone(), Members::default());
         let (grain, token, mut outcome) = (active.owner().grain(), active.owner().token(), Ok(Bytes::new()));
         if let Some((call, cause)) = call {
             let chain = call.chain.with(Frame { grain: grain.clone(), shared: false });
             let refusal = if cause == Cause::Call { OnRefusal::Undo } else { OnRefusal::Fail };
             let turn = self.loan.turn(call, cause, &self.undo, refusal);
-            (outcome, members) = Scope::new(active.clone(), attempt, until, chain).around(turn).await;
+            let fault;
+            ((outcome, fault), members) =
+                Scope::new(active.clone(), attempt, until, chain).around(turn).await;
+            if let (Err(error), Fault::Blocked | Fault::Unclear) = (&outcome, fault) {
+                // The method may have made an error of its own of that (T16).
+                members.abort(Abort::Final(fault.named_in(format!("{grain}: {error}"))));
+            }
             if !matches!(outcome, Err(CallError::Platform(_))) {
                 match self.collect(taken).await {
                     Ok(has_changed) => members.has_changed |= has_changed,
@@ -238,7 +273,7 @@ impl Held<'_, '_> {
 
     /// Returns whether the last turn has changed anything.
     async fn collect(&mut self, taken: Option<MessageId>) -> Result<bool, ErrorKind> {
-        let parts = self.loan.parts(&self.undo, Vec::from_iter(taken)).await?;
+        let parts = self.loan.changes(&self.undo, Vec::from_iter(taken).into()).await?.parts;
         let earlier = std::mem::replace(&mut self.parts, parts);
         self.has_handed |= self.parts.iter().any(is_change);
         Ok(!earlier
@@ -251,10 +286,14 @@ impl Held<'_, '_> {
         let active = self.loan.active.clone();
         match ending::of(verdict, self.has_handed) {
             Ending::Keep => {
-                active.state().sent = Default::default();
-                for write in self.parts.iter().filter(|part| is_change(part)).map(Part::write) {
-                    active.mark_saved(&mut self.loan.fields(), write.slot, write.version.next());
+                for part in self.parts.iter().filter(|part| is_change(part)) {
+                    active.mark_saved(&mut self.loan.fields(), part, part.write().version.next());
                 }
+                let mut state = active.state();
+                state.sent = Default::default();
+                let on_commit = std::mem::take(&mut state.on_commit);
+                drop(state);
+                on_commit.into_iter().for_each(|effect| effect());
             }
             Ending::Restore => self.loan.restore(&self.undo),
             Ending::RestoreAndCheck => {

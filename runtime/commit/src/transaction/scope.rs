@@ -14,6 +14,7 @@ use crate::{
     errors::{fail, unanswered},
     rules::{
         Attempt,
+        fault::Fault,
         members::{Abort, Members},
         millis,
     },
@@ -54,8 +55,11 @@ impl Scope {
     }
 
     /// Runs the turn. Returns what its calls have done, too.
-    pub(super) async fn around(self: Arc<Self>, turn: impl Future<Output = Outcome>) -> (Outcome, Members) {
-        let outcome = SCOPE.scope(self.clone(), turn).await;
+    pub(super) async fn around(
+        self: Arc<Self>,
+        turn: impl Future<Output = (Outcome, Fault)>,
+    ) -> ((Outcome, Fault), Members) {
+        let (outcome, fault) = SCOPE.scope(self.clone(), turn).await;
         let (grains, answers): (Vec<_>, Vec<_>) =
             std::mem::take(&mut *self.dropped.lock()).into_iter().unzip();
         let answers = join_all(answers).await;
@@ -70,7 +74,7 @@ impl Scope {
             // The method cannot know what the call has done, so its own error must abort (T5).
             members.has_changed = true;
         }
-        (outcome, members)
+        ((outcome, fault), members)
     }
 
     /// Refuses an output that a repeat of the transaction would double, and aborts it (T8). `what` is "a tell", say.
@@ -81,6 +85,11 @@ impl Scope {
             "{grain} has made {what} in a transaction, which could not be taken back; use `ctx.send`, which leaves with \
              the commit"
         ))))
+    }
+
+    /// Leaves a change of the grain's memory to the commit, because an abort could not roll it back.
+    pub fn on_commit(&self, effect: Box<dyn FnOnce() + Send>) {
+        self.active.state().on_commit.push(effect);
     }
 
     /// Aborts the transaction, because a call of this turn could not be made.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millet_commit::rules::{
     group::Group,
-    plan::{Failures, Pass, Step},
+    plan::{Failed, Failures, Pass, Step},
 };
 use millet_core::{
     memory_store::Tables,
@@ -217,12 +217,16 @@ impl Receiver {
                 Step::Park(_) => parked.push(message),
                 _ if message != POISON && !std::mem::take(&mut fails) => memory.log.push(message),
                 _ if stays => {
-                    pass.failed(id, &from, "", self.now_ms);
+                    pass.failed(
+                        id,
+                        &from,
+                        &Failed { times_ms: (self.now_ms, self.now_ms), ..Failed::default() },
+                    );
                     continue;
                 }
                 _ => {}
             }
-            pass.taken(id);
+            pass.taken(id, &from);
             memory.version = group.add(&memory.part(true).with_taken(vec![id])).expect("it is a change");
         }
         let (failures, next_ms) = pass.end();

@@ -22,6 +22,7 @@ use crate::fields::{
     field::{Fields, StateOrTable},
     loading, purging, saving,
     slots::Slot,
+    staging::Due,
     stored::RowValue,
     writing,
 };
@@ -79,7 +80,7 @@ impl Bench {
 
     pub(super) async fn save(&self, table: &mut (dyn StateOrTable + Send)) -> Result<(), ErrorKind> {
         let until = self.now().after(limits::DEFAULT_DEADLINE);
-        saving::save_where(self, &mut |see| see(table.as_state_or_table()), |_| true, until).await.map(drop)
+        saving::save(self, &mut |see| see(table.as_state_or_table()), Due::Through, until).await.map(drop)
     }
 
     pub(super) async fn purge(&self, table: &mut (dyn StateOrTable + Send)) -> Result<bool, ErrorKind> {

@@ -7,7 +7,7 @@ mod step;
 
 use std::collections::BTreeSet;
 
-use millet_commit::rules::{Timestamp, Attempt, Verdict, lock::Lock, members::Members};
+use millet_commit::rules::{Attempt, Timestamp, Verdict, lock::Lock, members::Members};
 use millet_core::{memory_store::Tables, store::Commit};
 use stateright::Property;
 
@@ -128,8 +128,12 @@ impl Scenario for Transactions {
     type Action = Action;
 
     fn begin(&self) -> State {
-        let begun =
-            |number| Transaction::of(Attempt { timestamp: Timestamp { wall_ms: 0, session: SESSION, number }, count: 0 });
+        let begun = |number| {
+            Transaction::of(Attempt {
+                timestamp: Timestamp { wall_ms: 0, session: SESSION, number },
+                count: 0,
+            })
+        };
         let (store, grains, verdicts, late, violated) = Default::default();
         let transactions = (0..self.programs.len() as u64).map(begun).collect();
         State { store, grains, transactions, verdicts, late, faults: self.faults, violated }

@@ -1,0 +1,103 @@
+//! Keeps a message from ending one node after another (T17). One that is found after a death has its try stored before it
+//! runs. After another death it runs alone on its node, and so does its grain's activation, until one of them is parked.
+
+use std::{pin::pin, sync::Arc};
+
+use millet_core::{ErrorKind, limits};
+use parking_lot::Mutex;
+
+use super::work::Work;
+use crate::{
+    Active,
+    loan::Needs,
+    rules::deaths::{self, ACTIVATION, Count, Counts},
+    state::Reader,
+    storing::InboxChange,
+};
+
+impl Active {
+    /// Runs the messages of a pass. Returns whether it has left some to the next.
+    pub(super) async fn run_counted(
+        &self,
+        work: &Arc<Mutex<Work>>,
+        reader: &mut Reader,
+    ) -> Result<bool, ErrorKind> {
+        let (counts, is_cut) = self.choose(&mut work.lock());
+        if counts.iter().any(|count| count.deaths > 0) {
+            let permit = self.node().alone().await;
+            let mut run = pin!(self.run_alone(work, counts[0]));
+            let in_time = tokio::time::timeout(limits::MAX_DEADLINE, &mut run).await;
+            drop(permit);
+            match in_time {
+                Ok(ended) => ended?,
+                Err(_) => run.await?,
+            }
+        } else {
+            self.store_tries(&counts).await?;
+            self.work_off(work, Some(reader)).await?;
+        }
+        self.store_counts(|counts| counts.resting(|id| reader.slow.contains_key(&id))).await?;
+        Ok(is_cut)
+    }
+
+    async fn run_alone(&self, work: &Arc<Mutex<Work>>, count: Count) -> Result<(), ErrorKind> {
+        if count.id == ACTIVATION {
+            tracing::warn!(grain = %self.owner().grain(), "messages of this grain were under way in repeated deaths of nodes");
+        }
+        self.store_tries(&[count]).await?;
+        if count.id != ACTIVATION {
+            return self.work_off(work, None).await;
+        }
+        self.borrow(Needs::Grain, |_| Box::pin(async {})).await?;
+        self.store_counts(|counts| counts.without(&[ACTIVATION])).await
+    }
+
+    /// The tries to store, and whether the pass ends early for them. One that has any deaths is the only one.
+    fn choose(&self, work: &mut Work) -> (Vec<Count>, bool) {
+        let (last_ms, now_ms) = (self.node().owners.deaths().last_ms, self.node().clock.wall_ms());
+        let (of_activation, is_dormant) = {
+            let state = self.state();
+            (state.deaths.of_activation(), state.dormant.is_some())
+        };
+        let (mut probe, mut counts, mut is_first, mut end) =
+            (work.probe(), Vec::new(), true, work.left.len());
+        for (at, entry) in work.left.iter().enumerate() {
+            if entry.needs(&probe.step(self, entry)) != Needs::Grain {
+                continue;
+            }
+            let count = probe.pass.count(entry.id, deaths::is_suspect(entry.ready_ms(), last_ms, now_ms));
+            let is_alone = count.is_some_and(|count| count.deaths > 0);
+            if of_activation > 0 || (is_alone && is_dormant) {
+                return (vec![Count { id: ACTIVATION, deaths: of_activation.max(1), at_stake: 1 }], true);
+            }
+            if is_alone && !is_first {
+                end = at;
+                break;
+            }
+            counts.extend(count);
+            is_first = false;
+            if is_alone || counts.len() == deaths::AT_ONCE {
+                end = at + 1;
+                break;
+            }
+        }
+        (counts, !work.left.split_off(end).is_empty())
+    }
+
+    async fn store_tries(&self, tries: &[Count]) -> Result<(), ErrorKind> {
+        if tries.is_empty() {
+            return Ok(());
+        }
+        self.store_counts(|counts| counts.running(self.owner().token().session, tries)).await
+    }
+
+    /// Writes only if the counts change.
+    async fn store_counts(&self, change: impl FnOnce(Counts) -> Counts) -> Result<(), ErrorKind> {
+        let stored = self.state().deaths.clone();
+        let counts = Some(change(stored.clone())).filter(|counts| *counts != stored);
+        if counts.is_some() {
+            self.change_inbox(InboxChange { counts, taken: Vec::new() }, Vec::new()).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,52 @@
+//! The table of a grain's answered requests. Rows of the method 0 are Millet's own.
+
+use std::sync::Arc;
+
+use millet_core::{ErrorKind, limits};
+
+use crate::{
+    Active,
+    fields::{
+        Owner,
+        field::{StateOrTable as _, Visitor},
+        loading,
+        slots::Slot,
+    },
+    loan::Loan,
+    rules::millis,
+    state::Requests,
+};
+
+const SLOT: &str = "millet.requests";
+/// Retries are rare, and come soon.
+const CACHE_BYTES: usize = 4096;
+
+impl Loan<'_> {
+    /// The table. Its first use opens it, also for a sharded grain, which fences every earlier writer.
+    pub(super) async fn requests(&mut self) -> Result<&mut Requests, ErrorKind> {
+        let table = match self.requests.take() {
+            Some(table) => table,
+            None => Box::pin(open(&self.active)).await.inspect_err(|why| self.active.end_if_fenced(why))?,
+        };
+        Ok(self.requests.insert(table))
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.active.node().clock.wall_ms()
+    }
+
+    /// For how long an answer is kept.
+    pub(super) fn kept_ms(&self) -> u64 {
+        millis(self.active.resident.settings().requests_kept)
+    }
+}
+
+async fn open(active: &Active) -> Result<Box<Requests>, ErrorKind> {
+    let slot = Slot::new(SLOT, active.node().store().map_err(|why| ErrorKind::Aborted { why })?.clone());
+    let mut table = Box::new(Requests::in_slot(slot.clone()).cache_bytes(CACHE_BYTES));
+    let fields = &mut |see: Visitor<'_>| see(table.as_state_or_table());
+    let owner: Arc<dyn Owner> = active.resident.clone();
+    loading::load(&*owner, fields, &[slot], true, owner.now().after(limits::DEFAULT_DEADLINE)).await?;
+    loading::load_tables(owner, fields).await?;
+    Ok(table)
+}

@@ -1,0 +1,212 @@
+//! The turn of a borrowed grain. If its method is `#[once]`, it gets the stored answer, or stores its own.
+
+use std::sync::Arc;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
+use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId, sabotage};
+
+use super::players::Player;
+use crate::{
+    Active, Cause, Counter, Finished, Retry,
+    errors::{fail, reason},
+    fields::{
+        staging::{self, Due, Staged},
+        stored::panic_as_error,
+        undo::Undo,
+        writing::TURN,
+    },
+    loan::{Loan, Needs},
+    rules::{fault::Fault, ids},
+    state::{Record, RequestKey},
+    wire::{Returned, decode, encode},
+};
+
+/// An argument that names a request. In Base64 it fits into a row's key.
+const ID_BYTES: usize = 512;
+
+/// What a method's own error means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnRefusal {
+    /// It is an answer like any other.
+    Keep,
+    /// It is an answer, and the turn's changes are rolled back.
+    Undo,
+    /// The turn has failed.
+    Fail,
+}
+
+/// A call of a `#[once]` method.
+struct Request {
+    name: &'static str,
+    key: RequestKey,
+    digest: u64,
+    /// That of its turn.
+    id: RequestId,
+    retry: Arc<Retry>,
+    /// Whose bound it counts towards. Stored work is never refused for that.
+    player: Option<Player>,
+}
+
+impl Active {
+    /// Runs a `#[once]` method outside of any transaction.
+    pub(crate) fn call_once(&self, call: Envelope) -> BoxFuture<'static, Outcome> {
+        let outcome = self.borrow(Needs::Grain, |loan| Box::pin(loan.call_once(call)));
+        Box::pin(async { outcome.await.unwrap_or_else(fail) })
+    }
+}
+
+impl Loan<'_> {
+    async fn call_once(mut self, call: Envelope) -> Outcome {
+        let mut undo = self.begin().await.map_err(PlatformError::new)?;
+        // A reminder that is repeated after an error takes effect once only if the failed tries leave nothing.
+        let is_repeated = |retry: Retry| retry.reruns_refusals && retry.work == Some(call.request);
+        let refusal =
+            if Retry::of(&call.context).is_some_and(is_repeated) { OnRefusal::Undo } else { OnRefusal::Keep };
+        let (outcome, _) = self.turn(call, Cause::Call, &undo, refusal).await;
+        if let Err(CallError::Platform(_)) = outcome {
+            self.restore(&undo);
+            return outcome;
+        }
+        self.stage(&mut undo, Default::default()).await.map_err(not_saved)?;
+        self.active.commits.stored().await.map_err(PlatformError::new)?;
+        self.active.checked(outcome).await
+    }
+
+    /// Runs a method, unless its request has a stored answer. The changes of a failed turn stay for the caller. If stored
+    /// work has led to the turn, it also says whose fault a failure is.
+    pub(crate) async fn turn(
+        &mut self,
+        call: Envelope,
+        cause: Cause,
+        undo: &Undo,
+        refusal: OnRefusal,
+    ) -> (Outcome, Fault) {
+        let retry = Retry::of(&call.context).map(Arc::new);
+        let request = match self.request_of(&call, &retry) {
+            Ok(request) => request,
+            Err(why) => return (fail(why), Fault::Own),
+        };
+        let (id, retry) =
+            request.as_ref().map_or((call.request, retry), |once| (once.id, Some(once.retry.clone())));
+        let running = self.active.node().begin_try(call.target.clone(), id, retry);
+        let note = |error: &PlatformError| running.note(Fault::of(error.kind()));
+        let turn = async {
+            if let Some(request) = &request
+                && let Some(outcome) = Box::pin(self.look_up(request)).await.inspect_err(note)?
+            {
+                return self.lent.replay(&call, cause, outcome);
+            }
+            let Finished { outcome, has_failed, has_failed_send } =
+                self.lent.run(call, cause, running.clone()).await;
+            if matches!((&outcome, refusal), (Err(CallError::Platform(_)), _) | (Err(_), OnRefusal::Fail)) {
+                return outcome;
+            }
+            let is_lost = has_failed && has_failed_send;
+            if is_lost || (has_failed && refusal == OnRefusal::Undo) {
+                self.restore(undo);
+            }
+            if self.lent.is_broken() {
+                return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
+            }
+            if let Some(request) = request.filter(|_| !is_lost) {
+                let is_void = has_failed && running.is_of_stored_work() && !self.has_changed(undo);
+                let stored = Box::pin(self.remember(*request, &outcome, is_void)).await;
+                stored.inspect_err(note).map_err(|error| not_saved(error.into_parts().0))?;
+            }
+            outcome
+        };
+        (turn.await, if running.is_of_stored_work() { running.fault() } else { Fault::Own })
+    }
+
+    /// `None` unless the method is `#[once]`.
+    fn request_of(
+        &self,
+        call: &Envelope,
+        retry: &Option<Arc<Retry>>,
+    ) -> Result<Option<Box<Request>>, ErrorKind> {
+        let resident = &self.active.resident;
+        let Some((name, _)) = resident.method(call.method).filter(|(_, marks)| marks.once.is_some()) else {
+            return Ok(None);
+        };
+        let fingerprint = panic_as_error(|| Ok(resident.fingerprint(call.method, call.args.clone())));
+        let fingerprint =
+            fingerprint.map_err(|_| ErrorKind::BadArgument { why: "reading it panicked".into() })??;
+        let own = || Arc::new(Retry::default().by_position(resident.node().owners.has_old_nodes()));
+        let retry = retry.clone().unwrap_or_else(own);
+        let argument = fingerprint.id.as_ref().filter(|_| !retry.is_by_position);
+        sabotage!(T13, let argument = None);
+        let id =
+            argument.map_or(call.request, |argument| ids::of_argument(&call.target, call.method, argument));
+        let named = fingerprint.id.unwrap_or_else(|| call.request.0.to_be_bytes().into());
+        if !(1..=ID_BYTES).contains(&named.len()) {
+            let why =
+                format!("the id of a request to `{name}` has 1 to {ID_BYTES} bytes, not {}", named.len());
+            return Err(ErrorKind::BadArgument { why });
+        }
+        let (key, player) =
+            ((call.method.0, BASE64.encode(named)), Player::of(call).filter(|_| retry.work.is_none()));
+        Ok(Some(Box::new(Request { name, key, digest: fingerprint.digest, id, retry, player })))
+    }
+
+    /// Finds the stored answer of a request.
+    async fn look_up(&mut self, request: &Request) -> Result<Option<Outcome>, PlatformError> {
+        let (Request { name, key, retry, .. }, now_ms, kept_ms) = (request, self.now_ms(), self.kept_ms());
+        let found = self.requests().await?.get(key).await?;
+        sabotage!(G11, let found = None);
+        let is_own =
+            found.as_ref().is_some_and(|record| record.work.is_some() && record.work == retry.work_name());
+        let Some(record) = found.filter(|record| record.until_ms > now_ms || is_own) else {
+            if let Some(player) = request.player {
+                self.admit(player).await?;
+            }
+            return Ok(None);
+        };
+        if is_own && record.is_void && retry.reruns_refusals {
+            return Ok(None);
+        }
+        if record.digest != request.digest {
+            let why =
+                format!("`{name}` was called with this id and other arguments; give each request its own id");
+            return Err(ErrorKind::BadArgument { why }.into());
+        }
+        self.active.node().count(Counter::Replayed, 1);
+        let answer = BASE64.decode(&record.answer).ok().and_then(|bytes| decode::<Returned>(&bytes).ok());
+        // No inbox shows that a reminder still needs the answer, but its retries do.
+        if is_own && retry.inbox.is_none() && record.until_ms.saturating_sub(now_ms) < kept_ms / 2 {
+            let renewed = Record { until_ms: now_ms.saturating_add(kept_ms), ..record };
+            self.requests().await?.insert(key.clone(), renewed).await?;
+        }
+        let unreadable =
+            || fail(ErrorKind::Unknown { why: "the request's stored answer cannot be read".into() });
+        Ok(Some(answer.map_or_else(unreadable, Returned::into_outcome)))
+    }
+
+    /// Adds the answer to the turn's changes.
+    async fn remember(
+        &mut self,
+        request: Request,
+        outcome: &Outcome,
+        is_void: bool,
+    ) -> Result<(), PlatformError> {
+        let answer = Returned::of(outcome).map(|answer| BASE64.encode(encode(&answer))).unwrap_or_default();
+        let until_ms = self.now_ms().saturating_add(self.kept_ms());
+        let record =
+            Record { until_ms, digest: request.digest, answer, work: request.retry.work_name(), is_void };
+        if let Some(player) = request.player {
+            self.charge(player, &request.key, &record).await?;
+        }
+        self.requests().await?.insert(request.key, record).await?;
+        self.forget_after(until_ms).await
+    }
+
+    fn has_changed(&mut self, undo: &Undo) -> bool {
+        let staged = staging::encode(&mut self.fields(), Due::Since(undo), None);
+        !self.active.state().sent.0.is_empty()
+            || staged.map_or(true, |staged| staged.iter().any(Staged::is_change))
+    }
+}
+
+/// The method has run, and may have called others.
+fn not_saved(error: ErrorKind) -> PlatformError {
+    ErrorKind::Unknown { why: format!("{TURN} was not saved: {}", reason(error)) }.into()
+}

@@ -1,0 +1,104 @@
+//! How many deaths of nodes each message of an inbox was under way in (T17). Pure.
+//!
+//! The counts are the value of the state `millet.inbox`, so the commit that takes a message removes its count. A message's
+//! first try is not counted: only one that is found after a death is, before it runs.
+
+use bytes::Bytes;
+use millet_core::{SessionId, store::MessageId};
+use serde::{Deserialize, Serialize};
+
+/// With so many counted deaths a message is parked. One more came before any count.
+pub const PARKED_AT: u32 = 4;
+/// The counted messages that run together. If their node dies, each must run alone, with two commits.
+pub const AT_ONCE: usize = 128;
+/// Counts the activation that messages need, apart from them. No message has this id.
+pub const ACTIVATION: MessageId = MessageId { due_ms: u64::MAX, number: 0 };
+/// A sender's clock that is further ahead says nothing of when the message was stored.
+const SKEW_MS: u64 = 1000;
+
+/// Whether a message that has been ready since then may have been under way in the last death.
+pub fn is_suspect(ready_ms: u64, last_death_ms: u64, now_ms: u64) -> bool {
+    ready_ms < last_death_ms || ready_ms > now_ms.saturating_add(SKEW_MS)
+}
+
+/// The stored counts of one inbox.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub struct Counts {
+    /// The session in which the marked messages run.
+    session: u64,
+    messages: Vec<Count>,
+}
+
+/// The count of one message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Count {
+    /// The message.
+    pub id: MessageId,
+    /// Its deaths so far.
+    pub deaths: u32,
+    /// What the death of the session adds; 0 unless the message is under way.
+    pub at_stake: u32,
+}
+
+impl Counts {
+    /// Reads the stored value. One that cannot be read only costs the counts.
+    pub fn decode(json: Option<&Bytes>) -> Self {
+        json.and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default()
+    }
+
+    /// The value to store; `None` if nothing is counted.
+    pub fn encode(&self) -> Option<Bytes> {
+        (!self.messages.is_empty())
+            .then(|| serde_json::to_vec(self).expect("plain data always encodes").into())
+    }
+
+    /// The counts for the next activation. Only the end of the last one's session is a death.
+    #[must_use]
+    pub fn taken_over(mut self, has_ended: impl FnOnce(SessionId) -> bool) -> Self {
+        let has_died = !self.messages.is_empty() && has_ended(SessionId(self.session));
+        for count in &mut self.messages {
+            let at_stake = std::mem::take(&mut count.at_stake);
+            count.deaths = count.deaths.saturating_add(if has_died { at_stake } else { 0 });
+        }
+        self
+    }
+
+    /// The deaths of each message that has any.
+    pub fn deaths(&self) -> impl Iterator<Item = (MessageId, u32)> {
+        self.messages.iter().filter(|count| count.deaths > 0).map(|count| (count.id, count.deaths))
+    }
+
+    /// Whether the message's try is counted.
+    pub fn has(&self, id: MessageId) -> bool {
+        self.messages.iter().any(|count| count.id == id)
+    }
+
+    /// The deaths of the [`ACTIVATION`].
+    pub fn of_activation(&self) -> u32 {
+        self.deaths().find(|(id, _)| *id == ACTIVATION).map_or(0, |(_, deaths)| deaths)
+    }
+
+    /// These messages are about to run in this session.
+    #[must_use]
+    pub fn running(self, session: SessionId, counts: &[Count]) -> Self {
+        debug_assert!(counts.iter().all(|count| count.at_stake > 0), "a message that runs risks a death");
+        let mut messages = self.without(&Vec::from_iter(counts.iter().map(|count| count.id))).messages;
+        messages.extend(counts);
+        Self { session: session.0, messages }
+    }
+
+    /// No message is under way but these.
+    #[must_use]
+    pub fn resting(mut self, is_running: impl Fn(MessageId) -> bool) -> Self {
+        self.messages.iter_mut().filter(|count| !is_running(count.id)).for_each(|count| count.at_stake = 0);
+        self.messages.retain(|count| count.deaths > 0 || count.at_stake > 0);
+        self
+    }
+
+    /// These messages leave the inbox.
+    #[must_use]
+    pub fn without(mut self, taken: &[MessageId]) -> Self {
+        self.messages.retain(|count| !taken.contains(&count.id));
+        self
+    }
+}

@@ -1,0 +1,168 @@
+//! One try of a turn that may run again under the same id: that of a message, a reminder, a `#[once]` method or a
+//! transaction, and every turn that the first three lead to.
+//!
+//! It gives the turn's calls their ids (T14), and notes why they have failed (T16). It belongs to the turn's future, so it
+//! also covers references that are kept in fields.
+
+use std::{cell::RefCell, collections::BTreeSet, sync::Arc};
+
+use millet_core::{GrainId, RequestId, sabotage};
+use parking_lot::Mutex;
+
+use crate::rules::{
+    fault::Fault,
+    ids::{self, CallCounts, Callee},
+    retry::Retry,
+};
+
+/// The last calls that a node remembers. One that it forgets costs its work another try.
+const LAST_CALLS: usize = 16_384;
+
+thread_local! {
+    static RUNNING: RefCell<Option<Arc<Try>>> = const { RefCell::new(None) };
+}
+
+/// The calls with which tries of stored work have ended on this node. If one was refused, nothing was done in its place. So
+/// the next try may ask again, instead of getting the stored refusal.
+#[derive(Default)]
+pub(crate) struct LastCalls(Mutex<BTreeSet<u128>>);
+
+/// A try that is running.
+pub struct Try {
+    grain: GrainId,
+    request: RequestId,
+    /// `None` for a transaction that only Millet retries.
+    retry: Option<Arc<Retry>>,
+    is_by_position: bool,
+    counts: CallCounts,
+    seen: Mutex<Seen>,
+    /// Only for stored work.
+    last_calls: Option<Arc<LastCalls>>,
+}
+
+/// Has the try that was running before.
+pub struct EnteredTry(Option<Arc<Try>>);
+
+impl Drop for EnteredTry {
+    #[inline(never)]
+    fn drop(&mut self) {
+        RUNNING.set(self.0.take());
+    }
+}
+
+#[derive(Default)]
+struct Seen {
+    fault: Fault,
+    /// Each call of stored work, by the id of its callee's first call and its own.
+    calls: Vec<(RequestId, RequestId)>,
+    /// The calls that were refused since the last one began.
+    refused: Vec<RequestId>,
+}
+
+impl Try {
+    pub(crate) fn new(
+        grain: GrainId,
+        request: RequestId,
+        retry: Option<Arc<Retry>>,
+        has_old_nodes: bool,
+        last_calls: &Arc<LastCalls>,
+    ) -> Arc<Self> {
+        let is_by_position = retry.as_ref().map_or(has_old_nodes, |retry| retry.is_by_position);
+        sabotage!(T14, let is_by_position = true);
+        let last_calls = retry.as_ref().and_then(|retry| retry.work).map(|_| last_calls.clone());
+        let (counts, seen) = Default::default();
+        Arc::new(Self { grain, request, retry, is_by_position, counts, seen, last_calls })
+    }
+
+    /// The try whose future this thread polls.
+    pub fn running() -> Option<Arc<Self>> {
+        RUNNING.with_borrow(Clone::clone)
+    }
+
+    /// Makes it the running one, for one poll of the turn's future.
+    pub fn enter(self: &Arc<Self>) -> EnteredTry {
+        EnteredTry(RUNNING.replace(Some(self.clone())))
+    }
+
+    /// The grain whose turn it is.
+    pub fn grain(&self) -> &GrainId {
+        &self.grain
+    }
+
+    /// The turn's request id.
+    pub fn request(&self) -> RequestId {
+        self.request
+    }
+
+    /// Whether a message or a reminder has led to it.
+    pub fn is_of_stored_work(&self) -> bool {
+        self.last_calls.is_some()
+    }
+
+    /// Whether its work has failed before, so that a panic is not counted again.
+    pub fn has_failed_before(&self) -> bool {
+        self.retry.as_ref().is_some_and(|retry| retry.has_failed_before)
+    }
+
+    /// The id of the turn's next call, and what that call says of its work. A call through a detached reference has no
+    /// `position`.
+    pub fn next_call(&self, callee: Callee<'_>, position: Option<u32>) -> (RequestId, Option<Arc<Retry>>) {
+        let first = ids::of_callee(self.request, &self.grain, callee);
+        let id = match position.filter(|_| self.is_by_position) {
+            Some(position) => ids::of_position(self.request, &self.grain, position),
+            None => self.counts.next(first),
+        };
+        let (Some(retry), Some(last_calls)) = (&self.retry, &self.last_calls) else {
+            return (id, self.retry.clone());
+        };
+        let was_last = last_calls.0.lock().remove(&id.0);
+        let mut seen = self.seen.lock();
+        seen.refused.clear();
+        if seen.calls.len() >= LAST_CALLS {
+            seen.calls.clear();
+        }
+        seen.calls.push((first, id));
+        (id, Some(Arc::new(Retry::clone(retry).reruns_refusals(retry.reruns_refusals && was_last))))
+    }
+
+    /// A callee has returned its own error.
+    pub fn note_refusal(&self, callee: Callee<'_>) {
+        let (first, mut seen) = (ids::of_callee(self.request, &self.grain, callee), self.seen.lock());
+        let call = seen.calls.iter().rfind(|call| call.0 == first).map(|call| call.1);
+        seen.refused.extend(call);
+    }
+
+    /// The turn has an effect outside, which may stand in for a refused call.
+    pub fn note_effect(&self) {
+        let mut seen = self.seen.lock();
+        (seen.calls, seen.refused) = Default::default();
+    }
+
+    /// Something that the turn needs has failed.
+    pub fn note(&self, fault: Fault) {
+        let mut seen = self.seen.lock();
+        seen.fault = seen.fault.max(fault);
+    }
+
+    /// Whose fault it is if the turn fails now, whatever error its method makes of it.
+    pub fn fault(&self) -> Fault {
+        self.seen.lock().fault
+    }
+
+    /// The turn has ended.
+    pub fn end(&self) {
+        let Some(last_calls) = &self.last_calls else { return };
+        let mut seen = self.seen.lock();
+        // A refusal behind an alias looks like a value from here.
+        let last = seen.calls.pop().filter(|_| self.has_failed_before()).map(|call| call.1);
+        let refused = std::mem::take(&mut seen.refused);
+        drop(seen);
+        for id in refused.into_iter().chain(last) {
+            let mut last_calls = last_calls.0.lock();
+            if last_calls.len() >= LAST_CALLS {
+                last_calls.clear();
+            }
+            last_calls.insert(id.0);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Turns that run again: their calls of `#[once]` methods and their outside effects happen once (T13, T14).
+
+use millet::testing::{CrashAt, StoreFault, Writes, eventually, pass};
+use millet_commit::inbox::Verb;
+
+use crate::stage::{SECOND, ScriptService, Stage, Step, Step::*, leased, outside, refused};
+
+fn pay(key: u64) -> Step {
+    Pay(key, vec![Add(100)])
+}
+
+/// Grain 2 gets a message, and has time for all its tries.
+async fn sent(steps: Vec<Step>) -> Stage {
+    let stage = Stage::built(leased, |node| node.counters().reminders()).await;
+    stage.run(1, vec![Post(2, steps)]).await;
+    pass(35 * SECOND).await;
+    stage
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn t13_a_request_that_an_argument_names_charges_and_pays_once_through_a_crash() {
+    let stage = Stage::start().await;
+    let trap = stage.cluster.inject(Writes::of::<ScriptService>(1), StoreFault::Crash(CrashAt::Before));
+    for (receipt, count) in [(7, 1), (7, 1), (8, 2)] {
+        eventually(async || stage.get(1).once(receipt, vec![Charge, pay(2), Add(1)]).await.ok()).await;
+        let charges = outside(|outside| outside.charges.len());
+        assert_eq!([stage.log(1).await.len(), charges, stage.log(2).await.len()], [count; 3]);
+    }
+    assert_eq!(trap.hits().len(), 1);
+}
+
+/// Shows G9.
+#[tokio::test(start_paused = true)]
+async fn t14_calls_in_another_order_pay_once_through_a_crash() {
+    let stage = Stage::start().await;
+    let trap = stage.cluster.inject(Writes::of::<ScriptService>(2), StoreFault::Crash(CrashAt::Before));
+    stage.run(1, vec![PostAfter(2, 1, vec![Shuffled((10..18).map(pay).collect()), Add(1)])]).await;
+    pass(10 * SECOND).await;
+    for key in 10..18 {
+        assert_eq!(stage.log(key).await, [100]);
+    }
+    assert_eq!((stage.log(2).await, trap.hits().len()), (vec![1], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn t14_a_retry_pays_once_whatever_else_the_first_try_has_called() {
+    let (cached, detached) = (First(1, Call(9, vec![]).into()), PayDetached(3, vec![Add(100)]));
+    for (steps, count) in [
+        (vec![cached.clone(), pay(3)], 1),
+        (vec![AddId, pay(3)], 1),
+        (vec![detached.clone()], 1),
+        (vec![Call(4, vec![cached, detached.clone()])], 1),
+        (vec![Tell(4, vec![detached.clone()])], 1),
+        (vec![pay(3), pay(5), detached, pay(3)], 3),
+    ] {
+        let stage = sent([steps.clone(), vec![First(0, Refuse.into())]].concat()).await;
+        assert_eq!((stage.log(3).await.len(), stage.inbox(2).await), (count, vec![]), "{steps:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn t14_a_retry_with_other_arguments_is_refused() {
+    let stage = sent(vec![Shuffled(vec![pay(3), Pay(3, vec![Add(5)])]), Refuse]).await;
+    assert_eq!(stage.log(3).await, [5, 100]);
+    assert!(stage.parked(2).await[0].contains("other arguments"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn t14_the_answers_of_a_parked_message_stay_for_as_long_as_it_does() {
+    let stage = sent(vec![pay(3), Broken(Refuse.into()), Add(1)]).await;
+    let days = async || {
+        for _ in 0..3 {
+            stage.cluster.skip(25 * 3600 * SECOND).await;
+            pass(11 * SECOND).await;
+        }
+    };
+    days().await;
+    outside(|outside| outside.is_mended = true);
+    assert_eq!(stage.order(Verb::Retry).await, 1);
+    days().await;
+    assert_eq!([stage.log(2).await, stage.log(3).await], [[1], [100]]);
+    assert_eq!(stage.stored::<serde_json::Value>(3, "millet.requests").await["millet.rows"], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn t16_a_retry_succeeds_once_the_cause_of_a_stored_refusal_is_mended() {
+    let debit = Pay(3, vec![Need(1), Add(5)]);
+    for (step, wallet) in [
+        (debit.clone(), &[50, 5][..]),
+        (Pay(4, vec![Call(5, vec![debit.clone()])]), &[50, 5]),
+        // Another wallet has paid in its place.
+        (Or(debit.into(), pay(4).into()), &[50]),
+    ] {
+        let stage = sent(vec![step, Broken(Refuse.into()), Add(1)]).await;
+        stage.run(3, vec![Add(50)]).await;
+        outside(|outside| outside.is_mended = true);
+        assert_eq!(stage.order(Verb::Retry).await, 1);
+        pass(SECOND).await;
+        assert_eq!((stage.log(2).await, &stage.log(3).await[..]), (vec![1], wallet));
+    }
+    let stage = sent(vec![Pay(3, vec![Add(1), Refuse])]).await;
+    assert_eq!(stage.log(3).await, [1], "a refusal with a change stays");
+}
+
+#[tokio::test(start_paused = true)]
+async fn t16_a_once_reminder_is_repeated_after_an_error_and_pays_once_for_days() {
+    let stage = sent(vec![Remind(vec![Add(1), pay(3), Broken(Refuse.into())])]).await;
+    for _ in 0..3 {
+        stage.cluster.skip(13 * 3600 * SECOND).await;
+        pass(61 * SECOND).await;
+    }
+    outside(|outside| outside.is_mended = true);
+    pass(61 * SECOND).await;
+    assert_eq!([stage.log(2).await, stage.log(3).await], [[1], [100]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_draws_ids_from_blocks_that_no_abort_gives_back() {
+    let stage = Stage::built(leased, |node| node.counters()).await;
+    assert_eq!(stage.get(1).atomic(vec![AddId, Refuse]).await, refused());
+    assert_eq!(stage.get(1).atomic(vec![Times(1100, vec![AddId])]).await, Ok(1100));
+    assert!(stage.log(1).await.into_iter().eq(2..1102));
+}

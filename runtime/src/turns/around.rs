@@ -1,0 +1,63 @@
+//! What surrounds the method of some turns while it is polled: a tracing span, and the [`Try`] of a turn that may run again.
+//! Most turns have neither, and pay only for that check.
+
+use std::sync::Arc;
+
+use millet_commit::{EnteredTry, Retry, Try};
+use tracing::{Span, span::Entered};
+
+use super::traced;
+use crate::{Grain, activation::Activation, calling::message::Header};
+
+pub(crate) struct Around {
+    span: Option<Span>,
+    running: Option<Arc<Try>>,
+}
+
+impl Around {
+    /// For a turn that is about to start.
+    #[inline]
+    pub(super) fn begin<G: Grain>(
+        act: &Activation<G>,
+        header: &mut Header,
+        method: &'static str,
+    ) -> Option<Box<Self>> {
+        if header.trail.has_context() { Self::of_context(act, header, method) } else { None }
+    }
+
+    #[cold]
+    fn of_context<G: Grain>(
+        act: &Activation<G>,
+        header: &mut Header,
+        method: &'static str,
+    ) -> Option<Box<Self>> {
+        let begin = |retry: &Arc<Retry>| {
+            act.host.deps.commits.begin_try(act.id(), header.request, Some(retry.clone()))
+        };
+        let running = header.trail.retry().map(begin);
+        let around = Self::of(act, header, method, running);
+        (around.span.is_some() || around.running.is_some()).then(|| Box::new(around))
+    }
+
+    pub(super) fn of<G: Grain>(
+        act: &Activation<G>,
+        header: &mut Header,
+        method: &'static str,
+        running: Option<Arc<Try>>,
+    ) -> Self {
+        running.iter().for_each(|running| header.trail.set_running(running.clone()));
+        Self { span: traced::begin(act, header, method), running }
+    }
+
+    /// For one poll of the method.
+    #[inline(never)]
+    pub(super) fn enter(&self) -> (Option<Entered<'_>>, Option<EnteredTry>) {
+        (self.span.as_ref().map(Span::enter), self.running.as_ref().map(Try::enter))
+    }
+}
+
+impl Drop for Around {
+    fn drop(&mut self) {
+        self.running.iter().for_each(|running| running.end());
+    }
+}
