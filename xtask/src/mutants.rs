@@ -1,4 +1,4 @@
-//! `cargo xtask mutants`: changes the pure files that decide ownership, one place at a time, and runs the tests of the
+//! `cargo xtask mutants`: changes the pure files that decide ownership and commits, one place at a time, and runs the tests of the
 //! crate it is in. A change that no test sees is a rule that nobody asks for: it is in `mutants/kept.txt` with a reason, or
 //! the run fails.
 //!
@@ -16,7 +16,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use millet_process::said;
 
 use kept::Kept;
-use trial::{Fate, Workspace};
+use trial::{Fate, Workspace, is_commit_rule};
 use weave::Change;
 
 /// How it is called.
@@ -30,7 +30,7 @@ pub const USAGE: &str =
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 21] = [
     ("millet-core", "core/src/epoch.rs"),
     ("millet-core", "core/src/session.rs"),
     ("millet-directory", "directory/src/claims.rs"),
@@ -47,7 +47,9 @@ const FILES: [(&str, &str); 19] = [
     ("millet-runtime", "runtime/src/state/loading.rs"),
     ("millet-runtime", "runtime/src/state/saving.rs"),
     ("millet-runtime", "runtime/src/activation/owner.rs"),
+    ("millet-commit", "runtime/commit/src/rules/*.rs"),
     ("millet-commit", "runtime/commit/src/fields/loading.rs"),
+    ("millet-commit", "runtime/commit/src/fields/staging.rs"),
     ("millet-commit", "runtime/commit/src/fields/saving.rs"),
     ("millet-commit", "runtime/commit/src/fields/writing.rs"),
 ];
@@ -117,7 +119,8 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     settled.write_all(before.as_bytes())?;
 
     let (copy, mut survived) = (Workspace::of(root, out.join("tree"))?, String::new());
-    for changes in changes.chunk_by(|a, b| a.package == b.package) {
+    for changes in changes.chunk_by(|a, b| (&a.package, is_commit_rule(a)) == (&b.package, is_commit_rule(b)))
+    {
         println!("{}: {} changes", changes[0].package, changes.len());
         copy.try_all(changes, plan.slow, |Change { name, .. }, fate| {
             match fate {
@@ -165,7 +168,7 @@ fn changes(root: &Path, plan: &Plan<'_>, out: &Path) -> Result<Vec<Change>> {
             serde_json::from_str(list).context("the list of cargo-mutants; version 27 is known to work")?
         }
     };
-    changes.sort_by(|a, b| a.package.cmp(&b.package));
+    changes.sort_by_key(|change| (change.package.clone(), is_commit_rule(change)));
     Ok(changes)
 }
 

@@ -34,6 +34,11 @@ pub struct Workspace<'a> {
 /// The test programs, or the compiler's errors.
 type Built = Result<Vec<PathBuf>, String>;
 
+/// Such a change is tried with its crate's unit tests only. The other tests would build a whole node for each.
+pub fn is_commit_rule(change: &Change) -> bool {
+    change.file.starts_with("runtime/commit/src/rules/")
+}
+
 impl<'a> Workspace<'a> {
     /// Brings the copy in `tree` up to date with all that git does not ignore.
     pub fn of(root: &'a Path, tree: PathBuf) -> Result<Self> {
@@ -59,8 +64,13 @@ impl<'a> Workspace<'a> {
         slow: Duration,
         mut tell: impl FnMut(&Change, Fate) -> Result<()>,
     ) -> Result<()> {
-        let Some(Change { package, file, .. }) = changes.first() else { return Ok(()) };
+        let Some(first @ Change { file, .. }) = changes.first() else { return Ok(()) };
         let folder = file.split_once("/src/").with_context(|| format!("{file} is in no src folder"))?.0;
+        let manifest = format!("{folder}/Cargo.toml");
+        if is_commit_rule(first) {
+            let text = fs::read_to_string(self.root.join(&manifest))?;
+            self.write(&manifest, text.replace("\nmillet = ", "\n# millet = ").as_bytes())?;
+        }
         let lib = format!("{folder}/src/lib.rs");
         let mut sources = BTreeMap::new();
         for file in changes.iter().map(|change| &change.file).chain([&lib]) {
@@ -70,7 +80,7 @@ impl<'a> Workspace<'a> {
         let (mut switched, alone): (BTreeMap<_, _>, BTreeMap<_, _>) =
             changes.iter().enumerate().partition(|(_, change)| change.can_switch(&sources[&change.file]));
 
-        let programs = self.build_woven(package, &sources, &mut switched, &mut tell)?;
+        let programs = self.build_woven(first, &sources, &mut switched, &mut tell)?;
         let scratch = self.tree.join("target/scratch");
         fs::create_dir_all(&scratch)?;
         let suite = Suite::survey(&programs, &self.tree.join(folder), &scratch, slow)?;
@@ -81,16 +91,17 @@ impl<'a> Workspace<'a> {
         sources.keys().try_for_each(|file| self.restore(file))?;
         for change in alone.into_values() {
             self.write(&change.file, change.alone(&sources[&change.file]).as_bytes())?;
-            tell(change, if self.build(package)?.is_ok() { fate(None)? } else { Fate::DoesNotCompile })?;
+            tell(change, if self.build(first)?.is_ok() { fate(None)? } else { Fate::DoesNotCompile })?;
             self.restore(&change.file)?;
         }
+        self.restore(&manifest)?;
         Ok(fs::remove_dir_all(scratch)?)
     }
 
     /// Builds with all of `switched`, and takes out of it what the compiler refuses.
     fn build_woven(
         &self,
-        package: &str,
+        first @ Change { package, .. }: &Change,
         sources: &BTreeMap<&String, String>,
         switched: &mut BTreeMap<usize, &Change>,
         tell: &mut impl FnMut(&Change, Fate) -> Result<()>,
@@ -102,7 +113,7 @@ impl<'a> Workspace<'a> {
                 self.write(file, woven.text.as_bytes())?;
                 files.insert(file.as_str(), woven);
             }
-            let errors = match self.build(package)? {
+            let errors = match self.build(first)? {
                 Ok(programs) => return Ok(programs),
                 Err(errors) => errors,
             };
@@ -116,20 +127,16 @@ impl<'a> Workspace<'a> {
         }
     }
 
-    fn build(&self, package: &str) -> Result<Built> {
-        let out = Command::new("cargo")
-            .args([
-                "test",
-                "--quiet",
-                "--no-run",
-                "--all-targets",
-                "--profile",
-                "mutants",
-                "--package",
-                package,
-            ])
+    fn build(&self, change @ Change { package, .. }: &Change) -> Result<Built> {
+        let targets: &[&str] = match package.as_str() {
+            _ if is_commit_rule(change) => &["--lib"],
             // The runtime's tests are those of loading and saving.
-            .args((package == "millet-commit").then_some("--package=millet-runtime"))
+            "millet-commit" => &["--all-targets", "--package=millet-runtime"],
+            _ => &["--all-targets"],
+        };
+        let out = Command::new("cargo")
+            .args(["test", "--quiet", "--no-run", "--profile", "mutants", "--package", package])
+            .args(targets)
             .args(["--message-format", "json-render-diagnostics,json-diagnostic-short", "--color", "never"])
             .args(["--target-dir", "target"])
             .current_dir(&self.tree)
