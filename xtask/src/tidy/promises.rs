@@ -12,7 +12,7 @@ pub const PAGE: &str = "docs/guarantees.md";
 /// The ownership rules, the commit rules and the edge rules.
 fn ids() -> impl Iterator<Item = String> {
     let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
-    rules('R', 34).chain(rules('T', 12)).chain(rules('E', 32))
+    rules('R', 34).chain(rules('T', 17)).chain(rules('E', 32))
 }
 
 /// Checks the page against the tests in the tree.
