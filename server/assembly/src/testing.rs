@@ -26,7 +26,7 @@ pub use millet_edge::bot::{Failure, Heard};
 use millet_runtime::Hosted;
 use millet_world::{World, in_process, in_process::RuntimeClock};
 pub use player::{Player, WatchedView};
-use random::Seeded;
+use random::{Seeded, SplitMix};
 pub use serde_json::json;
 use store::{Backing, Faults, NodeStore};
 pub use trap::{Trap, TrappedWrite};
@@ -78,6 +78,21 @@ impl Cluster {
     ) -> Result<Self, StartError> {
         let wall_ms = calendar::millis(date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Self::start_in(in_process::shared(Some(wall_ms)), None, nodes, Arc::new(describe)).await
+    }
+
+    /// As [`start`](Self::start), with a seed that decides where grains run, Millet's ids and jitter, and
+    /// `ctx.random_u64()`.
+    ///
+    /// # Errors
+    /// As [`NodeBuilder::start`].
+    pub async fn start_seeded(
+        seed: u64,
+        nodes: usize,
+        describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static,
+    ) -> Result<Self, StartError> {
+        let cluster = Self::start_in(seeded_world(seed), None, nodes, Arc::new(describe)).await?;
+        cluster.seed_random(seed);
+        Ok(cluster)
     }
 
     /// As [`start`](Self::start), with all state in a new schema of this PostgreSQL database. Dropping the cluster drops
@@ -276,6 +291,11 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.faults.state.lock().lives.clear();
     }
+}
+
+fn seeded_world(seed: u64) -> (World, Arc<RuntimeClock>) {
+    let (world, clock) = in_process::shared(None);
+    (World { entropy: Arc::new(SplitMix(seed.into())), ..world }, clock)
 }
 
 #[track_caller]

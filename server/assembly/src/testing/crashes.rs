@@ -4,7 +4,6 @@ use std::{fmt, ops::Deref, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::OptionFuture};
 use millet_core::{BoxFuture, world::Entropy};
-use millet_world::{World, in_process};
 use parking_lot::Mutex;
 
 use super::{
@@ -12,6 +11,7 @@ use super::{
     fault::{CrashAt, StoreFault, Writes},
     pass,
     random::SplitMix,
+    seeded_world,
     store::Backing,
     trap::{Trap, TrappedWrite},
 };
@@ -175,11 +175,10 @@ impl Crashes {
     }
 
     async fn start(&self) -> Cluster {
-        let (world, clock) = in_process::shared(None);
-        let world = World { entropy: Arc::new(SplitMix(self.seed.into())), ..world };
+        let world = seeded_world(self.seed);
         let started = async {
             let backing = OptionFuture::from(self.new_store.as_ref().map(|new| new())).await.transpose()?;
-            let mut cluster = Cluster::start_in((world, clock), backing, 0, self.describe.clone()).await?;
+            let mut cluster = Cluster::start_in(world, backing, 0, self.describe.clone()).await?;
             cluster.seed_random(self.seed);
             cluster.add_caller().await?;
             for _ in 0..self.hosts {

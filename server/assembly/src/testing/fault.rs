@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, GrainType, Key, Service, store::StoreError};
+use millet_core::{
+    GrainId, GrainType, Key, Service,
+    store::{Part, StoreError},
+};
 
 /// What happens to a write: a save, a clear or a commit.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -45,26 +48,44 @@ pub enum CrashAt {
 /// Chooses among the writes that follow. Without [`skip`](Self::skip) and [`times`](Self::times), it is the next one.
 #[derive(Clone, Debug)]
 pub struct Writes {
-    ty: Option<&'static str>,
-    key: Option<Key>,
+    filter: Filter,
     skip: usize,
     times: usize,
+}
+
+#[derive(Clone, Debug)]
+enum Filter {
+    Any,
+    Type(&'static str),
+    Grains(Vec<GrainId>),
+    SendingTo(GrainId),
 }
 
 impl Writes {
     /// Those of all grains, Millet's own included.
     pub fn any() -> Self {
-        Self { ty: None, key: None, skip: 0, times: 1 }
+        Self { filter: Filter::Any, skip: 0, times: 1 }
     }
 
     /// Those that change or check a state of a grain of this type.
     pub fn of_type<S: Service>() -> Self {
-        Self { ty: Some(S::NAME), ..Self::any() }
+        Self { filter: Filter::Type(S::NAME), ..Self::any() }
     }
 
     /// Those that change or check a state of this grain.
     pub fn of<S: Service>(key: impl Into<Key>) -> Self {
-        Self { key: Some(grain_id::<S>(key).key), ..Self::of_type::<S>() }
+        Self::of_grains([grain_id::<S>(key)])
+    }
+
+    /// Those that change or check a state of any of these grains. [`grain_id`] names one.
+    pub fn of_grains(grains: impl IntoIterator<Item = GrainId>) -> Self {
+        Self { filter: Filter::Grains(grains.into_iter().collect()), ..Self::any() }
+    }
+
+    /// Those in which another grain sends this one a message without a time. Refuse them with
+    /// [`StoreError::full_inbox`] to test a full inbox without filling one.
+    pub fn sending_to(receiver: GrainId) -> Self {
+        Self { filter: Filter::SendingTo(receiver), ..Self::any() }
     }
 
     /// Lets so many pass first.
@@ -79,13 +100,17 @@ impl Writes {
         Self { times: count, ..self }
     }
 
-    /// Counts a write of these grains. True if it is chosen.
-    pub(super) fn takes(&mut self, grains: &[GrainId]) -> bool {
-        let fits = |grain: &GrainId| {
-            self.ty.is_none_or(|ty| ty == grain.ty.as_str())
-                && self.key.as_ref().is_none_or(|key| *key == grain.key)
+    /// Counts a write. True if it is chosen.
+    pub(super) fn takes(&mut self, parts: &[Part]) -> bool {
+        let fits = |part: &Part| match &self.filter {
+            Filter::Any => true,
+            Filter::Type(ty) => *ty == part.write().grain.ty.as_str(),
+            Filter::Grains(grains) => grains.contains(part.write().grain),
+            Filter::SendingTo(to) => {
+                part.write().grain != to && part.sent().iter().any(|sent| sent.to == *to && sent.due_ms == 0)
+            }
         };
-        if self.times == 0 || !grains.iter().any(fits) {
+        if self.times == 0 || !parts.iter().any(fits) {
             return false;
         }
         if self.skip > 0 {

@@ -153,7 +153,7 @@ impl NodeStore {
         grains.dedup();
         let (write, mut state) = (TrappedWrite { node: self.node, grains }, self.faults.state.lock());
         state.traps.retain(|trap| !trap.released.is_cancelled());
-        state.traps.iter().find_map(|trap| Some((trap.clone(), trap.catch(&write)?)))
+        state.traps.iter().find_map(|trap| Some((trap.clone(), trap.catch(&write, request.parts())?)))
     }
 
     /// The way of a trapped write to the store.

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use millet_core::{GrainId, store::StoreError};
+use millet_core::{
+    GrainId,
+    store::{Part, StoreError},
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -81,9 +84,9 @@ impl Drop for Trap {
 
 impl Armed {
     /// The write's number among the hits, if it is one.
-    pub(super) fn catch(&self, write: &TrappedWrite) -> Option<usize> {
+    pub(super) fn catch(&self, write: &TrappedWrite, parts: &[Part]) -> Option<usize> {
         let mut writes = self.writes.lock();
-        writes.takes(&write.grains).then(|| {
+        writes.takes(parts).then(|| {
             self.hits.send_modify(|hits| hits.push((write.clone(), None)));
             self.hits.borrow().len() - 1
         })
