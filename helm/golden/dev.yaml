@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
 spec:
   podSelector:
     matchLabels:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -56,9 +56,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
 spec:
   type: ClusterIP
   selector:
@@ -76,9 +76,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
     app.kubernetes.io/component: admin
 spec:
   clusterIP: None
@@ -98,9 +98,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
 spec:
   replicas: 1
   serviceName: game-millet-peers
@@ -150,7 +150,7 @@ spec:
               app.kubernetes.io/component: member
       containers:
         - name: node
-          image: millet-realm:0.1.1
+          image: millet-realm:0.1.2
           imagePullPolicy: IfNotPresent
           command: ["millet","run","--","realm","node"]
           ports:
@@ -217,9 +217,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
 spec:
   backoffLimit: 10
   # Members may take an hour to start. Then it ends, also where its image is not to be had.
@@ -243,7 +243,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: init
-          image: millet-realm:0.1.1
+          image: millet-realm:0.1.2
           imagePullPolicy: IfNotPresent
           command: ["millet","init","--ensure","--members","game-millet-0.game-millet-peers.play.svc.cluster.local:7400"]
           env:
@@ -279,7 +279,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.1
+    image: millet-realm:0.1.2
     imagePullPolicy: IfNotPresent
     name: test
     resources:
@@ -305,7 +305,7 @@ spec:
     - realm.Player/1
     - Login
     - '{"name":"helm"}'
-    image: millet-realm:0.1.1
+    image: millet-realm:0.1.2
     imagePullPolicy: IfNotPresent
     name: before-0
     resources:
@@ -341,9 +341,9 @@ metadata:
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
-    app.kubernetes.io/version: "0.1.1"
+    app.kubernetes.io/version: "0.1.2"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: millet-0.1.1
+    helm.sh/chart: millet-0.1.2
   annotations:
     helm.sh/hook: pre-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -369,7 +369,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: check
-          image: millet-realm:0.1.1
+          image: millet-realm:0.1.2
           imagePullPolicy: IfNotPresent
           command: ["milletctl","--admin","game-millet-admin.play.svc.cluster.local:7402","check","meta"]
           env:

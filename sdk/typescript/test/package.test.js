@@ -37,7 +37,7 @@ test("generated types fit all three builds, and catch mistakes", () => {
   // Packed and installed as the manual says, but not built again under the other tests' feet.
   const npm = (cwd, ...args) => execFileSync("npm", [...args, "--ignore-scripts", "--offline", "--silent"], { cwd });
   npm(".", "pack", "--pack-destination", scratch);
-  npm(scratch, "install", "--prefix", ".", "./millet-client-0.1.1.tgz");
+  npm(scratch, "install", "--prefix", ".", "./millet-client-0.1.2.tgz");
   writeFileSync(join(scratch, "chat.ts"), execFileSync(program("milletctl"), ["sdk", "typescript", "../../samples/chat/src"]));
   const files = ["usage.mts", "usage.cts"];
   for (const file of files) cpSync("test/usage.ts", join(scratch, file));
