@@ -30,16 +30,20 @@ pub async fn erase(
     token: Token,
 ) -> Result<Erased, StoreError> {
     let base = Write { grain, slot: INBOX_SLOT, shard, token, version: Version(0) };
-    let mut parts = Vec::new();
+    let (mut parts, mut has_inbox_value) = (Vec::new(), false);
     for slot in store.slots(&grain.ty).await? {
         let stored = store.open(grain, &slot, token).await?;
         let Some(value) = stored.value else { continue };
+        if slot == INBOX_SLOT {
+            has_inbox_value = true;
+            continue;
+        }
         let change =
             TableHeader::decode(&value).map_or(Change::Clear, |_| Change::Save(TableHeader::Void.encode()));
         parts.push(Part::new(Write { slot: &slot, version: stored.version, ..base }, change));
     }
     // Only the opens have refused an old owner, if the new one has not read its inbox yet.
-    let message_count = remove_messages(store, base).await?;
+    let message_count = remove_messages(store, base, has_inbox_value).await?;
     let mut erased = Erased { state_count: parts.len() as u64, row_count: 0, message_count };
     if !parts.is_empty() {
         store.commit(Commit::new(parts.clone())?).await?;
@@ -74,12 +78,17 @@ pub async fn remove_rows(store: &dyn StateStore, mut table: Write<'_>) -> Result
 }
 
 /// Ends after a full inbox's worth of messages, even if senders keep adding to it. The last commit that fits a
-/// budget may exceed it, so the bound has a margin.
-async fn remove_messages(store: &dyn StateStore, inbox: Write<'_>) -> Result<u64, StoreError> {
+/// budget may exceed it, so the bound has a margin. The inbox's own value goes too, also if it has no message.
+async fn remove_messages(
+    store: &dyn StateStore,
+    inbox: Write<'_>,
+    mut has_value: bool,
+) -> Result<u64, StoreError> {
     let mut count = 0;
     while count < 2 * limits::INBOX_MESSAGES + limits::INBOX_TIMED_MESSAGES {
         let page = store.inbox(inbox.grain, MessageId::default(), usize::MAX).await?;
-        if page.items.is_empty() {
+        let must_clear = std::mem::take(&mut has_value);
+        if page.items.is_empty() && !must_clear {
             break;
         }
         count += page.items.len();

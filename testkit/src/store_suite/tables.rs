@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use millet_core::{
     GrainId, GrainType, Key, limits,
-    store::{Change, Erased, Part, RowChange, RowRange, StateStore, TableHeader, Version, Write, erase},
+    store::{
+        Change, Erased, INBOX_SLOT, Part, RowChange, RowRange, StateStore, TableHeader, Version, Write, erase,
+    },
 };
 
 use super::{
@@ -125,4 +127,13 @@ pub(super) async fn erasing_leaves_nothing_of_one_grain_and_all_of_others(s: &im
     assert_eq!((values(s, table(1)).await.len(), bodies(s, 1).await.len()), (0, 0));
     assert_eq!(look(s, 2).await, stored(1, "b"));
     assert_eq!([values(s, table(2)).await, bodies(s, 2).await], [["2"], ["y"]]);
+
+    // An inbox's own value is no state of the grain. Grain 2 has a message, and grain 3 has none.
+    for (key, state_count) in [(2, 1), (3, 0)] {
+        let own = save(key, 0, "");
+        let inbox = Part::new(Write { slot: INBOX_SLOT, ..own.write() }, Change::Save(bytes("tries")));
+        commit(s, [inbox]).await.expect("free");
+        assert_eq!(erase(s, &grain(key), None, token(9, 1)).await.expect("free").state_count, state_count);
+        assert_eq!(s.look(&grain(key), INBOX_SLOT).await.expect("readable").value, None);
+    }
 }
