@@ -149,7 +149,7 @@ fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T, ErrorKind> {
     decoding(bytes, place, || match travel::is_packed(bytes) {
         true => travel::unpack(bytes).map_err(|e| e.to_string()),
-        false => read_seed(bytes, PhantomData).map_err(|e| locate(bytes, PhantomData::<T>, &e)),
+        false => rmp_serde::from_slice(bytes).or_else(|_| read_with_path(bytes, PhantomData)),
     })
 }
 
@@ -157,13 +157,12 @@ pub fn decode_named<T: DeserializeOwned>(bytes: &[u8], place: &str) -> Result<T,
 ///
 /// # Errors
 /// Also if the call both lacks an argument and has one that is not among `names`: it may have been renamed (T15).
-#[inline]
 pub fn decode_arguments<A: Arguments>(
     bytes: &[u8],
     names: &'static [&'static str],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decode_aliased_arguments(bytes, names, &[], place)
+    decoding(bytes, place, || read_arguments(bytes, names, &[]))
 }
 
 /// As [`decode_arguments`], for a method with `#[formerly]` parameters.
@@ -174,26 +173,31 @@ pub fn decode_aliased_arguments<A: Arguments>(
     aliases: &'static [(&'static str, &'static str)],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    let (parameters, exact) = (Parameters { names, aliases }, Names { known: names, renamed: None });
-    decoding(bytes, place, || match travel::is_packed(bytes) {
-        true => travel::unpack_for(bytes, Some(parameters), exact.reader()).map_err(|e| e.to_string()),
-        false => read_seed(bytes, exact.reader()).or_else(|_| read_from_other_build(bytes, parameters)),
-    })
+    decoding(bytes, place, || read_arguments(bytes, names, aliases))
+}
+
+#[inline(always)]
+fn read_arguments<A: Arguments>(
+    bytes: &[u8],
+    names: &'static [&'static str],
+    aliases: &'static [(&'static str, &'static str)],
+) -> Result<A, String> {
+    let exact = Names { known: names, renamed: None };
+    if travel::is_packed(bytes) {
+        return travel::unpack_for(bytes, Some(Parameters { names, aliases }), exact.reader())
+            .map_err(|e| e.to_string());
+    }
+    match exact.reader().deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes)) {
+        Ok(arguments) => Ok(arguments),
+        Err(_) => read_from_other_build(bytes, Parameters { names, aliases }),
+    }
 }
 
 /// Only calls with an unknown name, and bad ones, pay for matching names.
 #[cold]
 fn read_from_other_build<A: Arguments>(bytes: &[u8], parameters: Parameters<'static>) -> Result<A, String> {
     let renamed = arguments::renamed(bytes, parameters).map_err(|e| e.to_string())?;
-    let names = Names { known: parameters.names, renamed: Some(&renamed) };
-    read_seed(bytes, names.reader()).map_err(|e| locate(bytes, names.reader::<A>(), &e))
-}
-
-fn read_seed<'de, S: DeserializeSeed<'de>>(
-    bytes: &'de [u8],
-    seed: S,
-) -> Result<S::Value, rmp_serde::decode::Error> {
-    seed.deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes))
+    read_with_path(bytes, Names { known: parameters.names, renamed: Some(&renamed) }.reader())
 }
 
 fn decoding<T>(
@@ -205,20 +209,13 @@ fn decoding<T>(
     decoded.map_err(|why| ErrorKind::BadArgument { why: format!("{place}: {why}") })
 }
 
-/// The error with its path: only failures pay for finding it.
-fn locate<'de>(
-    bytes: &'de [u8],
-    seed: impl DeserializeSeed<'de>,
-    plain: &rmp_serde::decode::Error,
-) -> String {
+/// A slower second reading, whose error has the path of the field.
+fn read_with_path<'de, S: DeserializeSeed<'de>>(bytes: &'de [u8], seed: S) -> Result<S::Value, String> {
     let (mut de, mut track) =
         (rmp_serde::Deserializer::from_read_ref(bytes), serde_path_to_error::Track::new());
     let read = seed.deserialize(serde_path_to_error::Deserializer::new(&mut de, &mut track));
     let path = track.path();
-    match read {
-        Err(e) if path.iter().len() > 0 => format!("field {path}: {e}"),
-        Err(_) | Ok(_) => plain.to_string(),
-    }
+    read.map_err(|e| if path.iter().len() > 0 { format!("field {path}: {e}") } else { e.to_string() })
 }
 
 /// The outcome of a Rust-first method that may fail.

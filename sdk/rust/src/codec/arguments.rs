@@ -80,6 +80,7 @@ impl Names<'_> {
         Named(self, PhantomData)
     }
 
+    #[inline]
     fn index(&self, name: &[u8]) -> Option<usize> {
         self.known.iter().position(|known| known.as_bytes() == name)
     }
