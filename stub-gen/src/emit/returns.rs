@@ -26,7 +26,7 @@ pub(super) fn declare_form(i: &Whole<'_>, m: &Method) -> Option<TokenStream> {
     } else {
         quote!(#module::NESTED)
     };
-    let [is_result, passes] = [quote!(IS_RESULT), quote!(PASSES_ERRORS)].map(|fact| probe(i, written, &fact));
+    let (is_result, passes) = (probe(i, written, &quote!(__Probe::IS_RESULT)), passes_errors(i, written));
     let number = match m.error {
         Some(_) => of_result,
         None => quote!(#module::form(#is_result, #passes, #of_result)),
@@ -38,12 +38,18 @@ pub(super) fn declare_form(i: &Whole<'_>, m: &Method) -> Option<TokenStream> {
     })
 }
 
+fn passes_errors(i: &Whole<'_>, written: &Type) -> TokenStream {
+    probe(i, written, &quote!(__Probe::IS_RESULT && !__Probe::HAS_OWN_ERROR))
+}
+
+/// A block that evaluates `fact`, in which `__Probe` is the probe of this type.
 fn probe(i: &Whole<'_>, written: &Type, fact: &TokenStream) -> TokenStream {
     let root = &i.root;
     quote!({
         #[allow(unused_imports)]
         use #root::rt::codec::returned::Otherwise as _;
-        #root::rt::codec::returned::Probe::<#written>::#fact
+        type __Probe = #root::rt::codec::returned::Probe<#written>;
+        #fact
     })
 }
 
@@ -102,7 +108,7 @@ pub(super) fn run(i: &Whole<'_>, m: &Method, call: &TokenStream, is_shared: bool
             #complete.await;
         };
     };
-    let passes = probe(i, written, &quote!(PASSES_ERRORS));
+    let passes = passes_errors(i, written);
     // Both conditions are constants. The block keeps `returned` out of the turn's future.
     quote! {
         let ending = {

@@ -4,7 +4,7 @@
 use std::{convert::Infallible, marker::PhantomData};
 
 pub use millet_core::passed::Passed;
-use millet_core::{AppError, CallError, Outcome, PlatformError};
+use millet_core::{AppError, CallError, Outcome};
 
 use super::{
     Wire, decode_named_result, decode_named_value, encode_named_result, encode_named_value, read, unreadable,
@@ -27,22 +27,17 @@ impl<T, E> Probe<Result<T, E>> {
     pub const IS_RESULT: bool = true;
 }
 
-impl<T> Probe<Result<T, PlatformError>> {
-    /// It can hold an error of the platform.
-    pub const PASSES_ERRORS: bool = true;
-}
-
-impl<T, E> Probe<Result<T, CallError<E>>> {
-    /// It can hold an error of the platform.
-    pub const PASSES_ERRORS: bool = true;
+impl<T, E: serde::Serialize> Probe<Result<T, E>> {
+    /// Its error is the program's own. As in [`Passed`], those of the platform do not implement `Serialize`.
+    pub const HAS_OWN_ERROR: bool = true;
 }
 
 /// The facts about all other types.
 pub trait Otherwise {
     /// It is no `Result`.
     const IS_RESULT: bool = false;
-    /// It holds no error of the platform.
-    const PASSES_ERRORS: bool = false;
+    /// It has no error, or one that may be the platform's.
+    const HAS_OWN_ERROR: bool = false;
 }
 
 impl<R> Otherwise for Probe<R> {}
