@@ -101,8 +101,8 @@ impl Active {
             (Slot::new(INBOX_SLOT, store.clone()), self.owner().now().after(limits::DEFAULT_DEADLINE));
         let opened = Box::pin(loading::open(self.owner(), &slot, until)).await;
         let stored = opened.inspect_err(|why| self.end_if_fenced(why))?;
-        let deaths =
-            Counts::decode(stored.value.as_ref()).taken_over(|session| self.node().has_ended(session));
+        let deaths = Counts::decode(stored.value.as_ref())
+            .taken_over(self.node().owners.deaths().last_ms, |session| self.node().has_ended(session));
         let mut state = self.state();
         state.deaths = deaths;
         Ok(*state.inbox_version.insert(stored.version))

@@ -18,7 +18,7 @@ fn without_its_rule_each_test_fails() {
         ("T5 T5Refusal T8Output", "t5_t8_"),
         ("T7", "t7_"),
         ("T8", "t8_transactions_"),
-        ("T9", "t9_"),
+        ("T9", "t9_an_abort_"),
         ("T10 T11", "t10_t11_"),
         ("T10Order T12 T12Park", "t12_a_failing_"),
         ("T13", "t13_"),

@@ -36,7 +36,10 @@ impl Active {
             self.store_tries(&counts).await?;
             self.work_off(work, Some(reader)).await?;
         }
-        self.store_counts(|counts| counts.resting(|id| reader.slow.contains_key(&id))).await?;
+        let at_rest = |id| {
+            (id != ACTIVATION && !reader.slow.contains_key(&id)).then(|| work.lock().pass.count_at_rest(id))
+        };
+        self.store_counts(|counts| counts.resting(at_rest)).await?;
         Ok(is_cut)
     }
 
@@ -88,7 +91,10 @@ impl Active {
         if tries.is_empty() {
             return Ok(());
         }
-        self.store_counts(|counts| counts.running(self.owner().token().session, tries)).await
+        self.store_counts(|counts| {
+            counts.running(self.owner().token().session, self.node().clock.wall_ms(), tries)
+        })
+        .await
     }
 
     /// Writes only if the counts change.

@@ -26,6 +26,8 @@ pub fn is_suspect(ready_ms: u64, last_death_ms: u64, now_ms: u64) -> bool {
 pub struct Counts {
     /// The session in which the marked messages run.
     session: u64,
+    /// When the last of them began.
+    since_ms: u64,
     messages: Vec<Count>,
 }
 
@@ -36,7 +38,7 @@ pub struct Count {
     pub id: MessageId,
     /// Its deaths so far.
     pub deaths: u32,
-    /// What the death of the session adds; 0 unless the message is under way.
+    /// What a death adds: one if the message is under way, and one if its last try has lost a call.
     pub at_stake: u32,
 }
 
@@ -52,10 +54,11 @@ impl Counts {
             .then(|| serde_json::to_vec(self).expect("plain data always encodes").into())
     }
 
-    /// The counts for the next activation. Only the end of the last one's session is a death.
+    /// The counts for the next activation. The last one's session may have ended, or any other since.
     #[must_use]
-    pub fn taken_over(mut self, has_ended: impl FnOnce(SessionId) -> bool) -> Self {
-        let has_died = !self.messages.is_empty() && has_ended(SessionId(self.session));
+    pub fn taken_over(mut self, last_death_ms: u64, has_ended: impl FnOnce(SessionId) -> bool) -> Self {
+        let has_died = !self.messages.is_empty()
+            && (self.since_ms < last_death_ms || has_ended(SessionId(self.session)));
         for count in &mut self.messages {
             let at_stake = std::mem::take(&mut count.at_stake);
             count.deaths = count.deaths.saturating_add(if has_died { at_stake } else { 0 });
@@ -80,17 +83,17 @@ impl Counts {
 
     /// These messages are about to run in this session.
     #[must_use]
-    pub fn running(self, session: SessionId, counts: &[Count]) -> Self {
+    pub fn running(self, session: SessionId, now_ms: u64, counts: &[Count]) -> Self {
         debug_assert!(counts.iter().all(|count| count.at_stake > 0), "a message that runs risks a death");
         let mut messages = self.without(&Vec::from_iter(counts.iter().map(|count| count.id))).messages;
         messages.extend(counts);
-        Self { session: session.0, messages }
+        Self { session: session.0, since_ms: now_ms, messages }
     }
 
-    /// No message is under way but these.
+    /// The counts after a pass, which knows them for the messages that are no longer under way.
     #[must_use]
-    pub fn resting(mut self, is_running: impl Fn(MessageId) -> bool) -> Self {
-        self.messages.iter_mut().filter(|count| !is_running(count.id)).for_each(|count| count.at_stake = 0);
+    pub fn resting(mut self, at_rest: impl Fn(MessageId) -> Option<Count>) -> Self {
+        self.messages.iter_mut().for_each(|count| *count = at_rest(count.id).unwrap_or(*count));
         self.messages.retain(|count| count.deaths > 0 || count.at_stake > 0);
         self
     }

@@ -48,7 +48,7 @@ struct Failure {
     delay_count: u32,
     unclear_count: u32,
     deaths: u32,
-    /// The node's count of deaths at the end of the last try, if that end was unclear.
+    /// The node's count of deaths at the start of the last try, if its end was unclear.
     lost_at: Option<u64>,
     took_ms: u64,
     next_ms: u64,
@@ -174,14 +174,17 @@ impl Pass {
     /// What must be stored before the message runs, if anything (T17). With any deaths, it runs alone.
     pub fn count(&self, id: MessageId, is_suspect: bool) -> Option<Count> {
         sabotage!(T17, return None);
+        let count = self.count_at_rest(id);
+        (is_suspect || count.deaths > 0 || count.at_stake > 0)
+            .then_some(Count { at_stake: count.at_stake + 1, ..count })
+    }
+
+    /// The count of a message between two tries. The death that has cost its last call may not be known yet.
+    pub fn count_at_rest(&self, id: MessageId) -> Count {
+        let failure = self.failures.messages.get(&id);
         let (deaths, is_lost) =
-            self.failures.messages.get(&id).map_or((0, false), |f| (f.deaths, f.lost_at.is_some()));
-        // The death that has cost its last call may not be known yet.
-        (is_suspect || is_lost || deaths > 0).then_some(Count {
-            id,
-            deaths,
-            at_stake: 1 + u32::from(is_lost),
-        })
+            failure.map_or((0, false), |failure| (failure.deaths, failure.lost_at.is_some()));
+        Count { id, deaths, at_stake: is_lost.into() }
     }
 
     /// The message's turn or its own commit has failed. Returns how many of its tries were delayed.
@@ -255,18 +258,15 @@ impl Pass {
 }
 
 impl Failure {
-    /// A call that ends its callee's process fails unclearly. The death is often known only during the next try, so those
-    /// between two such ends count too. Returns a further pause.
+    /// A call that ends its callee's process fails unclearly. The death is often known only during the next try, so it is
+    /// counted when that fails alike. Returns a further pause.
     fn count_deaths(&mut self, fault: Fault, Failed { deaths: (before, after), jitter, .. }: &Failed) -> u64 {
         debug_assert!(before <= after, "a node's count of deaths only rises");
         if fault != Fault::Unclear {
             return 0;
         }
         self.unclear_count = self.unclear_count.saturating_add(1);
-        let Some(earlier) = self.lost_at.replace(*after) else {
-            self.deaths += u32::from(before < after);
-            return 0;
-        };
+        let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
         self.deaths += u32::from(earlier < *after);
         if earlier < *after && self.deaths < deaths::PARKED_AT { jitter % SPREAD_MS } else { 0 }
     }

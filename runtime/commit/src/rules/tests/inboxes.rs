@@ -101,7 +101,8 @@ fn t17_deaths_between_lost_calls_count_and_spread_the_tries() {
     assert_eq!((inbox.fail(1, Unclear, 0, (9, 9)), inbox.count(false)), (2007, Some((1, 2))));
     inbox.failures.note_deaths(id(1), 2);
     assert_eq!((inbox.fail(1, Own, 0, (9, 9)), inbox.count(false)), (250, Some((2, 1))));
-    assert_eq!((inbox.fail(1, Unclear, 0, (9, 10)), inbox.is_parked()), (4000, false));
+    assert_eq!((inbox.fail(1, Unclear, 0, (9, 10)), inbox.count(false)), (4000, Some((2, 2))));
+    inbox.failures.note_deaths(id(1), 3);
     assert_eq!((inbox.fail(1, Unclear, 0, (10, 11)), inbox.is_parked()), (8000, true));
 
     let mut inbox = Inbox::default();
@@ -166,21 +167,32 @@ fn timed_messages_are_merged_by_their_time_as_far_as_both_lists_are_known() {
 }
 
 #[test]
-fn t17_a_stored_try_becomes_a_death_only_if_its_session_ends() {
+fn t17_a_stored_try_becomes_a_death_only_if_a_node_dies() {
     assert_eq!([9, 10, 1020, 1021].map(|ready_ms| is_suspect(ready_ms, 10, 20)), [true, false, false, true]);
     let count = |id, deaths| Count { id, deaths, at_stake: 1 };
-    let first = Counts::default().running(SessionId(7), &[count(id(1), 0)]);
+    let calm = |id| Count { id, deaths: 0, at_stake: 0 };
+    let first = Counts::default().running(SessionId(7), 5, &[count(id(1), 0)]);
     assert_eq!([first.has(id(1)), first.has(id(2))], [true, false]);
-    let json = r#"{"session":7,"messages":[{"id":{"due_ms":0,"number":1},"deaths":0,"at_stake":1}]}"#;
+    let json =
+        r#"{"session":7,"since_ms":5,"messages":[{"id":{"due_ms":0,"number":1},"deaths":0,"at_stake":1}]}"#;
     assert_eq!((first.encode(), Counts::decode(Some(&json.into()))), (Some(json.into()), first.clone()));
     assert_eq!(
-        [first.clone().resting(|_| false).encode(), first.clone().without(&[id(1)]).encode()],
+        [first.clone().resting(|id| Some(calm(id))).encode(), first.clone().without(&[id(1)]).encode()],
         [None, None]
     );
 
-    let counts = first.running(SessionId(8), &[count(id(2), 0), count(ACTIVATION, 2), count(id(1), 0)]);
-    let after = |counts: &Counts, ended| counts.clone().taken_over(|session| session == SessionId(ended));
+    let counts = first.running(SessionId(8), 5, &[count(id(2), 0), count(ACTIVATION, 2), count(id(1), 0)]);
+    let after = |counts: &Counts, ended| counts.clone().taken_over(5, |session| session == SessionId(ended));
+    assert_eq!(counts.clone().taken_over(6, |_| false), after(&counts, 8));
     assert!(after(&counts, 7).deaths().eq([(ACTIVATION, 2)]));
     assert_eq!([after(&counts, 8).of_activation(), after(&after(&counts, 8), 8).of_activation()], [3, 3]);
-    assert!(after(&counts.resting(|running| running == id(1)), 8).deaths().eq([(ACTIVATION, 2), (id(1), 1)]));
+    assert!(
+        after(
+            &counts.resting(|other| (other != id(1))
+                .then(|| Count { deaths: 2 * u32::from(other == ACTIVATION), ..calm(other) })),
+            8
+        )
+        .deaths()
+        .eq([(ACTIVATION, 2), (id(1), 1)])
+    );
 }

@@ -84,8 +84,10 @@ fn golden_entries_of_a_context() {
 fn t16_every_error_has_a_fault_that_outlasts_an_abort() {
     for kind in ErrorKind::one_of_each() {
         let expected = match kind.name() {
-            "Moved" | "Fenced" | "Unavailable" | "Overloaded" | "Quarantined" => Fault::Blocked,
-            "Unknown" | "ActivateFailed" => Fault::Unclear,
+            "Moved" | "Fenced" | "Unavailable" | "Overloaded" | "Quarantined" | "ActivateFailed" => {
+                Fault::Blocked
+            }
+            "Unknown" => Fault::Unclear,
             "DeadlineExceeded" => continue,
             _ => Fault::Own,
         };
