@@ -1,6 +1,10 @@
 //! One grain type that does what its caller lists, in each kind of turn.
 
-use std::{cell::RefCell, collections::BTreeSet, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    time::Duration,
+};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use millet::{
@@ -100,6 +104,8 @@ pub struct Script {
 thread_local! {
     /// A test and its nodes have one thread.
     static OPTIONS: RefCell<GrainOptions> = RefCell::default();
+    /// Of the test's next cluster. `STAGE_SEED` gives the first.
+    static SEED: Cell<u64> = std::env::var("STAGE_SEED").map_or(0, |seed| seed.parse().expect("a number")).into();
     static OUTSIDE: RefCell<Outside> = RefCell::default();
 }
 
@@ -308,7 +314,9 @@ impl Stage {
         OPTIONS.set(options(GrainOptions::sharded(12)));
         OUTSIDE.take();
         let mut cluster =
-            Cluster::start(3, move |node| more(node.grain::<Script>())).await.expect("nodes start");
+            Cluster::start_seeded(SEED.replace(SEED.get() + 1), 3, move |node| more(node.grain::<Script>()))
+                .await
+                .expect("nodes start");
         let caller = cluster.add_caller().await.expect("a node starts");
         // The shards have spread, and the sweeps of the start are over.
         pass(4 * SECOND).await;

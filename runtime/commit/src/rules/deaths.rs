@@ -7,7 +7,7 @@ use bytes::Bytes;
 use millet_core::{SessionId, store::MessageId};
 use serde::{Deserialize, Serialize};
 
-/// With so many counted deaths a message is parked. One more came before any count.
+/// With so many counted deaths a message is parked. Up to two more came in its first try, before any count.
 pub const PARKED_AT: u32 = 4;
 /// The counted messages that run together. If their node dies, each must run alone, with two commits.
 pub const AT_ONCE: usize = 128;

@@ -158,9 +158,9 @@ impl Pass {
                 Step::Skip
             }
             None => Step::Run,
-            Some(failure) if failure.deaths >= deaths::PARKED_AT => Step::Park(format!(
-                "it was under way in {} deaths of nodes; its turn, or a call that it makes, may end the process",
-                failure.deaths
+            Some(failure) if failure.is_deadly() => Step::Park(format!(
+                "it was under way in {} or more deaths of nodes; its turn, or a call that it makes, may end the process",
+                deaths::PARKED_AT
             )),
             Some(Failure { last_error: Some(why), .. }) => Step::Park(why.clone()),
             Some(failure) if failure.next_ms <= self.now_ms => Step::Retry,
@@ -258,6 +258,11 @@ impl Pass {
 }
 
 impl Failure {
+    /// The last lost call counts without waiting for its death to be known, which would take another try.
+    fn is_deadly(&self) -> bool {
+        self.deaths + u32::from(self.lost_at.is_some()) >= deaths::PARKED_AT
+    }
+
     /// A call that ends its callee's process fails unclearly. The death is often known only during the next try, so it is
     /// counted when that fails alike. Returns a further pause.
     fn count_deaths(&mut self, fault: Fault, Failed { deaths: (before, after), jitter, .. }: &Failed) -> u64 {
@@ -268,7 +273,7 @@ impl Failure {
         self.unclear_count = self.unclear_count.saturating_add(1);
         let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
         self.deaths += u32::from(earlier < *after);
-        if earlier < *after && self.deaths < deaths::PARKED_AT { jitter % SPREAD_MS } else { 0 }
+        if earlier < *after && !self.is_deadly() { jitter % SPREAD_MS } else { 0 }
     }
 
     /// Returns the pause.

@@ -102,7 +102,6 @@ fn t17_deaths_between_lost_calls_count_and_spread_the_tries() {
     inbox.failures.note_deaths(id(1), 2);
     assert_eq!((inbox.fail(1, Own, 0, (9, 9)), inbox.count(false)), (250, Some((2, 1))));
     assert_eq!((inbox.fail(1, Unclear, 0, (9, 10)), inbox.count(false)), (4000, Some((2, 2))));
-    inbox.failures.note_deaths(id(1), 3);
     assert_eq!((inbox.fail(1, Unclear, 0, (10, 11)), inbox.is_parked()), (8000, true));
 
     let mut inbox = Inbox::default();
