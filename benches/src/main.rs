@@ -6,7 +6,7 @@
 //! `tells`: the loops that all sides share; `bare`: a mailbox alone; `child`, `host`: other processes. `sweep`,
 //! `sweeps`: how cost grows, one file each; `spread`, `echo`: their grains; `replica`: the metadata machine by
 //! hand. `counts`: single operations whose instructions are counted, not timed. `reminders`, `moves`: many, on real processes.
-//! `edge`: servers for WebSocket clients, and their load.
+//! `edge`: servers for WebSocket clients, and their load. `timed`: many timed sends.
 
 mod bare;
 mod child;
@@ -30,6 +30,7 @@ mod stored;
 mod sweep;
 mod sweeps;
 mod tells;
+mod timed;
 
 use std::process::ExitCode;
 
@@ -52,6 +53,7 @@ const USAGE: &str = "usage: millet-benches list
        millet-benches counts
        millet-benches count NAME OPS
        millet-benches reminders kill|idle COUNT
+       millet-benches timed COUNT GRAINS AFTER_S SPREAD_S
        millet-benches moves migrate GRAINS | restart ROUNDS";
 
 fn main() -> ExitCode {
@@ -80,6 +82,7 @@ fn act(words: &[&str]) -> Result<()> {
         ["reminders", "idle", count] => {
             println!("{}", reminders::idle(count.parse().context("COUNT is a number")?)?)
         }
+        ["timed", words @ ..] => println!("{}", timed::run(words)?),
         ["moves", "migrate", grains] => {
             println!("{}", moves::migrate(grains.parse().context("GRAINS is a number")?)?)
         }

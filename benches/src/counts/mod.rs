@@ -1,5 +1,6 @@
 //! Single operations whose instructions are counted: one file per subject. No node, no network, one thread,
 //! a clock that stands still, the same random numbers every time, so that the same program counts the same.
+//! Only `turns` has a whole node, with a real clock.
 //!
 //! The runner (`cargo xtask bench --counts`) runs each twice under valgrind, the second time with twice as
 //! many operations: the difference is what they cost, whatever the start cost.
@@ -10,6 +11,7 @@ mod hash;
 mod lease;
 mod mailbox;
 mod placement;
+mod turns;
 
 use std::future::Future;
 
@@ -35,6 +37,9 @@ pub const COUNTS: &[Count] = &[
     mailbox::MAILBOX,
     ask::ACTIVATE,
     ask::AWAY,
+    turns::NESTED,
+    turns::SAVE,
+    turns::TRANSFER,
     placement::SHARD_OWNER,
     envelope::ENVELOPE,
     lease::LEASE,
