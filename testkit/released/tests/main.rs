@@ -2,8 +2,34 @@
 
 #[path = "../programs/342b9e6/chat.rs"]
 mod chat;
+mod jobs;
+mod third;
 
-use std::{fs, net::TcpListener, path::Path, process::Command};
+// The samples of 6bfb1ff8 and their tests share this program, which answers to the names of their crates.
+extern crate self as bank;
+extern crate self as guide;
+#[path = "../programs/6bfb1ff8/bank/crashes.rs"]
+mod bank_crashes;
+#[path = "../programs/6bfb1ff8/bank/gift.rs"]
+mod bank_gift;
+#[path = "../programs/6bfb1ff8/bank/lib.rs"]
+pub mod bank_lib;
+#[path = "../programs/6bfb1ff8/chat/tests/players.rs"]
+mod chat_players;
+#[path = "../programs/6bfb1ff8/guide/lib.rs"]
+pub mod guide_lib;
+#[path = "../programs/6bfb1ff8/guide/manual.rs"]
+mod guide_manual;
+use bank_lib::{Account, AccountService, LEDGER, Ledger, LedgerService};
+use guide_lib::*;
+
+use std::{
+    fs,
+    net::TcpListener,
+    path::Path,
+    process::Command,
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+};
 
 use millet::testing::{Cluster, json};
 use millet_testkit::{process::said, skip};
@@ -25,32 +51,36 @@ async fn the_released_chat_serves_its_players() {
     assert_eq!(ada.event("said").await["text"], "hello");
 }
 
-/// The first of four free ports in a row, below those that the system hands out.
-fn four_ports() -> u16 {
+/// The first of five free ports in a row, below those that the system hands out. No two tests get the same.
+fn five_ports() -> u16 {
+    static TRIED: AtomicU32 = AtomicU32::new(0);
     let are_free =
-        |first: &u16| (*first..first + 4).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-    let firsts = (20_000..30_000).step_by(4).skip(std::process::id() as usize % 2_000);
-    firsts.into_iter().find(are_free).expect("some ports are free")
+        |first: &u16| (*first..first + 5).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
+    let next = |_| 20_000 + 5 * ((std::process::id() + TRIED.fetch_add(1, Relaxed)) % 2_000) as u16;
+    (0..2_000).map(next).find(are_free).expect("some ports are free")
+}
+
+/// Unpacks an archive, and checks that `program` is the one that wrote it. `None` if the test is skipped.
+fn unpack(release: &str, name: &str, program: &str) -> Option<tempfile::TempDir> {
+    let (home, dir) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().expect("a folder"));
+    let archive = format!("{release}-{name}.tar.xz");
+    if ["tar", "xz", "python3"].iter().any(|tool| said(Command::new(tool).arg("--version")).is_err()) {
+        skip(&archive, "tar, xz and python3");
+        return None;
+    }
+    said(Command::new("tar").arg("-xJf").arg(home.join(archive)).current_dir(&dir)).expect("a whole archive");
+    let [ours, theirs] = [home.join("programs").join(release), dir.path().join(name)]
+        .map(|at| fs::read(at.join(program)).expect("there"));
+    assert!(ours == theirs, "{program} is not the program that wrote the data");
+    Some(dir)
 }
 
 #[test]
 fn reminders_users_and_odd_states_of_the_second_release_open_whole() {
-    let (home, dir) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().expect("a folder"));
-    let archive = home.join("342b9e6-reminders.tar.xz");
-    if said(Command::new("tar").arg("-xJf").arg(archive).current_dir(&dir)).is_err()
-        || said(Command::new("python3").arg("--version")).is_err()
-    {
-        return skip(
-            "reminders_users_and_odd_states_of_the_second_release_open_whole",
-            "tar, xz and python3",
-        );
-    }
+    let Some(dir) = unpack("342b9e6", "reminders", "stored.rs") else { return };
     let unpacked = dir.path().join("reminders");
-    let [ours, theirs] = [home.join("programs/342b9e6"), unpacked.clone()]
-        .map(|at| fs::read(at.join("stored.rs")).expect("there"));
-    assert!(ours == theirs, "stored.rs is not the program that wrote the data");
     let args =
-        ["check.py", env!("CARGO_BIN_EXE_stored"), "data", "reminders.answers", &four_ports().to_string()];
+        ["check.py", env!("CARGO_BIN_EXE_stored"), "data", "reminders.answers", &five_ports().to_string()];
     let printed = said(Command::new("python3").args(args).current_dir(unpacked)).expect("all is as before");
     assert!(printed.contains("answers as before"), "{printed}");
 }

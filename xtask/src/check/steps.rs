@@ -125,7 +125,11 @@ const FAULTS: &[Step] = &[
 ];
 
 const DEPLOY: &[Step] = &[
-    step("released", "cargo test --benches --package millet-released"),
+    // Its tests run `milletctl` and `millet`.
+    step(
+        "released",
+        "cargo build --quiet --workspace --bins --examples && cargo test --benches --package millet-released",
+    ),
     step("first-hour", "cargo xtask first-hour"),
     step("chart", "cargo xtask chart"),
 ];
