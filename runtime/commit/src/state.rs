@@ -196,6 +196,9 @@ pub(crate) struct Record {
     /// The message or reminder that has made the request, as [`Retry::work_name`](crate::Retry::work_name) has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) work: Option<String>,
+    /// The answer has the form of a value, and is an `Err` behind an alias.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_err: bool,
     /// The answer is a refusal of that work, and the turn has changed nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_void: bool,

@@ -98,3 +98,12 @@ async fn g11_a_player_at_the_bound_of_answers_is_refused_and_loses_none() {
     stage.cluster.skip(24 * 3600 * SECOND).await;
     assert_eq!(flooder.once(50, vec![]).await, Ok(11));
 }
+
+#[tokio::test(start_paused = true)]
+async fn t12_a_stored_err_behind_an_alias_fails_a_message_too() {
+    let stage = Stage::with(|options| options.message_tries(1)).await;
+    assert_eq!(stage.get(2).refuse(1).await, Ok(Err("no".into())));
+    stage.run(1, vec![PostRefuse(2)]).await;
+    pass(SECOND).await;
+    assert_eq!(stage.parked(2).await, [r#"refused: {"Err":"no"}"#]);
+}

@@ -36,6 +36,7 @@ pub enum Step {
     Tell(u64, Vec<Step>),
     Post(u64, Vec<Step>),
     PostAtomic(u64, Vec<Step>),
+    PostRefuse(u64),
     PostAfter(u64, u32, Vec<Step>),
     Timer,
     WaitMs(u64),
@@ -92,6 +93,8 @@ pub struct Outside {
 pub fn outside<T>(see: impl FnOnce(&mut Outside) -> T) -> T {
     OUTSIDE.with_borrow_mut(see)
 }
+
+type Aliased = Result<(), String>;
 
 pub struct Script {
     log: Persistent<Vec<u32>>,
@@ -168,6 +171,11 @@ impl Script {
         self.plain(ctx, steps).await
     }
 
+    #[once(_id)]
+    async fn refuse(&mut self, _: &Ctx<Self>, _id: u32) -> Aliased {
+        Err("no".into())
+    }
+
     #[transaction(join)]
     async fn only_joins(&mut self, _: &Ctx<Self>) {}
 
@@ -227,6 +235,7 @@ impl Script {
             Step::Tell(key, steps) => _ = other(key).tell::<script::Plain>(script::PlainArgs { steps }),
             Step::Post(key, steps) => ctx.send::<ScriptService>(key).plain(steps)?,
             Step::PostAtomic(key, steps) => ctx.send::<ScriptService>(key).atomic(steps)?,
+            Step::PostRefuse(key) => ctx.send::<ScriptService>(key).refuse(1)?,
             Step::PostAfter(key, seconds, steps) => {
                 ctx.send_after::<ScriptService>(key, seconds * SECOND).plain(steps)?
             }

@@ -92,7 +92,7 @@ impl Loan<'_> {
         let note = |error: &PlatformError| running.note(Fault::of(error.kind()));
         let turn = async {
             if let Some(request) = &request
-                && let Some(outcome) = Box::pin(self.look_up(request)).await.inspect_err(note)?
+                && let Some(outcome) = Box::pin(self.look_up(request, cause)).await.inspect_err(note)?
             {
                 return self.lent.replay(&call, cause, outcome);
             }
@@ -110,7 +110,7 @@ impl Loan<'_> {
             }
             if let Some(request) = request.filter(|_| !is_lost) {
                 let is_void = has_failed && running.is_of_stored_work() && !self.has_changed(undo);
-                let stored = Box::pin(self.remember(*request, &outcome, is_void)).await;
+                let stored = Box::pin(self.remember(*request, &outcome, has_failed, is_void)).await;
                 stored.inspect_err(note).map_err(|error| not_saved(error.into_parts().0))?;
             }
             outcome
@@ -149,7 +149,7 @@ impl Loan<'_> {
     }
 
     /// Finds the stored answer of a request.
-    async fn look_up(&mut self, request: &Request) -> Result<Option<Outcome>, PlatformError> {
+    async fn look_up(&mut self, request: &Request, cause: Cause) -> Result<Option<Outcome>, PlatformError> {
         let (Request { name, key, retry, .. }, now_ms, kept_ms) = (request, self.now_ms(), self.kept_ms());
         let found = self.requests().await?.get(key).await?;
         sabotage!(G11, let found = None);
@@ -171,6 +171,10 @@ impl Loan<'_> {
         }
         self.active.node().count(Counter::Replayed, 1);
         let answer = BASE64.decode(&record.answer).ok().and_then(|bytes| decode::<Returned>(&bytes).ok());
+        let answer = answer.map(|answer| match answer {
+            Returned::Value(error) if record.is_err && cause == Cause::Message => Returned::Error(error),
+            answer => answer,
+        });
         // No inbox shows that a reminder still needs the answer, but its retries do.
         if is_own && retry.inbox.is_none() && record.until_ms.saturating_sub(now_ms) < kept_ms / 2 {
             let renewed = Record { until_ms: now_ms.saturating_add(kept_ms), ..record };
@@ -186,12 +190,19 @@ impl Loan<'_> {
         &mut self,
         request: Request,
         outcome: &Outcome,
+        has_failed: bool,
         is_void: bool,
     ) -> Result<(), PlatformError> {
         let answer = Returned::of(outcome).map(|answer| BASE64.encode(encode(&answer))).unwrap_or_default();
         let until_ms = self.now_ms().saturating_add(self.kept_ms());
-        let record =
-            Record { until_ms, digest: request.digest, answer, work: request.retry.work_name(), is_void };
+        let record = Record {
+            until_ms,
+            digest: request.digest,
+            answer,
+            work: request.retry.work_name(),
+            is_err: has_failed && outcome.is_ok(),
+            is_void,
+        };
         if let Some(player) = request.player {
             self.charge(player, &request.key, &record).await?;
         }
