@@ -8,6 +8,7 @@ use std::{
 };
 
 use crate::hooks::{TurnHook, run::Hooks};
+use millet_commit::inbox::OnDrop;
 use millet_core::{
     Clock, GrainType, ServiceInfo, labels, limits,
     model::TypeDecl,
@@ -267,6 +268,9 @@ impl RuntimeBuilder {
             bindings: OnceLock::new(),
             spawner,
         });
+        if let Some(on_drop) = deps.resources.values().find_map(|any| any.downcast_ref::<OnDrop>()) {
+            deps.commits.set_on_drop(on_drop.clone());
+        }
         let mut hosts = Hosts::default();
         let mut bindings: Vec<Bindings> = (0..STRIPES).map(|_| Bindings::default()).collect();
         let mut services = Vec::new();

@@ -37,6 +37,11 @@ pub struct Message {
     pub has_ids_by_callee: bool,
 }
 
+/// Returns what is left of a message after an operator has skipped the part with this number, or else dropped it. `None`
+/// if it has no such parts. A node finds it among its resources; topics use it for their batches.
+#[doc(hidden)]
+pub type OnDrop = Arc<dyn Fn(&Message, Option<u64>) -> Option<Message> + Send + Sync>;
+
 /// When and why a message was parked.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Parked {

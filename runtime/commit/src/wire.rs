@@ -55,10 +55,12 @@ pub struct Order {
 pub enum Verb {
     /// Parked ones go to the end of the inbox, with new ids. Others stay.
     Retry,
-    /// They are removed.
+    /// They are removed. A topic's batch leaves a report of the gap.
     Drop,
     /// As `Retry`, and they no longer ask for a version. For after a rollback.
     RetryAnyVersion,
+    /// As `Retry`, for a topic's batch without its message with this offset. Other messages stay.
+    Skip(u64),
 }
 
 impl Request {

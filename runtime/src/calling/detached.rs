@@ -157,6 +157,12 @@ impl Detached {
         self.deps.owners.has_old_nodes()
     }
 
+    /// What the node's commits and inboxes share.
+    #[doc(hidden)]
+    pub fn commits(&self) -> &millet_commit::Node {
+        &self.deps.commits
+    }
+
     /// The node's clocks.
     pub fn clock(&self) -> &dyn Clock {
         &*self.deps.clock

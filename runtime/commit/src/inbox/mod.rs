@@ -16,7 +16,7 @@ use millet_core::{
 
 use crate::{Active, Commits};
 pub use crate::{
-    message::{Message, Parked},
+    message::{Message, OnDrop, Parked},
     node::waking::HORIZON,
     wire::{Order, Verb},
 };

@@ -1,11 +1,12 @@
 //! An operator retries or drops messages. Only the receiver's activation may take them, so the order goes there.
 
+use bytes::Bytes;
 use millet_core::{CallError, ErrorKind, GrainId, PlatformError, limits, store::Outgoing};
 
 use crate::{
     Active, Node,
     errors::unanswered,
-    message::Message,
+    message::{Message, OnDrop},
     node::reading::FIRST_PARKED,
     rules::{deaths::ACTIVATION, millis},
     storing::InboxChange,
@@ -13,6 +14,12 @@ use crate::{
 };
 
 impl Node {
+    /// Sets the node's [`OnDrop`], once.
+    #[doc(hidden)]
+    pub fn set_on_drop(&self, on_drop: OnDrop) {
+        self.on_drop.get_or_init(|| on_drop);
+    }
+
     /// Has a grain carry out an order for one page of messages. Returns their number.
     ///
     /// # Errors
@@ -38,17 +45,33 @@ impl Active {
             (self.owner().grain(), if verb == Verb::Drop { first } else { first.max(FIRST_PARKED) });
         let mut messages = self.node().read_inbox(&grain, first, limits::PAGE_ITEMS).await?.items;
         messages.retain(|message| message.id <= last);
-        let again = messages.iter().filter(|_| verb != Verb::Drop).map(|stored| {
-            let body = Message::decode(&stored.body).map(|message| self.unparked(message, verb).encode());
-            Outgoing { to: grain.clone(), due_ms: 0, body: body.unwrap_or_else(|| stored.body.clone()) }
-        });
-        let (again, taken): (Vec<_>, _) =
-            (again.collect(), messages.iter().map(|message| message.id).collect());
+        let (mut again, mut taken) = (Vec::new(), Vec::new());
+        for stored in messages {
+            let body = self.replacement(stored.body, verb);
+            if body.is_some() || verb == Verb::Drop {
+                taken.push(stored.id);
+            }
+            again.extend(body.map(|body| Outgoing { to: grain.clone(), due_ms: 0, body }));
+        }
+        let taken_count = taken.len() as u64;
         let counts = (!again.is_empty()).then(|| self.state().deaths.clone().without(&[ACTIVATION]));
         self.change_inbox(InboxChange { taken, counts }, again).await?;
         // Others may have waited behind a dropped one.
         self.node().wake_at(&grain, 0);
-        Ok(messages.len() as u64)
+        Ok(taken_count)
+    }
+
+    /// What goes back into the inbox in the place of a message.
+    fn replacement(&self, body: Bytes, verb: Verb) -> Option<Bytes> {
+        let Some(message) = Message::decode(&body) else {
+            return matches!(verb, Verb::Retry | Verb::RetryAnyVersion).then_some(body);
+        };
+        let rest = match verb {
+            Verb::Retry | Verb::RetryAnyVersion => message,
+            Verb::Drop => self.node().on_drop.get()?(&message, None)?,
+            Verb::Skip(part) => self.node().on_drop.get()?(&message, Some(part))?,
+        };
+        Some(self.unparked(rest, verb).encode())
     }
 
     fn unparked(&self, message: Message, verb: Verb) -> Message {

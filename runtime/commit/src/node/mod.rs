@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 
 use crate::{
     Retry, Try,
+    message::OnDrop,
     rules::{allowance::Allowances, plan::Failures},
     tries::LastCalls,
 };
@@ -48,6 +49,7 @@ pub struct Node {
     pub(crate) is_upgraded: AtomicBool,
     /// The [`Viewer`](crate::watch::Viewer), if the program has views.
     pub(crate) viewer: OnceLock<Box<dyn Any + Send + Sync>>,
+    pub(crate) on_drop: OnceLock<OnDrop>,
     /// Held by stored work that runs alone (T17).
     alone: Arc<tokio::sync::Mutex<()>>,
     /// Calls of `#[once]` methods that a retry of their turn would double.
@@ -75,6 +77,7 @@ impl Node {
             failures,
             is_upgraded,
             viewer,
+            on_drop: OnceLock::new(),
             last_calls: Arc::default(),
             allowances: Mutex::default(),
             alone: Arc::default(),

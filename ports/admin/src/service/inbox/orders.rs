@@ -34,7 +34,7 @@ pub(super) async fn run(
     if id.is_some() && grain.is_none() {
         return Err(Status::invalid_argument("an id belongs to one inbox: name its grain as TYPE/KEY"));
     }
-    if verb == Verb::Retry && id.is_some_and(|id| id < FIRST_PARKED) {
+    if verb != Verb::Drop && id.is_some_and(|id| id < FIRST_PARKED) {
         return Err(Status::invalid_argument("this message is not parked: it runs by itself"));
     }
     let job = Job { admin: admin.clone(), verb, is_dry_run: asking.options.dry_run };
@@ -65,7 +65,12 @@ impl Job {
                 "{grain} has no message {id}; see `milletctl inbox show`"
             )));
         }
-        self.order(grain, &[id]).await
+        match (self.order(grain, &[id]).await?, self.verb) {
+            (0, Verb::Skip(offset)) => Err(Status::not_found(format!(
+                "this is no topic's batch with the offset {offset}; see `milletctl inbox show -o json`"
+            ))),
+            (count, _) => Ok(count),
+        }
     }
 
     /// The ids are read first. A message that is parked again meanwhile has a higher one, and is left alone.
@@ -122,7 +127,9 @@ impl Job {
 
     fn outcome(&self, count: u64) -> String {
         match self.verb {
-            Verb::Retry | Verb::RetryAnyVersion => format!("messages that run again: {count}"),
+            Verb::Retry => format!("messages that run again: {count}"),
+            Verb::RetryAnyVersion => format!("messages that run on any version: {count}"),
+            Verb::Skip(offset) => format!("batches that run without offset {offset}: {count}"),
             Verb::Drop => format!("messages that are dropped: {count}"),
         }
     }
