@@ -56,7 +56,9 @@ impl NodeBuilder {
     #[must_use]
     #[inline] // As `millet_topics::install`.
     pub fn topics(self, topics: &[&dyn topics::AnyTopic]) -> Self {
-        self.resource(millet_topics::Registry::new(topics))
+        let registry = millet_topics::Registry::new(topics);
+        self.resource(registry.clone())
+            .resource(millet_topics::on_drop(registry))
             .install("topics", millet_topics::install)
             .offer::<topics::outside::PartitionService>()
             .offer::<topics::outside::PublisherService>()

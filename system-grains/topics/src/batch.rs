@@ -2,13 +2,14 @@
 
 use std::{any::type_name, collections::BTreeMap};
 
-use millet_core::PlatformError;
+use bytes::Bytes;
+use millet_core::{ErrorKind, PlatformError};
 use millet_runtime::RowValue;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use crate::bad;
 
-/// Consecutive messages of one partition.
+/// Messages of one partition, in their order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Batch<T> {
@@ -16,7 +17,8 @@ pub struct Batch<T> {
     pub topic: String,
     /// The partition's number.
     pub partition: u32,
-    /// So many messages before these were removed before this reader came to them.
+    /// So many messages this reader will not get: retention, an erasure or an import has removed them, or an operator has
+    /// skipped them.
     pub missed: u64,
     /// The offset to read next, or to acknowledge.
     pub next: u64,
@@ -111,9 +113,7 @@ impl JsonBatch {
     pub fn typed<T: RowValue>(self) -> Result<Batch<T>, PlatformError> {
         let Self { topic, partition, missed, next, messages } = self;
         let typed = messages.into_iter().map(|JsonMessage { offset, at_ms, key, json }| {
-            let unfit = |why| {
-                bad(format!("message {offset} of {topic}:{partition} is no {}: {why}", type_name::<T>()))
-            };
+            let unfit = |why| bad(format!("{}{}: {why}", unfit(&topic, partition, offset), type_name::<T>()));
             Ok(Message {
                 offset,
                 at_ms,
@@ -133,6 +133,16 @@ impl JsonBatch {
     pub(crate) fn has_news(&self) -> bool {
         self.missed > 0 || !self.messages.is_empty()
     }
+}
+
+/// The arguments of a subscriber's method.
+pub(crate) fn arguments(parameter: &str, batch: &JsonBatch) -> Result<Bytes, ErrorKind> {
+    millet_client::codec::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
+}
+
+/// Begins the error for a message that does not fit its type. Parked batches store it, so it must not change.
+pub(crate) fn unfit(topic: &str, partition: u32, offset: u64) -> String {
+    format!("message {offset} of {topic}:{partition} is no ")
 }
 
 impl<T: RowValue> Serialize for Batch<T> {

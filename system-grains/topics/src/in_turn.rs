@@ -8,7 +8,7 @@ use millet_runtime::{Ctx, Grain, RowValue};
 
 use crate::{
     bad,
-    batch::JsonBatch,
+    batch::{JsonBatch, arguments},
     log::{BATCH_MESSAGES, Record},
     partition::{
         PartitionService,
@@ -55,7 +55,7 @@ pub struct TurnTopic<'a, G: Grain, T> {
 impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
     /// Publishes exactly once if the turn's commit is stored, after this grain's earlier messages with the same key.
     pub fn publish(&self, key: impl Into<String>, message: &T) -> Result<(), PlatformError> {
-        self.send(vec![encode(key.into(), message)?])
+        self.noted(encode(key.into(), message).and_then(|record| self.send(vec![record])))
     }
 
     /// As [`publish`](Self::publish), for keys with their messages. Those of one partition share a send and a row.
@@ -63,7 +63,7 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         &self,
         messages: impl IntoIterator<Item = (impl Into<String>, T)>,
     ) -> Result<(), PlatformError> {
-        self.send(encode_all(messages)?)
+        self.noted(encode_all(messages).and_then(|records| self.send(records)))
     }
 
     /// Makes [`subscribe`](Self::subscribe) ask for batches of at most so many messages, instead of 1,000.
@@ -80,6 +80,20 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         &self,
         start: Start,
     ) -> Result<(), PlatformError> {
+        self.noted(self.start_feeds::<M>(start).await)
+    }
+
+    /// Ends this grain's subscription, and forgets its cursors. Batches that are on their way still arrive.
+    pub fn unsubscribe(&self) -> Result<(), PlatformError> {
+        self.noted(self.stop_feeds())
+    }
+
+    /// A turn that passes on the error stores nothing, as after any failed send.
+    fn noted(&self, sent: Result<(), PlatformError>) -> Result<(), PlatformError> {
+        sent.inspect_err(|_| self.ctx.note_failed_send())
+    }
+
+    async fn start_feeds<M: Method>(&self, start: Start) -> Result<(), PlatformError> {
         let (ctx, topic) = (self.ctx, self.topic.clone()?);
         let (method, parameter) = (M::INFO.name.into(), parameter_of::<M, T>()?.into());
         let subscriber = Subscriber { grain: ctx.grain(), method, parameter, limit: self.limit };
@@ -98,8 +112,7 @@ impl<G: Grain, T: RowValue> TurnTopic<'_, G, T> {
         ctx.send::<PartitionService>(topic.key(0)?).settle(topic.terms)
     }
 
-    /// Ends this grain's subscription, and forgets its cursors. Batches that are on their way still arrive.
-    pub fn unsubscribe(&self) -> Result<(), PlatformError> {
+    fn stop_feeds(&self) -> Result<(), PlatformError> {
         (0..self.topic.clone()?.terms.partitions)
             .try_for_each(|number| self.ctx.send::<FeedService>(self.feed(number)?).stop())
     }
@@ -123,7 +136,7 @@ fn parameter_of<M: Method, T>() -> Result<&'static str, PlatformError> {
     let found = service.methods.iter().zip(service.arguments).find(|(method, _)| method.id == M::INFO.id);
     if let Some((method, &&[name])) = found
         && !method.shared
-        && feed::arguments(name, &JsonBatch::probe::<T>()).and_then(M::decode_args).is_ok()
+        && arguments(name, &JsonBatch::probe::<T>()).and_then(M::decode_args).is_ok()
     {
         return Ok(name);
     }

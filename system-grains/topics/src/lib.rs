@@ -4,23 +4,29 @@
 //! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: joins concurrent ones.
 //! - `partition`: the grain that appends, with a `feed` for each subscriber and a `keeper` that has old messages removed.
 //! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
+//! - `epochs`: finds the gaps that an erasure or import leaves. `parked`: retries and skips in a batch that fails.
 
 mod acknowledged;
 mod batch;
+mod epochs;
 mod handle;
 mod in_turn;
 mod lane;
 mod log;
+mod parked;
 mod partition;
 mod publisher;
 mod registry;
 mod stored;
 mod topic;
 
-use std::time::{Duration, SystemTime};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use millet_core::{ErrorKind, PlatformError};
-use millet_runtime::{Ctx, Grain, RuntimeBuilder};
+use millet_runtime::{Ctx, Grain, RuntimeBuilder, commit::inbox::OnDrop};
 
 pub use batch::{Batch, Message, Position, Status};
 pub use handle::{TopicHandle, Topics};
@@ -51,6 +57,11 @@ pub fn install(builder: RuntimeBuilder) -> RuntimeBuilder {
         .grain::<partition::feed::Feed>()
         .grain::<partition::keeper::Keeper>()
         .grain::<publisher::Publisher>()
+}
+
+/// The resource by which a node's subscribers hear of the messages that an operator drops or skips.
+pub fn on_drop(registry: Registry) -> OnDrop {
+    Arc::new(move |sent, offset| parked::rest(&registry, sent, offset))
 }
 
 const fn millis(time: Duration) -> u64 {

@@ -11,6 +11,7 @@ use crate::{
 };
 
 /// A resource of every node that uses or hosts topics.
+#[derive(Clone)]
 pub struct Registry(BTreeMap<&'static str, Arc<Registered>>);
 
 pub(crate) struct Registered {

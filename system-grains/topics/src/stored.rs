@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     batch::JsonBatch,
+    epochs::Seen,
     log::{Chunk, TABLE},
     topic::partition_key,
     unavailable,
@@ -25,12 +26,15 @@ pub struct Found {
     pub(crate) batch: JsonBatch,
     /// The messages are not in the partition's memory. About so many rows have them.
     pub(crate) stored_rows: Option<usize>,
+    /// For a feed to remember. An older build sends none.
+    #[serde(default)]
+    pub(crate) seen: Option<Seen>,
 }
 
 impl Found {
     /// The batch, with up to `limit` messages from the store if it needs them.
     pub(crate) async fn complete(self, node: &Detached, limit: usize) -> Result<JsonBatch, PlatformError> {
-        let Self { mut batch, stored_rows } = self;
+        let Self { mut batch, stored_rows, .. } = self;
         if let Some(rows) = stored_rows {
             let chunks =
                 chunks(node, partition_key(&batch.topic, batch.partition)?, batch.next, rows).await?;
@@ -59,12 +63,20 @@ pub(crate) async fn chunks(
     rows.collect::<Result<_, _>>().map_err(|error| unread(error.to_string()))
 }
 
-/// Whether a message without a time from `sender` may still be in the inbox of `receiver`, due or parked.
-pub(crate) async fn is_pending(
+/// What an inbox has of one sender.
+pub(crate) enum Pending {
+    Nothing,
+    /// A message that is due, or too many others to tell.
+    Due,
+    Parked(MessageId, Box<Message>),
+}
+
+/// Looks for a message without a time from `sender` in the inbox of `receiver`.
+pub(crate) async fn pending(
     node: &Detached,
     sender: &GrainId,
     receiver: &GrainId,
-) -> Result<bool, PlatformError> {
+) -> Result<Pending, PlatformError> {
     let store = store(node)?;
     // A message can be parked, or retried, between two reads.
     'times: for due_ms in [0, MessageId::NEVER_MS, 0] {
@@ -73,26 +85,27 @@ pub(crate) async fn is_pending(
             let page = store.inbox(receiver, from, limits::PAGE_ITEMS).await;
             let page = page
                 .map_err(|error| unavailable(format!("the inbox of {receiver} cannot be read: {error}")))?;
-            if page
-                .items
-                .iter()
-                .filter_map(|item| Message::decode(&item.body))
-                .any(|message| message.from == *sender)
-            {
-                return Ok(true);
+            let mut messages =
+                page.items.iter().filter_map(|item| Some((item.id, Message::decode(&item.body)?)));
+            match messages.find(|(_, message)| message.from == *sender) {
+                Some((id, message)) if id.due_ms == MessageId::NEVER_MS => {
+                    return Ok(Pending::Parked(id, message.into()));
+                }
+                Some(_) => return Ok(Pending::Due),
+                None => {}
             }
             match page.items.last().filter(|_| page.has_more) {
-                None if from == MessageId::default() => return Ok(false),
+                None if from == MessageId::default() => return Ok(Pending::Nothing),
                 Some(last) if last.id.due_ms == due_ms => from.number = last.id.number + 1,
                 Some(_) | None => continue 'times,
             }
         }
-        return Ok(true);
+        return Ok(Pending::Due);
     }
-    Ok(false)
+    Ok(Pending::Nothing)
 }
 
-fn store(node: &Detached) -> Result<Arc<dyn StateStore>, PlatformError> {
+pub(crate) fn store(node: &Detached) -> Result<Arc<dyn StateStore>, PlatformError> {
     let found = millet_runtime::data::stores(node).into_iter().find(|(name, _)| name == "default");
     found.map(|(_, store)| store).ok_or_else(|| unavailable("topics need the store \"default\"".into()))
 }

@@ -36,6 +36,8 @@ pub struct Declaration {
     pub(crate) message_type: fn() -> TypeId,
     /// The stored form of an outside caller's JSON, if that fits the type.
     pub(crate) admit: fn(&str) -> Result<String, millet_json::Error>,
+    /// Whether a stored message fits the type.
+    pub(crate) can_read: fn(&str) -> bool,
 }
 
 impl<T: RowValue> Topic<T> {
@@ -52,6 +54,7 @@ impl<T: RowValue> Topic<T> {
             has_outside_publishers: false,
             message_type: TypeId::of::<T>,
             admit: |json| Ok(millet_json::save(&millet_json::parse::<T>(json)?, None)?.json),
+            can_read: |json| millet_json::load::<T>(json.as_bytes()).is_ok(),
         };
         Self { declaration, message: PhantomData }
     }

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod gaps;
 mod outside;
 mod publishing;
 mod subscribing;

@@ -5,15 +5,27 @@
 //!
 //! Each round leaves the next in the store: as a send to the feed itself, or in the partition's list of waiting feeds.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{ops::Bound, time::Duration};
 
-use bytes::Bytes;
-use millet_core::{ErrorKind, GrainId, Key, PlatformError};
-use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent};
+use millet_core::{
+    Epoch, ErrorKind, GrainId, GrainType, Key, PlatformError, Service as _,
+    store::{MessageId, Scan},
+};
+use millet_runtime::{
+    Create, Ctx, Grain, GrainOptions, Persistent,
+    commit::inbox::{Message, Order, Verb},
+};
 use serde::{Deserialize, Serialize};
 
 use super::PartitionService;
-use crate::{batch::JsonBatch, now_ms, stored};
+use crate::{
+    batch::arguments,
+    epochs::Seen,
+    now_ms, parked,
+    registry::Registry,
+    stored::{self, Pending},
+    unavailable,
+};
 
 /// The pauses between one round's looks at the subscriber's inbox.
 const LOOKS_MS: [u64; 7] = [2, 4, 8, 16, 32, 64, 64];
@@ -23,6 +35,13 @@ const FULL_WAIT: Duration = Duration::from_millis(200);
 const PAUSE_MS: u64 = 30_000;
 /// Between the rounds of a feed for which the partition's list has no room.
 const POLL: Duration = Duration::from_secs(10);
+/// A batch that its subscriber's build could not read stays parked so long. That build may still be there.
+const RETRY_AFTER_MS: u64 = 60_000;
+/// A round waits so long for the subscriber to take the order for that retry.
+const ORDER_WAIT: Duration = Duration::from_secs(2);
+/// The feeds that one turn of a keeper looks at.
+const SCANNED: usize = 256;
+const STATE: &str = "subscription";
 
 /// Where batches go.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +64,9 @@ struct Subscription {
     round: u64,
     /// When the last batch left.
     sent_ms: u64,
+    /// With the value of `next` that it belongs to: an older build moves the cursor and keeps this field.
+    #[serde(default)]
+    seen: Option<(u64, Seen)>,
 }
 
 /// One subscription to one partition.
@@ -60,7 +82,7 @@ impl Grain for Feed {
     }
 
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { subscription: c.state("subscription") }
+        Self { subscription: c.state(STATE) }
     }
 
     millet_runtime::states!(subscription);
@@ -76,8 +98,10 @@ impl Feed {
         partition: Key,
         next: u64,
     ) -> Result<(), PlatformError> {
-        let (next, round) = self.subscription.as_ref().map_or((next, 0), |old| (old.next, old.round));
-        *self.subscription = Some(Subscription { subscriber, partition, next, round, sent_ms: now_ms(ctx) });
+        let (next, round, seen) =
+            self.subscription.as_ref().map_or((next, 0, None), |old| (old.next, old.round, old.seen));
+        *self.subscription =
+            Some(Subscription { subscriber, partition, next, round, sent_ms: now_ms(ctx), seen });
         ctx.send::<FeedService>(ctx.key().clone()).pull(round)
     }
 
@@ -110,7 +134,12 @@ impl Subscription {
         let (partition, to) = (ctx.get::<PartitionService>(self.partition.clone()), &self.subscriber);
         // First, because a call waits until the last round is stored. Only then does the inbox show that round's batch.
         let (found, is_listed) =
-            partition.take(self.next, to.limit, ctx.text_key().into(), self.round).await?;
+            partition.take(self.next, to.limit, ctx.text_key().into(), self.round, self.seen()).await?;
+        let seen = found.seen;
+        // A gap stays to be found again until a batch has reported it.
+        if found.batch.missed == 0 {
+            self.seen = seen.map(|seen| (self.next, seen));
+        }
         if found.stored_rows.is_none() && !found.batch.has_news() {
             return Ok((!is_listed).then_some(POLL));
         }
@@ -126,7 +155,12 @@ impl Subscription {
         }
         sent?;
         (self.next, self.sent_ms) = (batch.next, now_ms(ctx));
+        self.seen = seen.map(|seen| (self.next, seen));
         Ok((!is_listed).then_some(Duration::ZERO))
+    }
+
+    fn seen(&self) -> Option<Seen> {
+        self.seen.filter(|(next, _)| *next == self.next).map(|(_, seen)| seen)
     }
 
     /// Grows with the time since the last batch.
@@ -139,12 +173,63 @@ impl Subscriber {
     /// Waits a moment for it to take the last batch.
     async fn becomes_free(&self, ctx: &Ctx<Feed>) -> Result<bool, PlatformError> {
         let mut pauses_ms = LOOKS_MS.into_iter();
-        while stored::is_pending(&ctx.detached(), &ctx.grain(), &self.grain).await? {
-            let Some(pause_ms) = pauses_ms.next() else { return Ok(false) };
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        loop {
+            match (stored::pending(&ctx.detached(), &ctx.grain(), &self.grain).await?, pauses_ms.next()) {
+                (Pending::Nothing, _) => return Ok(true),
+                (_, Some(pause_ms)) => tokio::time::sleep(Duration::from_millis(pause_ms)).await,
+                (Pending::Due, None) => return Ok(false),
+                (Pending::Parked(id, batch), None) => {
+                    return self.retry_if_readable(ctx, id, &batch).await.map(|()| false);
+                }
+            }
         }
-        Ok(true)
     }
+
+    /// Has a parked batch run again if an upgrade has made it readable. The next round sees whether it has.
+    async fn retry_if_readable(
+        &self,
+        ctx: &Ctx<Feed>,
+        id: MessageId,
+        batch: &Message,
+    ) -> Result<(), PlatformError> {
+        let has_rested =
+            batch.parked.as_ref().is_some_and(|parked| now_ms(ctx).abs_diff(parked.at_ms) >= RETRY_AFTER_MS);
+        if has_rested && parked::is_readable_now(&*ctx.resource::<Registry>()?, batch) {
+            let (node, order) = (ctx.detached(), Order { verb: Verb::Retry, first: id, last: id });
+            let outcome = tokio::time::timeout(ORDER_WAIT, node.commits().order(&self.grain, order)).await;
+            tracing::info!(subscriber = %self.grain, ?outcome, "a parked batch is retried, because this build can read it");
+        }
+        Ok(())
+    }
+}
+
+/// Begins a round in some stored feeds of a keeper's partition, unless they have seen its `epoch`. Returns the last key
+/// if more may follow.
+pub(super) async fn wake_page<G: Grain>(
+    ctx: &Ctx<G>,
+    epoch: Epoch,
+    after: Key,
+) -> Result<Option<Key>, PlatformError> {
+    let (ty, prefix) = (GrainType::of_service(FeedService::NAME)?, format!("{}:", ctx.text_key()));
+    let scan = Scan { from: Bound::Excluded(after), limit: SCANNED, ..Scan::all(&ty, STATE) };
+    let page = stored::store(&ctx.detached())?.scan(scan).await;
+    let page =
+        page.map_err(|error| unavailable(format!("the feeds of {} cannot be read: {error}", ctx.key())))?;
+    for feed in &page.items {
+        if !matches!(&feed.key, Key::Text(key) if key.starts_with(&prefix)) {
+            return Ok(None);
+        }
+        let own = feed
+            .stored
+            .value
+            .as_ref()
+            .and_then(|json| millet_json::load::<Option<Subscription>>(json).ok()?.value);
+        if let Some(own) = own.filter(|own| own.seen().is_none_or(|seen| seen.epoch != epoch)) {
+            // The stored round may be running, with an answer of the partition's earlier activation.
+            ctx.send::<FeedService>(feed.key.clone()).pull(own.round.saturating_add(1))?;
+        }
+    }
+    Ok(page.items.last().filter(|_| page.has_more).map(|feed| feed.key.clone()))
 }
 
 /// The key of a subscriber's feed. It has a hash, because the subscriber's own key may have the full length.
@@ -154,9 +239,4 @@ pub(crate) fn key_of(topic: &str, partition: u32, subscriber: &GrainId) -> Resul
         Key::Text(key) => [subscriber.ty.as_str(), "/", key].concat(),
     };
     Key::text(&format!("{topic}:{partition}:{:032x}", xxhash_rust::xxh3::xxh3_128(name.as_bytes())))
-}
-
-/// The arguments of a subscriber's method.
-pub(crate) fn arguments(parameter: &str, batch: &JsonBatch) -> Result<Bytes, ErrorKind> {
-    millet_client::codec::encode_named(&BTreeMap::from([(parameter, batch)]), "a topic's batch")
 }

@@ -20,6 +20,7 @@ use crate::{
     bad,
     batch::{JsonBatch, Status},
     check_size,
+    epochs::{Resume, Seen},
     log::{BATCH_MESSAGES, Chunk, Head, Record, TABLE, Terms, Trim},
     now_ms, overloaded,
     registry::Registry,
@@ -160,8 +161,15 @@ impl Partition {
         limit: usize,
         feed: String,
         round: u64,
+        seen: Option<Seen>,
     ) -> Result<(Found, bool), PlatformError> {
-        let found = self.find(ctx, from, limit)?;
+        let Resume::At { next, missed } = self.upkeep.epochs.resume(seen, from, self.head.next) else {
+            // That append is the first of its activation, and so wakes all feeds.
+            return Ok((Found { seen, ..self.find(ctx, self.head.next, limit)? }, true));
+        };
+        let mut found =
+            Found { seen: Some(self.upkeep.epochs.seen(self.head.next)), ..self.find(ctx, next, limit)? };
+        found.batch.missed += missed;
         let is_listed = found.batch.next == self.head.next && self.waiting.len() < WAITING_FEEDS;
         if is_listed {
             let listed = self.waiting.get_or_default((self.head.next, feed));

@@ -52,7 +52,7 @@ impl Partition {
             let rows = limit.saturating_mul(self.messages.len()) / (head.next - head.first) as usize;
             stored_rows = Some(rows.saturating_add(2).min(limits::PAGE_ITEMS));
         }
-        Ok(Found { batch, stored_rows })
+        Ok(Found { batch, stored_rows, seen: None })
     }
 
     /// The next page of a stream. `arguments` makes those of the page that begins at an offset.

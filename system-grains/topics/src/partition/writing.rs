@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Partition, PartitionService, feed::FeedService, keeper::KeeperService};
 use crate::{
     bad, check_size,
+    epochs::Epochs,
     log::{BATCH_BYTES, Record, Terms, bytes_of},
     now_ms,
     topic::{parse_key, partition_key},
@@ -16,6 +17,8 @@ use crate::{
 
 /// The feeds that one turn wakes. It bounds what subscribers add to a publisher's commit.
 const WAKES: usize = 64;
+/// A send to the keeper that is so late counts as lost: an export has no messages.
+const LOST_MS: u64 = 10 * 60 * 1000;
 
 /// What seldom changes.
 #[derive(Default, Serialize, Deserialize)]
@@ -26,6 +29,8 @@ pub(super) struct Upkeep {
     is_keeper_called: bool,
     /// The keeper has a send for this time.
     alarm_ms: Option<u64>,
+    #[serde(default)]
+    pub(super) epochs: Epochs,
 }
 
 impl Upkeep {
@@ -72,12 +77,24 @@ impl Partition {
     ) -> Result<u64, PlatformError> {
         check_size("a publish", bytes_of(&records), BATCH_BYTES)?;
         let first = self.head.next;
+        if self.upkeep.epochs.seen(first).epoch != ctx.epoch() {
+            self.begin_epoch(ctx)?;
+        }
         for chunk in self.head.append(records, terms, now_ms(ctx)).into_iter().map(Arc::new) {
             self.messages.insert_unread(chunk.end() - 1, chunk.clone());
             self.tail.push(chunk);
         }
         self.news.announce();
         self.wake_feeds(ctx).map(|()| first)
+    }
+
+    /// Comes before an activation's first append. An erasure or an import may have come before it, and then the list of
+    /// waiting feeds is wrong, and the keeper may lack its sends.
+    fn begin_epoch(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.send::<KeeperService>(ctx.key().clone()).tend(None, Some(ctx.epoch()))?;
+        self.upkeep.epochs.begin(ctx.epoch(), self.head.next);
+        self.upkeep.is_keeper_called = true;
+        Ok(())
     }
 
     pub(super) fn wake_feeds(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
@@ -94,14 +111,17 @@ impl Partition {
     pub(super) fn arrange(&mut self, ctx: &Ctx<Self>, has_more_feeds: bool) -> Result<(), PlatformError> {
         let (Some(terms), now_ms) = (self.upkeep.terms, now_ms(ctx)) else { return Ok(()) };
         if !self.upkeep.is_keeper_called && (has_more_feeds || self.head.needs_trim(terms, now_ms)) {
-            ctx.send::<KeeperService>(ctx.key().clone()).tend(None)?;
+            ctx.send::<KeeperService>(ctx.key().clone()).tend(None, None)?;
             self.upkeep.is_keeper_called = true;
         }
         if let Some(at_ms) = self.head.alarm_ms(terms, now_ms)
-            && self.upkeep.alarm_ms.is_none_or(|set_ms| at_ms < set_ms)
+            && self
+                .upkeep
+                .alarm_ms
+                .is_none_or(|set_ms| at_ms < set_ms || now_ms.saturating_sub(set_ms) > LOST_MS)
         {
             ctx.send_after::<KeeperService>(ctx.key().clone(), Duration::from_millis(at_ms - now_ms))
-                .tend(Some(at_ms))?;
+                .tend(Some(at_ms), None)?;
             self.upkeep.alarm_ms = Some(at_ms);
         }
         Ok(())
