@@ -45,12 +45,7 @@ pub trait ConfirmedPush {
 
 impl ConfirmedPush for UserHandle {
     fn push_confirmed<G: Grain>(&self, ctx: &Ctx<G>, event: impl IntoConfirmed) -> Result<(), PlatformError> {
-        if ctx.resource::<Installed>().is_err() {
-            let why = "this node has no confirmed pushes; build every node with .confirmed_pushes()".into();
-            return Err(ErrorKind::BadArgument { why }.into());
-        }
-        let args = outbox::Add::encode_args(&outbox::AddArgs { push: event.into_confirmed()? })?;
-        ctx.send_encoded(outbox_of(self)?, outbox::Add::INFO.name, args)
+        send(self, ctx, event).inspect_err(|_| ctx.note_failed_send())
     }
 
     fn push_confirmed_once(
@@ -71,6 +66,15 @@ impl ConfirmedPush for UserHandle {
     fn outbox(&self) -> BoxFuture<'static, Result<OutboxStatus, PlatformError>> {
         Box::pin(call::<outbox::Status>(self.clone(), outbox::StatusArgs {}))
     }
+}
+
+fn send<G: Grain>(user: &UserHandle, ctx: &Ctx<G>, event: impl IntoConfirmed) -> Result<(), PlatformError> {
+    if ctx.resource::<Installed>().is_err() {
+        let why = "this node has no confirmed pushes; build every node with .confirmed_pushes()".into();
+        return Err(ErrorKind::BadArgument { why }.into());
+    }
+    let args = outbox::Add::encode_args(&outbox::AddArgs { push: event.into_confirmed()? })?;
+    ctx.send_encoded(outbox_of(user)?, outbox::Add::INFO.name, args)
 }
 
 fn outbox_of(user: &UserHandle) -> Result<GrainId, ErrorKind> {

@@ -91,3 +91,11 @@ async fn e18_an_expired_push_is_told_and_leaves_the_store() -> Result<(), Platfo
     assert_eq!(node.runtime().resource::<MissedPushes>().unwrap().expired.load(Relaxed), 2);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_turn_that_passes_on_a_refused_push_stores_nothing() {
+    let cluster = Cluster::start(1, node).await.unwrap();
+    let shop = cluster.get::<ShopService>(1);
+    shop.count_and_give("a".repeat(5000)).await.unwrap_err();
+    assert_eq!(eventually(async || shop.given().await.ok()).await, 0);
+}

@@ -77,6 +77,11 @@ impl Shop {
         if regrets { Err("regretted".into()) } else { Ok(()) }
     }
 
+    async fn count_and_give(&mut self, ctx: &Ctx<Self>, to: String) -> Result<(), PlatformError> {
+        *self.given += 1;
+        ctx.user(to).push_confirmed(ctx, &Gift { number: *self.given })
+    }
+
     async fn given(&self, _: &Ctx<Self>) -> u64 {
         *self.given
     }
