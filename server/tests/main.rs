@@ -24,6 +24,7 @@ mod player;
 mod postgres;
 mod refusals;
 mod reminder_faults;
+mod reminder_retries;
 mod reminders;
 mod security;
 mod state;

@@ -38,6 +38,8 @@ struct Attempt {
     failures: u32,
     /// Of those, the calls whose time ran out.
     timeouts: u32,
+    /// One of them may have ended its node.
+    is_in_doubt: bool,
 }
 
 #[derive(Default)]
@@ -52,7 +54,8 @@ pub struct Agenda {
 impl Agenda {
     /// Each job, when it is due, and when it begins: `None` while it is under way.
     fn jobs(&self, table: &Table, now_ms: u64) -> impl Iterator<Item = (Job, u64, Option<u64>)> {
-        let rows = table.rows.iter().map(|row| (Job::Remind(row.id.clone()), row.timing.due_ms));
+        let rows = table.rows.iter().filter(|row| !table.suspects.is_parked(row.series));
+        let rows = rows.map(|row| (Job::Remind(row.id.clone()), row.timing.due_ms));
         let children =
             table.children.iter().map(|c| (Job::Wake(c.key), *self.wakes.get(&c.key).unwrap_or(&c.wake_ms)));
         rows.chain(children).map(move |(job, due_ms)| {
@@ -123,6 +126,29 @@ impl Agenda {
     /// The call may have run for all of its time.
     pub fn timed_out(&mut self, job: &Job) {
         self.attempts.entry(job.clone()).and_modify(|attempt| attempt.timeouts += 1);
+    }
+
+    /// The call may have ended its node.
+    pub fn doubted(&mut self, job: &Job) {
+        self.attempts.entry(job.clone()).and_modify(|attempt| attempt.is_in_doubt = true);
+    }
+
+    pub fn is_in_doubt(&self, job: &Job) -> bool {
+        self.attempts.get(job).is_some_and(|attempt| attempt.is_in_doubt)
+    }
+
+    /// The reminders that are being called, or wait for their place.
+    pub fn under_way(&self) -> impl Iterator<Item = &Id> {
+        self.attempts.iter().filter_map(|(job, attempt)| match job {
+            Job::Remind(id) => attempt.rests_ms.is_none().then_some(id),
+            Job::Wake(_) => None,
+        })
+    }
+
+    /// An operator has asked for a retry. If a call under way fails, the rest after it is short.
+    pub fn retried(&mut self, job: &Job) {
+        self.renewed(job);
+        self.attempts.entry(job.clone()).and_modify(|attempt| attempt.failures = 0);
     }
 
     /// The job has changed: it rests no longer.

@@ -21,7 +21,7 @@ const AT_ONCE: usize = 128;
 pub struct Calls {
     /// By type, so that slow handlers delay no other type's reminders. The cluster's limit on types bounds it.
     places: Mutex<HashMap<GrainType, Arc<Semaphore>>>,
-    counts: [AtomicU64; 4],
+    counts: [AtomicU64; 5],
 }
 
 /// What is counted of reminders' calls.
@@ -35,6 +35,8 @@ pub enum Counted {
     Failed,
     /// The call began more than ten seconds after it was due.
     Late,
+    /// The reminder was parked, because nodes kept dying during its call.
+    Parked,
 }
 
 impl Calls {

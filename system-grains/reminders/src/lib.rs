@@ -5,18 +5,20 @@
 //! below it. So only the roots must stay active, which the nodes see to.
 //!
 //! - `reminder`, `reminded`, `schedule`: what grains use. `repeat`, `cron`: when a reminder is due next.
-//! - `table`: what a page stores. `agenda`: what it does next. Both are pure.
+//! - `table`: what a page stores, with `suspects` and `nested`. `agenda`: what it does next. All are pure.
 //! - `page`: the grain. `calls`: what the pages of a node share. `search`: what operators use.
 
 mod agenda;
 mod calls;
 mod cron;
+mod nested;
 mod page;
 mod reminded;
 mod reminder;
 mod repeat;
 mod schedule;
 mod search;
+mod suspects;
 mod table;
 mod untyped;
 

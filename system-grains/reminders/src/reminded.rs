@@ -1,9 +1,6 @@
 //! Tells a turn which reminder it is for, in the context of the call.
 
-use std::{
-    sync::Arc,
-    time::{Duration, SystemTime},
-};
+use std::time::{Duration, SystemTime};
 
 use millet_core::{GrainId, RequestId};
 use xxhash_rust::xxh3::xxh3_128;
@@ -33,8 +30,9 @@ pub fn request(id: &Id, series: u64, count: u64) -> RequestId {
     RequestId(xxh3_128(format!("{} {series} {count} {}", id.grain, id.name).as_bytes()))
 }
 
-pub fn context(id: &Id, series: u64, Timing { due_ms, count, .. }: &Timing) -> Arc<Vec<(String, String)>> {
-    Arc::new(vec![(KEY.into(), format!("{series} {count} {due_ms} {}", id.name))])
+/// Its entry of the call's context.
+pub fn entry(id: &Id, series: u64, Timing { due_ms, count, .. }: &Timing) -> (String, String) {
+    (KEY.into(), format!("{series} {count} {due_ms} {}", id.name))
 }
 
 /// `None` also in the turns that the reminded one calls or tells: a node of 0.1.0 hands on its context, but not its request.

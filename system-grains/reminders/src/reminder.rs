@@ -202,7 +202,7 @@ impl<S: Service> Reminder<S> {
         args: M::Args,
         schedule: Schedule,
     ) -> Result<(), PlatformError> {
-        let (change, terms) = self.setting::<M>(&args, schedule)?;
+        let (change, terms) = self.setting::<M>(&args, schedule).inspect_err(|_| ctx.note_failed_send())?;
         self.send(ctx, change, terms)
     }
 
@@ -217,6 +217,7 @@ impl<S: Service> Reminder<S> {
     fn send(&self, ctx: &Ctx<impl Grain>, change: Change, terms: Terms) -> Result<(), PlatformError> {
         // A send succeeds even if no node hosts its receiver.
         if ctx.resource::<Calls>().is_err() {
+            ctx.note_failed_send();
             let what = "this node keeps no reminders; build it with .reminders()".into();
             return Err(ErrorKind::Unavailable { what }.into());
         }

@@ -1,13 +1,16 @@
-//! Finds and cancels reminders for an operator, without their grains.
+//! Finds, retries and cancels reminders for an operator, without their grains.
 
-use millet_core::{Epoch, GrainId, PlatformError};
+use millet_core::{Epoch, ErrorKind, GrainId, PlatformError};
 use millet_runtime::Detached;
 
 use crate::{
     ReminderInfo,
-    page::page::{Find, FindArgs},
+    page::{
+        Status,
+        page::{Find, FindArgs, Inspect, InspectArgs, Retry, RetryArgs},
+    },
     reminder::{ask, store},
-    table::{Change, Id, Terms, Wanted},
+    table::{Change, Id, Row, Terms, Wanted},
 };
 
 /// One step reads so many pages at most, and ends when it has found so many reminders.
@@ -31,7 +34,13 @@ pub struct Found {
     pub info: ReminderInfo,
     /// How often its call has failed in a row, since its page was activated.
     pub failures: u32,
+    /// Nodes kept dying during its call, so it is not called until it is retried.
+    pub is_parked: bool,
+    /// The version that it asks of its grain's host. `None` if an older build has its page.
+    pub version: Option<u32>,
     by: Epoch,
+    page: u64,
+    series: u64,
 }
 
 impl Search {
@@ -56,12 +65,16 @@ impl Search {
     ///
     /// Cancel safety: what this step has found is lost.
     pub async fn step(&mut self) -> Result<Vec<Found>, PlatformError> {
-        let (args, mut found) = (FindArgs { wanted: self.wanted.clone() }, Vec::new());
+        let mut found = Vec::new();
         for _ in 0..PAGES {
             let Some(key) = self.pages.pop_if(|_| found.len() < ROWS) else { break };
-            let (rows, children) = ask::<Find>(&self.out, key, &args).await?;
+            let (rows, children) = self.read(key).await?;
             self.pages.extend(children);
-            let shown = rows.into_iter().map(|(row, failures)| Found {
+            let shown = rows.into_iter().map(|(row, Status { failures, is_parked, version })| Found {
+                page: key,
+                series: row.series,
+                is_parked,
+                version,
                 grain: row.id.grain.clone(),
                 by: row.by,
                 info: row.into(),
@@ -70,6 +83,27 @@ impl Search {
             found.extend(shown);
         }
         Ok(found)
+    }
+
+    async fn read(&self, key: u64) -> Result<(Vec<(Row, Status)>, Vec<u64>), PlatformError> {
+        match ask::<Inspect>(&self.out, key, &InspectArgs { wanted: self.wanted.clone() }).await {
+            Err(error) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {}
+            answer => return answer,
+        }
+        let (rows, children) = ask::<Find>(&self.out, key, &FindArgs { wanted: self.wanted.clone() }).await?;
+        let rows = rows.into_iter().map(|(row, failures)| (row, Status { failures, ..Status::default() }));
+        Ok((rows.collect(), children))
+    }
+
+    /// Has a parked or failing reminder called again, with the same request id. With `any_version` it no longer asks for
+    /// the version that has set it. False if it is gone or was replaced.
+    ///
+    /// # Errors
+    /// As any call.
+    ///
+    /// Cancel safety: the reminder may be retried or not.
+    pub async fn retry(&self, found: &Found, any_version: bool) -> Result<bool, PlatformError> {
+        ask::<Retry>(&self.out, found.page, &RetryArgs { series: found.series, any_version }).await
     }
 
     /// Removes a reminder. False if it is gone.

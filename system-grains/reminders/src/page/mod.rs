@@ -1,22 +1,22 @@
 //! The grain `millet.Reminders`: stores one page, and makes its calls off its turns. A page waits within a turn only for
-//! its parent, so no two wait for each other.
+//! its parent, so no two wait for each other. `calling` has one try of a reminder, and `alone` the permit of a suspected one.
 
-use std::{fmt::Display, pin::pin, sync::Arc, time::Duration};
+mod alone;
+mod calling;
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
-use millet_client::codec;
+use std::{fmt::Display, sync::Arc, time::Duration};
+
 use millet_core::{
-    AppError, CallError, Epoch, ErrorKind, GrainId, GrainType, Key, Method as _, MethodId, Outcome, Ran,
-    Service as _, envelope::no_context, error::beginning, limits, sabotage,
+    Epoch, GrainId, GrainType, Key, Method as _, Outcome, Service as _, envelope::no_context, limits,
 };
-use millet_runtime::{Create, Ctx, Grain, GrainOptions, Persistent, StoredCall, TimerHandle};
-use tokio::sync::OwnedSemaphorePermit;
+use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent, TimerHandle};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     agenda::{Agenda, Job},
-    calls::{Calls, Counted},
-    millis, reminded,
-    repeat::Timing,
+    calls::Calls,
+    millis,
+    suspects::{self, Ending},
     table::{self, Change, Changed, Id, NEVER, Row, Table, Terms, Wanted},
 };
 
@@ -27,10 +27,6 @@ const FLUSH: Duration = Duration::from_secs(1);
 /// A page that nobody has called for this long leaves memory. Longer than the longest wait after a failure, which it
 /// would forget.
 const IDLE: Duration = Duration::from_secs(90);
-/// A call that takes longer leaves its place to the next, so that grains which hang hold up no others for long.
-const PLACE_FOR: Duration = Duration::from_secs(5);
-/// See [`Counted::Late`].
-const LATE_MS: u64 = 10_000;
 
 pub(crate) fn id(key: u64) -> GrainId {
     GrainId::new(GrainType::new(PageService::NAME).expect("the macro has checked the name"), key)
@@ -48,6 +44,18 @@ pub struct Page {
     agenda: Agenda,
     timer: Option<TimerHandle>,
     calls: Arc<Calls>,
+    /// A reminder has changed how its nested calls get their ids. No call begins until that is stored (T14).
+    has_unsaved_ids: bool,
+    alone: alone::Holder,
+}
+
+/// What an operator sees of a reminder, beside its row.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub failures: u32,
+    pub is_parked: bool,
+    pub version: Option<u32>,
 }
 
 impl Grain for Page {
@@ -66,10 +74,19 @@ impl Grain for Page {
             agenda: Agenda::default(),
             timer: None,
             calls: c.resource(),
+            has_unsaved_ids: false,
+            alone: alone::Holder::default(),
         }
     }
 
     millet_runtime::states!(table);
+
+    /// The next activation would take the calls under way for ones that a death has ended.
+    async fn deactivate(&mut self, _: &Ctx<Self>, _: EndReason) {
+        for id in Vec::from_iter(self.agenda.under_way().cloned()) {
+            self.end_try(&id, Ending::Inconclusive);
+        }
+    }
 }
 
 #[millet_macros::grain(name = "millet.Reminders", key = int, crate = crate)]
@@ -127,6 +144,46 @@ impl Page {
         (rows.collect(), children.filter(|child| wanted.may_lie_below(*child)).collect())
     }
 
+    /// As `find`, which older builds call, with each reminder's status.
+    async fn inspect(&self, ctx: &Ctx<Self>, wanted: Wanted) -> (Vec<(Row, Status)>, Vec<u64>) {
+        let (rows, children) = self.find(ctx, wanted).await;
+        let rows = rows.into_iter().map(|(row, failures)| {
+            let version = self.table.terms(row.series).version.or(Some(1));
+            let is_parked = self.table.suspects.is_parked(row.series);
+            (row, Status { failures, is_parked, version })
+        });
+        (rows.collect(), children)
+    }
+
+    /// Has a parked or failing reminder called again. False if the series is gone.
+    #[idempotent]
+    async fn retry(&mut self, ctx: &Ctx<Self>, series: u64, any_version: bool) -> Result<bool, String> {
+        let Some(row) = self.table.rows.iter().find(|row| row.series == series).cloned() else {
+            return Ok(false);
+        };
+        self.ask_parent(ctx, row.timing.due_ms).await?;
+        if self.table.suspects.is_parked(series) {
+            self.table.suspects.clear(&row.id);
+        }
+        if any_version {
+            self.table.forget_version(series);
+        }
+        self.table.save(ctx).await.map_err(|e| e.to_string())?;
+        self.agenda.retried(&Job::Remind(row.id));
+        self.run(ctx);
+        Ok(true)
+    }
+
+    /// Asks for the cluster's permit to run alone.
+    async fn enter_alone(&mut self, ctx: &Ctx<Self>, id: Id) -> bool {
+        self.alone.enter(id, ctx.detached().deaths().last_ms, now_ms(ctx))
+    }
+
+    /// Gives that permit back.
+    async fn leave_alone(&mut self, _ctx: &Ctx<Self>, id: Id) {
+        self.alone.leave(&id);
+    }
+
     /// Begins what is due. Returns when to wake this page next.
     #[idempotent]
     async fn wake(&mut self, ctx: &Ctx<Self>) -> u64 {
@@ -166,6 +223,7 @@ impl Page {
             if changed == Changed::Done {
                 self.ask_parent(ctx, due_ms).await?;
                 if table.row(&id).map(|row| row.series) != self.table.row(&id).map(|row| row.series) {
+                    self.begin_series(ctx, &mut table, &id);
                     self.agenda.renewed(&Job::Remind(id));
                 }
             }
@@ -178,6 +236,21 @@ impl Page {
             self.table.save(ctx).await.map_err(|e| e.to_string())?;
         }
         Ok(changed)
+    }
+
+    /// Completes the `table` in which a reminder was set anew.
+    fn begin_series(&self, ctx: &Ctx<Self>, table: &mut Table, id: &Id) {
+        let (Some(time), node) = (table.row(id).map(Row::time), ctx.detached()) else { return };
+        if !node.has_old_nodes() {
+            table.by_callee.insert(time);
+        }
+        // A method that sets its reminder again and then ends the process leaves nothing overdue (T17).
+        if node.deaths().count > 0
+            && suspects::is_recent(node.deaths().last_ms, now_ms(ctx))
+            && self.agenda.under_way().any(|own| own == id)
+        {
+            table.suspects.begin(id, now_ms(ctx));
+        }
     }
 
     async fn ask_parent(&mut self, ctx: &Ctx<Self>, due_ms: u64) -> Result<(), String> {
@@ -193,7 +266,7 @@ impl Page {
         let now_ms = now_ms(ctx);
         for job in self.agenda.begin(&self.table, now_ms) {
             let begun = match &job {
-                Job::Remind(id) => self.remind_in_turn(ctx, id, now_ms),
+                Job::Remind(id) => self.remind_in_turn(ctx, id.clone(), now_ms),
                 Job::Wake(child) => Self::wake_child(ctx, *child),
             };
             begun.unwrap_or_else(|why| self.failed(ctx, job, 0, why));
@@ -207,115 +280,6 @@ impl Page {
         if after < IDLE {
             self.timer = Some(ctx.timer(after, None, |page, ctx| Box::pin(async { page.run(ctx) })));
         }
-    }
-
-    /// Makes the call when the node has a place for it.
-    fn remind_in_turn(&mut self, ctx: &Ctx<Self>, id: &Id, now_ms: u64) -> Result<(), String> {
-        let places = self.calls.places(&id.grain.ty);
-        if let Ok(place) = places.clone().try_acquire_owned() {
-            return self.remind(ctx, id, now_ms, Some(place));
-        }
-        let id = id.clone();
-        spawned(ctx.spawn(places.acquire_owned(), move |page, ctx, place| {
-            page.remind(ctx, &id, now_ms, place.ok())
-                .unwrap_or_else(|why| page.failed(ctx, Job::Remind(id), 0, why));
-            page.run(ctx);
-        }))
-    }
-
-    /// Goes by the time at which the job began: a wait for its place makes no time a missed one.
-    fn remind(
-        &mut self,
-        ctx: &Ctx<Self>,
-        id: &Id,
-        began_ms: u64,
-        place: Option<OwnedSemaphorePermit>,
-    ) -> Result<(), String> {
-        let job = Job::Remind(id.clone());
-        // It may have been changed while it waited for its place.
-        let Some(row) = self.table.row(id).filter(|row| row.timing.due_ms <= began_ms) else {
-            self.agenda.done(&job);
-            return Ok(());
-        };
-        let timing = row.timing.catch_up(began_ms)?;
-        let (series, next) = (row.series, timing.next()?);
-        if timing.is_skipped(next.as_ref(), began_ms) {
-            self.agenda.done(&job);
-            self.table.advance(series, next);
-            return Ok(());
-        }
-        if now_ms(ctx).saturating_sub(timing.due_ms) > LATE_MS {
-            self.calls.note(Counted::Late);
-        }
-        let (out, to) = (ctx.detached(), (id.grain.clone(), MethodId::of(&row.call.method)));
-        let args = BASE64_STANDARD.decode(&row.call.args).map_err(|e| e.to_string())?.into();
-        let (request, context) =
-            (reminded::request(id, series, timing.count), reminded::context(id, series, &timing));
-        let call = StoredCall {
-            request,
-            version: self.table.terms(series).version.or(Some(1)),
-            within: self.agenda.time_for(&job),
-        };
-        let answer = async move {
-            let began = out.clock().boottime();
-            let outcome = keeping(place, out.call_stored(call, to, args, context)).await;
-            // The callee ends a call a little before its deadline.
-            (outcome, out.clock().boottime().since(began) > call.within / 2)
-        };
-        let id = id.clone();
-        spawned(ctx.spawn(answer, move |page, ctx, (outcome, was_slow)| {
-            page.reminded(ctx, id, series, next, outcome, was_slow)
-        }))
-    }
-
-    fn reminded(
-        &mut self,
-        ctx: &Ctx<Self>,
-        id: Id,
-        series: u64,
-        next: Option<Timing>,
-        outcome: Outcome,
-        was_slow: bool,
-    ) {
-        let job = Job::Remind(id.clone());
-        let Some(method) =
-            self.table.row(&id).filter(|row| row.series == series).map(|row| row.call.method.clone())
-        else {
-            self.agenda.done(&job);
-            return self.run(ctx);
-        };
-        self.calls.note(match &outcome {
-            Ok(_) => Counted::Done,
-            Err(CallError::App(_)) => Counted::Refused,
-            Err(CallError::Platform(_)) => Counted::Failed,
-        });
-        sabotage!(Remind, let outcome = match outcome {
-            Err(CallError::Platform(_)) => Ok(Default::default()),
-            answer => answer,
-        });
-        match outcome {
-            Err(CallError::Platform(error)) => {
-                if was_slow && error.ran() == Ran::Unknown {
-                    self.agenda.timed_out(&job);
-                }
-                // Every panic ends the grain's activation, with all that it has in memory.
-                let has_panicked = matches!(error.kind(), ErrorKind::Panicked { .. });
-                let least_ms = if has_panicked { millis(limits::PANIC_WINDOW) } else { 0 };
-                self.failed(ctx, job, least_ms, format!("{method}: {error}"));
-            }
-            Err(CallError::App(error)) if self.table.terms(series).repeats_errors => {
-                self.failed(ctx, job, 0, format!("{method}: {}", shown(&error)));
-            }
-            answer @ (Ok(_) | Err(_)) => {
-                if let Err(CallError::App(error)) = answer {
-                    let (Id { grain, name }, error) = (id, shown(&error));
-                    tracing::warn!(%grain, name, method, error, "a reminder's method returned an error; it is not repeated");
-                }
-                self.agenda.done(&job);
-                self.table.advance(series, next);
-            }
-        }
-        self.run(ctx);
     }
 
     fn wake_child(ctx: &Ctx<Self>, child: u64) -> Result<(), String> {
@@ -351,28 +315,6 @@ impl Page {
             }
         }
     }
-}
-
-/// Awaits a call, and keeps its place for [`PLACE_FOR`] at most.
-async fn keeping(place: Option<OwnedSemaphorePermit>, call: impl Future<Output = Outcome>) -> Outcome {
-    let mut call = pin!(call);
-    let in_time = tokio::time::timeout(PLACE_FOR, &mut call).await;
-    drop(place);
-    match in_time {
-        Ok(outcome) => outcome,
-        Err(_) => call.await,
-    }
-}
-
-/// The beginning of a method's own error, for the log.
-fn shown(error: &AppError) -> String {
-    let text = match error {
-        AppError::Encoded(bytes) => {
-            codec::decode_named::<serde_json::Value>(bytes, "").ok().map(|json| json.to_string())
-        }
-        AppError::Refusal(_) => None,
-    };
-    beginning(&text.unwrap_or_else(|| error.to_string()), 512).to_owned()
 }
 
 fn now_ms(ctx: &Ctx<Page>) -> u64 {
