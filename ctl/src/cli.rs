@@ -54,7 +54,7 @@ pub enum Command {
     /// Rooms of users: which there are, and how many are in them.
     #[command(subcommand)]
     Room(room::Command),
-    /// Reminders: which are set, which fail, and cancelling them.
+    /// Reminders: which are set, which fail, and retrying or cancelling them.
     #[command(subcommand)]
     Reminder(reminder::Command),
     /// The messages of sends: which wait, which are parked; retrying and dropping them.

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use millet_proto::admin::{
     DropMessagesRequest, GrainName, InboxMessage, InboxState, ListInboxesRequest, ListInboxesResponse,
-    MessageFilter, RetryMessagesRequest, ShowInboxRequest,
+    MessageFilter, RetryMessagesRequest, ShowInboxRequest, SkipTopicMessageRequest,
 };
 use tonic::Code;
 
@@ -45,6 +45,9 @@ pub enum Command {
     Retry {
         #[command(flatten)]
         which: Which,
+        /// After a rollback: lets an older build than their sender's run them. It skips arguments that it lacks.
+        #[arg(long)]
+        any_version: bool,
         #[command(flatten)]
         write: Write,
     },
@@ -52,6 +55,22 @@ pub enum Command {
     Drop {
         #[command(flatten)]
         which: Which,
+        #[command(flatten)]
+        write: Write,
+        #[command(flatten)]
+        confirmation: Confirmation,
+    },
+    /// Takes one message out of a topic's parked batch, and has the others run.
+    Skip {
+        /// The subscriber: type and key, as in realm.Player/42.
+        #[arg(value_name = "TYPE/KEY")]
+        of: String,
+        /// The batch, by its id in `inbox show`.
+        #[arg(value_name = "ID")]
+        id: String,
+        /// The message's offset in its partition.
+        #[arg(long, value_name = "NUMBER")]
+        offset: u64,
         #[command(flatten)]
         write: Write,
         #[command(flatten)]
@@ -126,12 +145,25 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
                 &page.next_token,
             ))
         }
-        Command::Retry { which, write } => {
+        Command::Retry { which, any_version, write } => {
             let options = write.options(session, "")?;
             let id = options.operation_id.clone();
-            let ask = RetryMessagesRequest { filter: Some(which.filter()), options: Some(options) };
+            let ask = RetryMessagesRequest {
+                filter: Some(which.filter()),
+                options: Some(options),
+                any_version: *any_version,
+            };
             let answer = write.send(session, &id, inboxes.retry_messages(ask)).await?;
             Ok(write.answer(&answer, answer.result.as_ref(), &which.of))
+        }
+        Command::Skip { of, id, offset, write, confirmation } => {
+            confirmation.ask(&write.once, &format!("Skip the message with offset {offset} for {of:?}"))?;
+            let options = write.options(session, &confirmation.confirm)?;
+            let filter = Some(Which { of: of.clone(), id: Some(id.clone()), parked: false }.filter());
+            let id = options.operation_id.clone();
+            let ask = SkipTopicMessageRequest { filter, options: Some(options), offset: *offset };
+            let answer = write.send(session, &id, inboxes.skip_topic_message(ask)).await?;
+            Ok(write.answer(&answer, answer.result.as_ref(), of))
         }
         Command::Drop { which, write, confirmation } => {
             let what =

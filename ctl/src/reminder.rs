@@ -1,13 +1,14 @@
-//! `milletctl reminder`: lists and cancels stored calls.
+//! `milletctl reminder`: lists, retries and cancels stored calls.
 
 use clap::Subcommand;
 use millet_proto::admin::{
     CancelRemindersRequest, ListRemindersRequest, ListRemindersResponse, ReminderFilter, ReminderState,
+    RetryRemindersRequest,
 };
 
 use crate::{
     exit::Trouble,
-    output::{Answer, Column, col},
+    output::{Answer, Column, col, wide},
     session::Session,
     text::{some, span},
     write::{Confirmation, Write},
@@ -30,6 +31,20 @@ pub enum Command {
         /// Goes on where a list has ended.
         #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
         token: String,
+    },
+    /// Has the parked and the failing reminders of a grain or of a type called again.
+    Retry {
+        /// The full name of a type, or one of its grains.
+        #[arg(value_name = "TYPE[/KEY]")]
+        of: String,
+        /// Only reminders of this name.
+        #[arg(long, value_name = "NAME")]
+        name: Option<String>,
+        /// After a rollback: lets an older build run them, also those not due yet. It skips arguments that it lacks.
+        #[arg(long)]
+        any_version: bool,
+        #[command(flatten)]
+        write: Write,
     },
     /// Removes the reminders of a grain or of a type, also if it is not hosted any more.
     Cancel {
@@ -61,7 +76,8 @@ const COLUMNS: &[Column<ReminderState>] = &[
         time => format!("in {time}"),
     }),
     col("SCHEDULE", |r| r.schedule.clone()),
-    col("FAILURES", |r| some(r.failures.into())),
+    col("FAILURES", |r| if r.parked { "parked".into() } else { some(r.failures.into()) }),
+    wide("VERSION", |r| some(r.version.into())),
 ];
 
 fn grain(reminder: &ReminderState) -> String {
@@ -94,6 +110,13 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
                 "" => answer,
                 token => answer.note(format!("there may be more: go on with --token {token}")),
             })
+        }
+        Command::Retry { of, name, any_version, write } => {
+            let options = write.options(session, "")?;
+            let (id, filter) = (options.operation_id.clone(), filter(of, name.as_ref()));
+            let ask = RetryRemindersRequest { filter, options: Some(options), any_version: *any_version };
+            let answer = write.send(session, &id, reminders.retry_reminders(ask)).await?;
+            Ok(write.answer(&answer, answer.result.as_ref(), of))
         }
         Command::Cancel { of, name, write, confirmation } => {
             let which =

@@ -5834,6 +5834,9 @@ pub struct RetryMessagesRequest {
     pub filter: ::core::option::Option<MessageFilter>,
     #[prost(message, optional, tag = "2")]
     pub options: ::core::option::Option<WriteOptions>,
+    /// They no longer ask for their sender's version, so an older build runs them.
+    #[prost(bool, tag = "3")]
+    pub any_version: bool,
 }
 impl ::prost::Name for RetryMessagesRequest {
     const NAME: &'static str = "RetryMessagesRequest";
@@ -5890,6 +5893,42 @@ impl ::prost::Name for DropMessagesResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.DropMessagesResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkipTopicMessageRequest {
+    /// It must have the id of the batch.
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<MessageFilter>,
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<WriteOptions>,
+    /// The message's offset in its partition.
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
+}
+impl ::prost::Name for SkipTopicMessageRequest {
+    const NAME: &'static str = "SkipTopicMessageRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.SkipTopicMessageRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.SkipTopicMessageRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkipTopicMessageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+}
+impl ::prost::Name for SkipTopicMessageResponse {
+    const NAME: &'static str = "SkipTopicMessageResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.SkipTopicMessageResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.SkipTopicMessageResponse".into()
     }
 }
 /// Generated client implementations.
@@ -6086,6 +6125,33 @@ pub mod inbox_service_client {
                 .insert(GrpcMethod::new("millet.admin.v1.InboxService", "DropMessages"));
             self.inner.unary(req, path, codec).await
         }
+        /// Takes one message out of a topic's parked batch, and has the others run. The subscriber is told of the gap.
+        pub async fn skip_topic_message(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SkipTopicMessageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipTopicMessageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.InboxService/SkipTopicMessage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.InboxService", "SkipTopicMessage"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6131,6 +6197,14 @@ pub mod inbox_service_server {
             request: tonic::Request<super::DropMessagesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DropMessagesResponse>,
+            tonic::Status,
+        >;
+        /// Takes one message out of a topic's parked batch, and has the others run. The subscriber is told of the gap.
+        async fn skip_topic_message(
+            &self,
+            request: tonic::Request<super::SkipTopicMessageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipTopicMessageResponse>,
             tonic::Status,
         >;
     }
@@ -6376,6 +6450,52 @@ pub mod inbox_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DropMessagesSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.InboxService/SkipTopicMessage" => {
+                    #[allow(non_camel_case_types)]
+                    struct SkipTopicMessageSvc<T: InboxService>(pub Arc<T>);
+                    impl<
+                        T: InboxService,
+                    > tonic::server::UnaryService<super::SkipTopicMessageRequest>
+                    for SkipTopicMessageSvc<T> {
+                        type Response = super::SkipTopicMessageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SkipTopicMessageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InboxService>::skip_topic_message(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SkipTopicMessageSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9723,6 +9843,12 @@ pub struct ReminderState {
     /// How often its call has failed in a row, since its page was activated.
     #[prost(uint32, tag = "7")]
     pub failures: u32,
+    /// Nodes kept dying during its call. It is not called until it is retried.
+    #[prost(bool, tag = "8")]
+    pub parked: bool,
+    /// The version that it asks of its grain's host; 0: not known.
+    #[prost(uint32, tag = "9")]
+    pub version: u32,
 }
 impl ::prost::Name for ReminderState {
     const NAME: &'static str = "ReminderState";
@@ -9765,6 +9891,42 @@ impl ::prost::Name for CancelRemindersResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.CancelRemindersResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryRemindersRequest {
+    /// It must name a type.
+    #[prost(message, optional, tag = "1")]
+    pub filter: ::core::option::Option<ReminderFilter>,
+    #[prost(message, optional, tag = "2")]
+    pub options: ::core::option::Option<WriteOptions>,
+    /// All that match no longer ask for the version that has set them, also those that are not due yet.
+    #[prost(bool, tag = "3")]
+    pub any_version: bool,
+}
+impl ::prost::Name for RetryRemindersRequest {
+    const NAME: &'static str = "RetryRemindersRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RetryRemindersRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RetryRemindersRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetryRemindersResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+}
+impl ::prost::Name for RetryRemindersResponse {
+    const NAME: &'static str = "RetryRemindersResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RetryRemindersResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RetryRemindersResponse".into()
     }
 }
 /// Generated client implementations.
@@ -9912,6 +10074,33 @@ pub mod reminder_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Has the parked and the failing reminders that match called again.
+        pub async fn retry_reminders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetryRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetryRemindersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ReminderService/RetryReminders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ReminderService", "RetryReminders"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9940,6 +10129,14 @@ pub mod reminder_service_server {
             request: tonic::Request<super::CancelRemindersRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CancelRemindersResponse>,
+            tonic::Status,
+        >;
+        /// Has the parked and the failing reminders that match called again.
+        async fn retry_reminders(
+            &self,
+            request: tonic::Request<super::RetryRemindersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RetryRemindersResponse>,
             tonic::Status,
         >;
     }
@@ -10097,6 +10294,52 @@ pub mod reminder_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CancelRemindersSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.ReminderService/RetryReminders" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetryRemindersSvc<T: ReminderService>(pub Arc<T>);
+                    impl<
+                        T: ReminderService,
+                    > tonic::server::UnaryService<super::RetryRemindersRequest>
+                    for RetryRemindersSvc<T> {
+                        type Response = super::RetryRemindersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetryRemindersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ReminderService>::retry_reminders(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetryRemindersSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

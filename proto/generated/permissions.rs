@@ -43,6 +43,7 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.admin.v1.InboxService/ShowInbox", 2),
 ("/millet.admin.v1.InboxService/RetryMessages", 2),
 ("/millet.admin.v1.InboxService/DropMessages", 3),
+("/millet.admin.v1.InboxService/SkipTopicMessage", 3),
 ("/millet.admin.v1.PlacementService/GetOwner", 1),
 ("/millet.admin.v1.PlacementService/ListLeases", 1),
 ("/millet.admin.v1.PlacementService/GetLeaseHistory", 1),
@@ -64,4 +65,5 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.admin.v1.ClientService/GetRoom", 1),
 ("/millet.admin.v1.ReminderService/ListReminders", 1),
 ("/millet.admin.v1.ReminderService/CancelReminders", 3),
+("/millet.admin.v1.ReminderService/RetryReminders", 2),
 ];

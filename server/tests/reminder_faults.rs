@@ -14,7 +14,7 @@ use millet::{
     testing::{Cluster, eventually, pass},
 };
 use millet_proto::admin::{
-    CancelRemindersRequest, ListRemindersRequest, ReminderFilter, WriteOptions,
+    CancelRemindersRequest, ListRemindersRequest, ReminderFilter, RetryRemindersRequest, WriteOptions,
     reminder_service_client::ReminderServiceClient,
 };
 use millet_reminders::{Calls, Counted};
@@ -210,6 +210,18 @@ async fn a_reminder_runs_on_a_host_that_serves_the_version_that_set_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reminder_of_a_version_that_was_rolled_back_waits_until_it_is_handed_to_the_older_one() {
+    let (mut cluster, seen) = start_mixed().await;
+    cluster.node(1).get::<new::ClerkService>(1).set("bill".into(), Job::Note, 10).await.expect("set");
+    cluster.leave(1).await;
+    pass(40 * SECOND).await;
+    let (search, found) = crate::reminder_retries::search(cluster.node(0)).await;
+    assert_eq!((found[0].version, seen.count("old")), (Some(2), 0));
+    assert_eq!(search.retry(&found[0], true).await, Ok(true));
+    eventually(async || (seen.count("old") == 1).then_some(())).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn reminders_that_are_due_at_once_do_not_overload_the_grain_that_they_all_call() {
     let (cluster, seen) = start(None).await;
     for key in 0..1_200 {
@@ -339,10 +351,10 @@ async fn an_operator_lists_and_cancels_the_reminders_of_a_type_that_is_gone() {
     let builder = || {
         nodes(&seen, None)(Node::builder().config(crate::cluster::settings(dir.path(), "127.0.0.1:0", &[])))
     };
-    let node = builder().grain::<old::Clerk>().start().await.expect("starts");
+    let node = builder().grain::<new::Clerk>().start().await.expect("starts");
     // More than one page holds.
     for (key, name) in (0..40).map(|name| (1, name)).chain([(2, 0)]) {
-        node.get::<old::ClerkService>(key).set(name.to_string(), Job::Note, 3_600).await.expect("set");
+        node.get::<new::ClerkService>(key).set(name.to_string(), Job::Note, 3_600).await.expect("set");
     }
     node.shutdown().await;
     let node = builder().start().await.expect("starts");
@@ -371,6 +383,17 @@ async fn an_operator_lists_and_cancels_the_reminders_of_a_type_that_is_gone() {
         [count(None).await, count(filter(Some("1"), None)).await, count(filter(None, Some("0"))).await],
         [41, 40, 2]
     );
+    for (any_version, dry_run, says) in [
+        (false, false, "again: 0"),
+        (true, true, "version: 2"),
+        (true, false, "version: 2"),
+        (true, false, "version: 0"),
+    ] {
+        let options = Some(WriteOptions { dry_run, ..WriteOptions::default() });
+        let ask = RetryRemindersRequest { filter: filter(None, Some("0")), options, any_version };
+        let answer = format!("{:?}", client.clone().retry_reminders(ask).await.expect("done").into_inner());
+        assert!(answer.contains(says), "{answer}");
+    }
     assert_eq!(cancel(None, false).await.expect_err("no type").code(), tonic::Code::InvalidArgument);
     for (filter, dry_run, left) in [
         (filter(None, None), true, 41),

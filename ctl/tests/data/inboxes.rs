@@ -83,7 +83,8 @@ impl Realm {
             (format!("drop game.Hero/2 {second} --operation-id d"), 0, "dropped: 1"),
             (format!("drop game.Hero/2 {second} --operation-id d"), 0, "dropped: 1"),
             (format!("drop game.Hero/2 {second}"), 3, "has no message"),
-            (format!("retry game.Hero/2 {first}"), 0, "run again: 1"),
+            (format!("skip game.Hero/2 {first} --offset 0"), 3, "no topic's batch"),
+            (format!("retry game.Hero/2 {first} --any-version"), 0, "on any version: 1"),
             ("retry game.Hero --parked".into(), 0, "run again: 71"),
         ] {
             self.run(&format!("inbox {typed}"), exit, says).await;

@@ -50,8 +50,18 @@ impl InboxService for Fake {
     }
 
     async fn retry_messages(&self, ask: Request<RetryMessagesRequest>) -> Answer<RetryMessagesResponse> {
-        let RetryMessagesRequest { filter, options } = ask.into_inner();
-        ok(RetryMessagesResponse { result: write(&subject(filter), options)? })
+        let RetryMessagesRequest { filter, options, any_version } = ask.into_inner();
+        ok(RetryMessagesResponse {
+            result: write(&(subject(filter) + if any_version { " on any version" } else { "" }), options)?,
+        })
+    }
+
+    async fn skip_topic_message(
+        &self,
+        ask: Request<SkipTopicMessageRequest>,
+    ) -> Answer<SkipTopicMessageResponse> {
+        let SkipTopicMessageRequest { filter, options, offset } = ask.into_inner();
+        ok(SkipTopicMessageResponse { result: write(&format!("{} {offset}", subject(filter)), options)? })
     }
 
     async fn drop_messages(&self, ask: Request<DropMessagesRequest>) -> Answer<DropMessagesResponse> {

@@ -68,13 +68,25 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "reminder cancel inn --dry-run --operation-id c-2",
         ],
     ),
+    (
+        "reminder-retry",
+        &[
+            "* reminder retry inn/7 --operation-id r-1",
+            "reminder retry inn --name rent --any-version --operation-id r-2",
+        ],
+    ),
     ("inbox-list", &["* inbox list inn"]),
     ("inbox-show", &["* inbox show inn/7"]),
     (
         "inbox-retry",
-        &["* inbox retry inn --parked --operation-id r-1", "inbox retry inn/7 parked-2 --parked"],
+        &[
+            "* inbox retry inn --parked --operation-id r-1",
+            "inbox retry inn/7 parked-2 --parked",
+            "inbox retry inn --parked --any-version --operation-id r-2",
+        ],
     ),
     ("inbox-drop", &["* inbox drop inn/7 parked-2 --operation-id d-1", "inbox drop inn/7"]),
+    ("inbox-skip", &["* inbox skip inn/7 parked-2 --offset 50 --operation-id s-1"]),
     ("data-list", &["* data list inn", "data list inn --limit 1", "data list old"]),
     (
         "data-export",

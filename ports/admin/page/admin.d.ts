@@ -91,8 +91,8 @@ declare namespace Admin {
   interface Owner { node: string; nodeName: string; session: string; grant: string; generation: number; shard?: number }
   interface Page { size: number; token: string }
   interface ReminderFilter { type: string; key?: string; name?: string }
-  interface ReminderState { type: string; key: string; name: string; method: string; dueInMs: string; schedule: string; failures: number }
-  interface RetryMessagesRequest { filter?: MessageFilter; options?: WriteOptions }
+  interface ReminderState { type: string; key: string; name: string; method: string; dueInMs: string; schedule: string; failures: number; parked: boolean; version: number }
+  interface RetryMessagesRequest { filter?: MessageFilter; options?: WriteOptions; anyVersion: boolean }
   interface RetryMessagesResponse { result?: WriteResult }
   interface RoomState { name: string; members: string; nodes: string[] }
   interface SearchGrainsRequest { list?: ListGrainsRequest; keyContains: string }

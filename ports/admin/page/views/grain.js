@@ -167,7 +167,7 @@ function reminders(name) {
         "Due",
         ({ dueInMs }) => (+dueInMs < 0 ? badge(`${duration(-dueInMs)} late`, "warn") : `in ${duration(dueInMs)}`),
       ],
-      ["Failures", (row) => count(row.failures), "number"],
+      ["Failures", (row) => (row.parked ? badge("parked", "warn") : count(row.failures)), "number"],
     ],
   });
 }

@@ -130,6 +130,7 @@ fn grains(out: &mut Exposition, runtime: &Runtime) {
         out.labelled(Metric::ReminderCalls, &[outcome], calls.count(what));
     }
     out.number(Metric::RemindersLate, calls.count(Counted::Late));
+    out.number(Metric::RemindersParked, calls.count(Counted::Parked));
     if let Some(missed) = runtime.resource::<MissedPushes>() {
         out.labelled(Metric::ConfirmedMissed, &["expired"], missed.expired.load(Ordering::Relaxed));
         out.labelled(Metric::ConfirmedMissed, &["dropped"], missed.dropped.load(Ordering::Relaxed));

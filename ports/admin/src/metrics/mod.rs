@@ -133,6 +133,8 @@ metrics! {
         "Calls of reminders: done, refused with the method's own error, or failed and to be repeated.";
     RemindersLate = Counter "millet_reminder_late_calls_total" []
         "Calls of reminders that began more than ten seconds after they were due.";
+    RemindersParked = Counter "millet_reminders_parked_total" []
+        "Reminders that were parked, because nodes kept dying during their calls.";
     SpawnsRefused = Counter "millet_spawned_work_refused_total" []
         "Spawned work refused because too much of one activation was under way.";
 

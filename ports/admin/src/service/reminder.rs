@@ -1,4 +1,4 @@
-//! `ReminderService`: lists and cancels reminders, also of grains that cannot run.
+//! `ReminderService`: lists, retries and cancels reminders, also of grains that cannot run.
 
 use std::{sync::Arc, time::SystemTime};
 
@@ -31,21 +31,40 @@ impl ReminderService for Service {
         request: Request<admin::CancelRemindersRequest>,
     ) -> Answer<admin::CancelRemindersResponse> {
         let (message, asking) = WriteRequest::new("CancelReminders", request, |r| r.options.take());
-        let Some(filter) = message.filter.filter(|filter| !filter.r#type.is_empty()) else {
-            return Err(Status::invalid_argument("name the grain type whose reminders are to be cancelled"));
+        let act = cancel(self.search_to_write(message.filter, &asking)?, asking.options.dry_run);
+        let result = Some(self.0.write_or_plan(asking, act).await?);
+        Ok(Response::new(admin::CancelRemindersResponse { result }))
+    }
+
+    async fn retry_reminders(
+        &self,
+        request: Request<admin::RetryRemindersRequest>,
+    ) -> Answer<admin::RetryRemindersResponse> {
+        let (message, asking) = WriteRequest::new("RetryReminders", request, |r| r.options.take());
+        let search = self.search_to_write(message.filter, &asking)?;
+        let act = retry(search, message.any_version, asking.options.dry_run);
+        let result = Some(self.0.write_or_plan(asking, act).await?);
+        Ok(Response::new(admin::RetryRemindersResponse { result }))
+    }
+}
+
+impl Service {
+    fn search_to_write(
+        &self,
+        filter: Option<ReminderFilter>,
+        asking: &WriteRequest,
+    ) -> Result<Search, Status> {
+        let Some(filter) = filter.filter(|filter| !filter.r#type.is_empty()) else {
+            return Err(Status::invalid_argument("name the grain type of the reminders"));
         };
         if asking.options.if_revision != 0 {
             return Err(Status::invalid_argument(
                 "reminders have no metadata revision: leave if_revision out",
             ));
         }
-        let act = cancel(self.search(filter, "")?, asking.options.dry_run);
-        let result = Some(self.0.write_or_plan(asking, act).await?);
-        Ok(Response::new(admin::CancelRemindersResponse { result }))
+        self.search(filter, "")
     }
-}
 
-impl Service {
     fn search(&self, filter: ReminderFilter, token: &str) -> Result<Search, Status> {
         let invalid = |why: String| Status::invalid_argument(why);
         let ty = (!filter.r#type.is_empty()).then(|| GrainType::new(&filter.r#type));
@@ -74,7 +93,21 @@ async fn cancel(mut search: Search, is_dry_run: bool) -> Result<Vec<String>, Sta
     Ok(vec![format!("reminders that are cancelled: {cancelled}")])
 }
 
-fn shown(Found { grain, info, failures, .. }: Found, now_ms: u64) -> ReminderState {
+async fn retry(mut search: Search, any_version: bool, is_dry_run: bool) -> Result<Vec<String>, Status> {
+    let mut retried = 0_u64;
+    while !search.token().is_empty() {
+        for found in search.step().await.map_err(unavailable)? {
+            if found.is_parked || found.failures > 0 || (any_version && found.version != Some(1)) {
+                retried +=
+                    u64::from(is_dry_run || search.retry(&found, any_version).await.map_err(unavailable)?);
+            }
+        }
+    }
+    let how = if any_version { "on any version" } else { "again" };
+    Ok(vec![format!("reminders that run {how}: {retried}")])
+}
+
+fn shown(Found { grain, info, failures, is_parked, version, .. }: Found, now_ms: u64) -> ReminderState {
     let due_ms = info.due.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
     let schedule = match (info.every, info.cron) {
         (Some(period), _) => format!("every {period:?}"),
@@ -89,6 +122,8 @@ fn shown(Found { grain, info, failures, .. }: Found, now_ms: u64) -> ReminderSta
         due_in_ms: i64::try_from(due_ms).unwrap_or(i64::MAX) - now_ms.cast_signed(),
         schedule,
         failures,
+        parked: is_parked,
+        version: version.unwrap_or_default(),
     }
 }
 

@@ -59,7 +59,8 @@ impl InboxService for Service {
         request: Request<admin::RetryMessagesRequest>,
     ) -> Answer<admin::RetryMessagesResponse> {
         let (message, asking) = WriteRequest::new("RetryMessages", request, |r| r.options.take());
-        let result = Some(orders::run(&self.0, asking, Verb::Retry, message.filter).await?);
+        let verb = if message.any_version { Verb::RetryAnyVersion } else { Verb::Retry };
+        let result = Some(orders::run(&self.0, asking, verb, message.filter).await?);
         Ok(Response::new(admin::RetryMessagesResponse { result }))
     }
 
@@ -70,6 +71,18 @@ impl InboxService for Service {
         let (message, asking) = WriteRequest::new("DropMessages", request, |r| r.options.take());
         let result = Some(orders::run(&self.0, asking, Verb::Drop, message.filter).await?);
         Ok(Response::new(admin::DropMessagesResponse { result }))
+    }
+
+    async fn skip_topic_message(
+        &self,
+        request: Request<admin::SkipTopicMessageRequest>,
+    ) -> Answer<admin::SkipTopicMessageResponse> {
+        let (message, asking) = WriteRequest::new("SkipTopicMessage", request, |r| r.options.take());
+        if message.filter.as_ref().is_none_or(|filter| filter.id.is_none()) {
+            return Err(Status::invalid_argument("name the batch by its id in `milletctl inbox show`"));
+        }
+        let result = Some(orders::run(&self.0, asking, Verb::Skip(message.offset), message.filter).await?);
+        Ok(Response::new(admin::SkipTopicMessageResponse { result }))
     }
 }
 
