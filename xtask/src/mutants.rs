@@ -30,10 +30,11 @@ pub const USAGE: &str =
   --list   says what would be changed";
 
 /// The crates, and their files that decide who owns what and what may be answered.
-const FILES: [(&str, &str); 21] = [
+const FILES: [(&str, &str); 22] = [
     ("millet-core", "core/src/epoch.rs"),
     ("millet-core", "core/src/session.rs"),
     ("millet-directory", "directory/src/claims.rs"),
+    ("millet-directory", "directory/src/claims/releases.rs"),
     ("millet-directory", "directory/src/keeper.rs"),
     ("millet-directory", "directory/src/leases.rs"),
     ("millet-directory", "directory/src/shards.rs"),
