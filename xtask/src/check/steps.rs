@@ -141,6 +141,12 @@ const LONG: &[Step] = &[
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
     step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
+    // A seed is 25 programs.
+    step("many-programs", "MILLET_PROGRAMS=0..380 cargo test -p millet-programs in_memory -- --nocapture"),
+    step(
+        "postgres-programs",
+        "MILLET_PROGRAMS=380..400 cargo test -p millet-programs on_postgres -- --nocapture",
+    ),
     step("torture-player-controls", "cargo xtask torture --controls --players"),
     step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
     step("torture-bank-controls", "cargo xtask torture --controls --bank"),

@@ -1,0 +1,358 @@
+//! The grain types of both builds. Their methods differ only in attributes, and hand each turn to the interpreter.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use millet::{NodeBuilder, PagedTable, Table, prelude::*, reminders::Schedule, testing::grain_id};
+use parking_lot::Mutex;
+
+use crate::{
+    history::{ActId, Error, History, TurnId},
+    interpreter::{self, Memory},
+    program::{Build, Field, GRAINS, Kind, Method, Program},
+    subscriber::{NEWS, Subscriber},
+};
+
+/// The entry of the request context that names a call's act. As an argument, it would differ between tries.
+pub const CAUSE: &str = "act";
+const WRITE_BEHIND: Duration = Duration::from_millis(200);
+
+/// A resource of every host: the programs of its cluster.
+pub type Programs = Vec<Arc<Running>>;
+
+/// A program in a cluster.
+pub struct Running {
+    pub number: usize,
+    pub program: Program,
+    pub history: Mutex<History>,
+}
+
+/// The stored fields of a grain of any type.
+pub struct Fields<'a> {
+    /// In the order of [`Field`].
+    pub states: [&'a mut Persistent<Vec<ActId>>; 3],
+    pub table: &'a mut Table<u64, ActId>,
+    pub paged: &'a mut PagedTable<u64, ActId>,
+}
+
+/// A reference to a grain of any type.
+pub trait Callee: Send + Sync {
+    fn detach(&self) -> Box<dyn Callee>;
+    fn run(&self, method: Method, name: String, cause: ActId) -> BoxFuture<'_, Result<TurnId, Error>>;
+    fn has_reminders(&self) -> BoxFuture<'_, bool>;
+}
+
+/// What the interpreter needs of a type's generated code.
+pub trait Actor: Grain {
+    fn send(
+        ctx: &Ctx<impl Grain>,
+        key: u64,
+        delay: Option<Duration>,
+        method: Method,
+        name: String,
+    ) -> Result<(), PlatformError>;
+
+    fn remind(
+        ctx: &Ctx<Self>,
+        in_commit: bool,
+        when: Schedule,
+        method: Method,
+        name: String,
+    ) -> BoxFuture<'_, Result<(), PlatformError>>;
+}
+
+/// A return type in which the word `Result` does not appear.
+type Aliased = Result<TurnId, TurnId>;
+
+/// What a generated reference returns, with or without an alias.
+trait Answer {
+    fn flat(self) -> Result<TurnId, Error>;
+}
+
+impl Answer for Result<TurnId, Error> {
+    fn flat(self) -> Self {
+        self
+    }
+}
+
+impl<E: Into<PlatformError>> Answer for Result<Aliased, E> {
+    fn flat(self) -> Result<TurnId, Error> {
+        self.map_err(Into::into)?.map_err(CallError::App)
+    }
+}
+
+fn aliased(answer: Result<TurnId, Error>) -> Aliased {
+    answer.map_err(|error| match error {
+        CallError::App(turn) => turn,
+        CallError::Platform(_) => unreachable!("the interpreter maps the errors of such a method"),
+    })
+}
+
+/// Calls the function that a generated reference or sender has for `$method`.
+macro_rules! by_method {
+    ($method:expr, $to:ident $args:tt $($then:tt)*) => {
+        match $method {
+            Method::Plain => $to.plain $args $($then)*,
+            Method::Once => $to.once $args $($then)*,
+            Method::Receipt => $to.receipt $args $($then)*,
+            Method::Transaction => $to.transaction $args $($then)*,
+            Method::OnceTransaction => $to.once_transaction $args $($then)*,
+            Method::ReceiptTransaction => $to.receipt_transaction $args $($then)*,
+            Method::Alias => $to.alias $args $($then)*,
+            Method::AliasTransaction => $to.alias_transaction $args $($then)*,
+            Method::Join => unreachable!("only a call can join"),
+        }
+    };
+}
+
+/// Declares a grain type in a module of its own. `$added` is the argument of the new build.
+macro_rules! grain_type {
+    ($module:ident, $name:tt, $kind:ident, $options:expr $(, $added:ident)?) => {
+        pub mod $module {
+            use super::*;
+
+            pub struct Scripted {
+                through: Persistent<Vec<ActId>>,
+                behind: Persistent<Vec<ActId>>,
+                manual: Persistent<Vec<ActId>>,
+                table: Table<u64, ActId>,
+                paged: PagedTable<u64, ActId>,
+                memory: Memory,
+            }
+
+            impl Grain for Scripted {
+                type Service = ScriptedService;
+                fn options() -> GrainOptions {
+                    $options.message_tries(Kind::$kind.message_tries())
+                }
+                fn create(c: &mut Create<'_, Self>) -> Self {
+                    Self {
+                        through: c.state(Field::WriteThrough.slot()),
+                        behind: c.state::<Vec<ActId>>(Field::WriteBehind.slot()).write_behind(WRITE_BEHIND),
+                        manual: c.state::<Vec<ActId>>(Field::Manual.slot()).manual(),
+                        table: c.table(Field::Table.slot()),
+                        paged: c.paged_table(Field::PagedTable.slot()),
+                        memory: Memory::default(),
+                    }
+                }
+                millet::states!(through, behind, manual, table, paged);
+            }
+
+            #[millet::grain(name = $name, key = int)]
+            impl Scripted {
+                async fn plain(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[once]
+                async fn once(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[once(name)]
+                async fn receipt(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[transaction]
+                async fn transaction(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[transaction(join)]
+                async fn join(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[once]
+                #[transaction]
+                async fn once_transaction(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                #[once(name)]
+                #[transaction]
+                async fn receipt_transaction(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.turn(ctx, name, &[$($added)?]).await
+                }
+                async fn alias(&mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?) -> Aliased {
+                    aliased(self.turn(ctx, name, &[$($added)?]).await)
+                }
+                #[transaction]
+                async fn alias_transaction(
+                    &mut self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Aliased {
+                    aliased(self.turn(ctx, name, &[$($added)?]).await)
+                }
+
+                async fn reminder_count(&self, ctx: &Ctx<Self>) -> Result<usize, PlatformError> {
+                    Ok(ctx.reminders().await?.len())
+                }
+                async fn stall(&mut self, _ctx: &Ctx<Self>, ms: u64) {
+                    if ms > 0 {
+                        millet::testing::pass(Duration::from_millis(ms)).await;
+                    }
+                }
+                /// Sends messages that do nothing to another grain of this type.
+                async fn flood(
+                    &mut self, ctx: &Ctx<Self>, key: u64, count: usize
+                ) -> Result<(), PlatformError> {
+                    (0..count).try_for_each(|_| ctx.send::<ScriptedService>(key).stall(0))
+                }
+            }
+
+            impl Scripted {
+                fn turn<'a>(
+                    &'a mut self, ctx: &'a Ctx<Self>, name: String, added: &[bool]
+                ) -> BoxFuture<'a, Result<TurnId, Error>> {
+                    let Self { through, behind, manual, table, paged, memory } = self;
+                    let fields = Fields { states: [through, behind, manual], table, paged };
+                    Box::pin(interpreter::turn(ctx, fields, memory, name, added == [true]))
+                }
+            }
+
+            impl Actor for Scripted {
+                fn send(
+                    ctx: &Ctx<impl Grain>, key: u64, delay: Option<Duration>, method: Method, name: String
+                ) -> Result<(), PlatformError> {
+                    $(let $added = true;)?
+                    let to = match delay {
+                        Some(delay) => ctx.send_after::<ScriptedService>(key, delay),
+                        None => ctx.send::<ScriptedService>(key),
+                    };
+                    by_method!(method, to(name $(, $added)?))
+                }
+
+                fn remind(
+                    ctx: &Ctx<Self>, in_commit: bool, when: Schedule, method: Method, name: String
+                ) -> BoxFuture<'_, Result<(), PlatformError>> {
+                    $(let $added = true;)?
+                    macro_rules! set {
+                        ($method:ident, $args:ident) => {{
+                            let args = scripted::$args { name: name.clone() $(, $added)? };
+                            if !in_commit {
+                                return Box::pin(ctx.remind::<scripted::$method>(&name, args, when));
+                            }
+                            ctx.reminder(name).set_in_commit::<scripted::$method>(ctx, args, when)
+                        }};
+                    }
+                    Box::pin(std::future::ready(match method {
+                        Method::Plain => set!(Plain, PlainArgs),
+                        Method::Once => set!(Once, OnceArgs),
+                        Method::Receipt => set!(Receipt, ReceiptArgs),
+                        Method::Transaction => set!(Transaction, TransactionArgs),
+                        Method::OnceTransaction => set!(OnceTransaction, OnceTransactionArgs),
+                        Method::ReceiptTransaction => set!(ReceiptTransaction, ReceiptTransactionArgs),
+                        Method::Alias => set!(Alias, AliasArgs),
+                        Method::AliasTransaction => set!(AliasTransaction, AliasTransactionArgs),
+                        Method::Join => unreachable!("only a call can join"),
+                    }))
+                }
+            }
+
+            impl Callee for ScriptedRef {
+                fn detach(&self) -> Box<dyn Callee> {
+                    Box::new(Self::from((**self).clone().detached()))
+                }
+
+                fn run(
+                    &self, method: Method, name: String, cause: ActId
+                ) -> BoxFuture<'_, Result<TurnId, Error>> {
+                    $(let $added = true;)?
+                    let to = Self::from((**self).clone().with_context(CAUSE, cause.to_string()));
+                    Box::pin(async move {
+                        if method == Method::Join {
+                            return to.join(name $(, $added)?).await;
+                        }
+                        by_method!(method, to(name $(, $added)?).await.flat())
+                    })
+                }
+
+                fn has_reminders(&self) -> BoxFuture<'_, bool> {
+                    Box::pin(async { !matches!(self.reminder_count().await, Ok(0)) })
+                }
+            }
+        }
+    };
+}
+
+grain_type!(leased, "programs.Leased", Leased, GrainOptions::default());
+grain_type!(new_leased, "programs.Leased", Leased, GrainOptions::default().versions(1..=2), added);
+grain_type!(sharded, "programs.Sharded", Sharded, GrainOptions::sharded(4));
+grain_type!(new_sharded, "programs.Sharded", Sharded, GrainOptions::sharded(4).versions(1..=2), added);
+grain_type!(hot, "programs.Hot", Hot, GrainOptions::default().placed(Placement::Random).hot());
+grain_type!(hot_sharded, "programs.HotSharded", HotSharded, GrainOptions::sharded(4).hot());
+
+/// Evaluates `$body` with `$ty` as the module that has this kind of grain in this build.
+macro_rules! with_type {
+    ($kind:expr, $build:expr, $ty:ident => $body:expr) => {{
+        use $crate::{
+            grains,
+            program::{Build, Kind},
+        };
+        match ($kind, $build) {
+            (Kind::Leased, Build::Old) => {
+                use grains::leased as $ty;
+                $body
+            }
+            (Kind::Leased, Build::New) => {
+                use grains::new_leased as $ty;
+                $body
+            }
+            (Kind::Sharded, Build::Old) => {
+                use grains::sharded as $ty;
+                $body
+            }
+            (Kind::Sharded, Build::New) => {
+                use grains::new_sharded as $ty;
+                $body
+            }
+            (Kind::Hot, _) => {
+                use grains::hot as $ty;
+                $body
+            }
+            (Kind::HotSharded, _) => {
+                use grains::hot_sharded as $ty;
+                $body
+            }
+        }
+    }};
+}
+pub(crate) use with_type;
+
+/// A node that hosts all types.
+pub fn host(node: NodeBuilder, build: Build, programs: Programs) -> NodeBuilder {
+    let node =
+        node.resource(build).resource(programs).grain::<Subscriber>().reminders().counters().topics(&[&NEWS]);
+    Kind::ALL.into_iter().fold(node, |node, kind| with_type!(kind, build, ty => node.grain::<ty::Scripted>()))
+}
+
+/// A node that only calls.
+pub fn caller(node: NodeBuilder, build: Build) -> NodeBuilder {
+    Kind::ALL.into_iter().fold(node, |node, kind| {
+        let version = if build == Build::New && kind.is_versioned() { 2 } else { 1 };
+        with_type!(kind, build, ty => node.offer_version::<ty::ScriptedService>(version))
+    })
+}
+
+impl Running {
+    pub fn key(&self, grain: usize) -> u64 {
+        (self.number * GRAINS + grain) as u64
+    }
+
+    pub fn grain_id(&self, grain: usize) -> GrainId {
+        with_type!(self.program.grains[grain], Build::Old, ty => grain_id::<ty::ScriptedService>(self.key(grain)))
+    }
+
+    pub fn callee(&self, node: &Node, build: Build, grain: usize) -> Box<dyn Callee> {
+        with_type!(self.program.grains[grain], build, ty => Box::new(node.get::<ty::ScriptedService>(self.key(grain))))
+    }
+}

@@ -1,0 +1,215 @@
+//! Runs a script as a grain's turn, through the public API, and records each step in the history.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use millet::{
+    counters::CounterCtx as _, prelude::*, reminders::Schedule, testing::pass, topics::TopicCtx as _,
+};
+
+use crate::{
+    grains::{Actor, CAUSE, Callee, Fields, Programs, Running, with_type},
+    history::{ActId, End, Error, Turn, TurnId, Value},
+    program::{Build, Field, Flow, GRAINS, Script, Step, Via},
+    subscriber::NEWS,
+};
+
+/// Millet repeats a failing reminder for ever. After so many tries its turn does nothing, so that the run ends.
+const REMINDER_TRIES: usize = 2;
+const REMINDER_DELAY: Duration = Duration::from_millis(200);
+/// More than a program adds.
+const ALL_ROWS: usize = 10_000;
+
+/// The fields of a grain that are not stored.
+#[derive(Default)]
+pub struct Memory {
+    /// The [`Flow::Cached`] blocks that have run, by script and position.
+    cached: BTreeSet<(usize, usize)>,
+    detached: BTreeMap<usize, Box<dyn Callee>>,
+}
+
+struct Interpreter<'a, G: Grain> {
+    ctx: &'a Ctx<G>,
+    fields: Fields<'a>,
+    memory: &'a mut Memory,
+    running: Arc<Running>,
+    build: Build,
+    turn: TurnId,
+    script: usize,
+    earlier_runs: usize,
+}
+
+/// The argument of a call, and so its receipt. It is the same in every try.
+pub fn call_name(script: &Script) -> String {
+    format!("script {}", script.id)
+}
+
+/// The act that has stored a message or reminder, from any text that contains its argument.
+pub fn stored_by(text: &str) -> Option<ActId> {
+    text.split_once("<act ")?.1.split_once('>')?.0.parse().ok()
+}
+
+pub async fn turn<'a, G: Actor>(
+    ctx: &'a Ctx<G>,
+    fields: Fields<'a>,
+    memory: &'a mut Memory,
+    name: String,
+    has_new_argument: bool,
+) -> Result<TurnId, Error> {
+    let running = ctx.resource::<Programs>()?[ctx.int_key() as usize / GRAINS].clone();
+    let callers = ctx.context().iter().filter(|(name, _)| name == CAUSE).map(|(_, act)| act.parse().unwrap());
+    let cause = stored_by(&name).or(callers.max()).expect("a call names its act");
+    let (turn, script, earlier_runs, gives_up) = {
+        let mut history = running.history.lock();
+        let Step::Invoke(via, script) = history.acts[cause].step.clone() else {
+            panic!("act {cause} starts no turn")
+        };
+        let earlier_runs = history.turns.iter().filter(|turn| turn.script.id == script.id).count();
+        let gives_up = ctx.reminded().is_some() && history.tries(cause).len() >= REMINDER_TRIES;
+        let (at, acts) = (ctx.now(), Vec::new());
+        history.turns.push(Turn {
+            cause,
+            via,
+            script: script.clone(),
+            at,
+            has_new_argument,
+            acts,
+            end: End::Cut,
+        });
+        (history.turns.len() - 1, script, earlier_runs, gives_up)
+    };
+    let build = *ctx.resource::<Build>()?;
+    let mut interpreter =
+        Interpreter { ctx, fields, memory, running, build, turn, script: script.id, earlier_runs };
+    let (end, answer) = match interpreter.steps(if gives_up { &[] } else { &script.steps }).await {
+        Ok(()) => (End::Ok, Ok(turn)),
+        Err(CallError::Platform(error)) if !script.method.has_alias() => {
+            (End::PlatformError(error.clone()), Err(error.into()))
+        }
+        Err(_) => (End::OwnError, Err(CallError::App(turn))),
+    };
+    interpreter.end(end);
+    answer
+}
+
+impl<G: Actor> Interpreter<'_, G> {
+    fn steps<'s>(&'s mut self, steps: &'s [Step]) -> BoxFuture<'s, Result<(), Error>> {
+        Box::pin(async move {
+            for (position, step) in steps.iter().enumerate() {
+                if let Step::Block(flow, steps) = step {
+                    self.block(*flow, steps, position).await?;
+                    continue;
+                }
+                let act = self.running.history.lock().begin_act(Some(self.turn), self.build, step.clone());
+                let result = self.step(step, act).await;
+                self.running.history.lock().acts[act].result = Some(result.clone());
+                result?;
+            }
+            Ok(())
+        })
+    }
+
+    async fn block(&mut self, flow: Flow, steps: &[Step], position: usize) -> Result<(), Error> {
+        match flow {
+            Flow::AnyOrder => {
+                let (last, first) = steps.split_at(self.earlier_runs % steps.len().max(1));
+                self.steps(&[first, last].concat()).await
+            }
+            Flow::Cached if !self.memory.cached.insert((self.script, position)) => Ok(()),
+            Flow::Cached => self.steps(steps).await,
+            Flow::Twice => self.steps(&[steps, steps].concat()).await,
+            Flow::IgnoreError => self.steps(steps).await.or(Ok(())),
+            Flow::MapError => self.steps(steps).await.or(Err(CallError::App(self.turn))),
+        }
+    }
+
+    async fn step(&mut self, step: &Step, act: ActId) -> Result<Value, Error> {
+        let (ctx, fields) = (self.ctx, &mut self.fields);
+        match step {
+            Step::Add(Field::Table) => _ = fields.table.insert(act as u64, act),
+            Step::Add(Field::PagedTable) => _ = fields.paged.insert(act as u64, act).await?,
+            Step::Add(state) => fields.states[*state as usize].push(act),
+            Step::RemoveOldest(field) => return Ok(Value::Entries(remove_oldest(fields, *field).await?)),
+            Step::Clear(Field::Table) => fields.table.clear(),
+            Step::Clear(Field::PagedTable) => fields.paged.clear().await?,
+            Step::Clear(state) => fields.states[*state as usize].clear(ctx).await?,
+            Step::Save(state) => fields.states[*state as usize].save(ctx).await?,
+            Step::Read(field) => return Ok(Value::Entries(read(fields, *field).await?)),
+            Step::Invoke(via, script) => return self.invoke(*via, script, act).await,
+            Step::Publish => ctx.topic(&NEWS).publish(ctx.key().to_string(), &(self.running.number, act))?,
+            Step::SequenceId => {
+                return Ok(Value::Id(ctx.id_sequence(&format!("ids {}", self.running.number)).next().await?));
+            }
+            Step::NewId => return Ok(Value::Id(ctx.new_id().await?)),
+            Step::Effect => return Ok(Value::EffectKey(ctx.effect_key(0).to_string())),
+            Step::PauseMs(ms) => pass(Duration::from_millis(*ms)).await,
+            Step::Deactivate => ctx.deactivate_when_idle(),
+            Step::Migrate => _ = ctx.migrate(),
+            Step::Fail(runs) | Step::Panic(runs) if self.earlier_runs >= *runs => {}
+            Step::Fail(_) => return Err(CallError::App(self.turn)),
+            Step::Panic(_) => {
+                self.end(End::Panic);
+                // Unlike `panic!`, this prints nothing.
+                std::panic::resume_unwind(Box::new("the script panics"));
+            }
+            Step::Block(..) => unreachable!("a block is no act"),
+        }
+        Ok(Value::Done)
+    }
+
+    async fn invoke(&mut self, via: Via, script: &Script, act: ActId) -> Result<Value, Error> {
+        let (ctx, build, Script { grain, method, .. }) = (self.ctx, self.build, script);
+        let (kind, key) = (self.running.program.grains[*grain], self.running.key(*grain));
+        let (now, stored_name) = (ctx.now(), format!("<act {act}>"));
+        let callee = || -> Box<dyn Callee> {
+            with_type!(kind, build, ty => Box::new(ctx.get::<ty::ScriptedService>(key)))
+        };
+        let send = |delay: Option<Duration>| {
+            with_type!(kind, build, ty => ty::Scripted::send(ctx, key, delay, *method, stored_name.clone()))?;
+            Ok(Value::Due(now + delay.unwrap_or_default()))
+        };
+        match via {
+            Via::Call => callee().run(*method, call_name(script), act).await.map(Value::AnswerOf),
+            Via::DetachedCall => {
+                let callee = self.memory.detached.entry(*grain).or_insert_with(|| callee().detach());
+                callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
+            }
+            Via::Send => send(None),
+            Via::SendAfterMs(ms) => send(Some(Duration::from_millis(ms))),
+            Via::Reminder { in_commit, repeat_on_error } => {
+                let when = Schedule::after(REMINDER_DELAY);
+                let when = if repeat_on_error { when.repeat_on_error() } else { when };
+                G::remind(ctx, in_commit, when, *method, stored_name).await?;
+                Ok(Value::Due(now + REMINDER_DELAY))
+            }
+        }
+    }
+
+    fn end(&self, end: End) {
+        self.running.history.lock().turns[self.turn].end = end;
+    }
+}
+
+async fn read(fields: &Fields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
+    Ok(match field {
+        Field::Table => fields.table.iter().map(|(_, entry)| *entry).collect(),
+        Field::PagedTable => {
+            fields.paged.range(.., ALL_ROWS).await?.into_iter().map(|(_, entry)| entry).collect()
+        }
+        state => fields.states[state as usize].to_vec(),
+    })
+}
+
+async fn remove_oldest(fields: &mut Fields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
+    let Some(&oldest) = read(fields, field).await?.first() else { return Ok(Vec::new()) };
+    match field {
+        Field::Table => _ = fields.table.remove(&(oldest as u64)),
+        Field::PagedTable => _ = fields.paged.remove(&(oldest as u64)).await?,
+        state => _ = fields.states[state as usize].remove(0),
+    }
+    Ok(vec![oldest])
+}

@@ -1,0 +1,53 @@
+//! A test that writes programs (docs/proof.md, "Generated programs"). It uses only the public API.
+//!
+//! `generate` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
+//! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small.
+
+mod campaign;
+mod counts;
+mod faults;
+mod generate;
+mod grains;
+mod history;
+mod interpreter;
+mod model;
+mod program;
+mod run;
+mod shrink;
+mod subscriber;
+
+use campaign::Campaign;
+use counts::Counts;
+use history::History;
+use millet_test_postgres::Server;
+
+#[test]
+fn generated_programs_keep_the_promises_in_memory() {
+    Campaign::run(0..16, None);
+}
+
+#[test]
+fn generated_programs_keep_the_promises_on_postgres() {
+    let Some(server) = Server::start() else { return };
+    Campaign::run(17..18, Some(&server.url()));
+}
+
+#[test]
+fn the_model_rejects_falsified_histories() {
+    let case = generate::case(8);
+    let histories = run::run(&case, None).histories;
+    let rejects = |falsify: fn(&mut History)| {
+        case.programs.iter().zip(histories.clone()).any(|(program, mut history)| {
+            falsify(&mut history);
+            model::check(&case, program, &history, &mut Counts::default()).is_err()
+        })
+    };
+    assert!(!rejects(|_| {}));
+    assert!(rejects(|history| history.stored.values_mut().for_each(Vec::clear)), "lost changes");
+    assert!(rejects(|history| history.parked.clear()), "lost messages");
+    assert!(rejects(|history| history.received.extend_from_within(..)), "doubled publishes");
+    assert!(
+        rejects(|history| history.turns.iter_mut().for_each(|turn| turn.end = history::End::Panic)),
+        "no rollback"
+    );
+}
