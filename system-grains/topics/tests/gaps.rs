@@ -191,17 +191,19 @@ macro_rules! publish_draws {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_that_the_old_build_cannot_read_arrives_after_the_upgrade() {
-    for has_version in [true, false] {
-        let mut cluster = watching().await;
-        if has_version {
-            publish_draws!(cluster, new);
-        } else {
-            publish_draws!(cluster, unversioned);
-        }
-        pass(60 * SECOND).await;
-        cluster.leave(0).await;
-        until_counts(&cluster, 1, (100, 0)).await;
+    macro_rules! upgrade_to {
+        ($build:ident) => {
+            let mut cluster = watching().await;
+            publish_draws!(cluster, $build);
+            pass(60 * SECOND).await;
+            cluster.leave(0).await;
+            cluster.node(1).topic(&$build::EVENTS).publish("k", &$build::Event::Won(1)).await.unwrap();
+            pass(90 * SECOND).await;
+            assert_eq!(cluster.get::<$build::PurseService>(1).counts().await, Ok((101, 0)));
+        };
     }
+    upgrade_to!(new);
+    upgrade_to!(unversioned);
 }
 
 #[tokio::test(start_paused = true)]

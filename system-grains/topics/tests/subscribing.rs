@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use millet::{
     Key,
-    core::{GrainId, GrainType, store::MessageId},
+    core::{
+        GrainId, GrainType,
+        store::{Change, Commit, MessageId, Outgoing, Part, Token, Version, Write},
+    },
     testing::{Cluster, Crashes, StoreFault, Writes, grain_id, pass},
     topics::{Topic, Topics},
 };
@@ -118,8 +121,13 @@ async fn a_subscriber_with_a_full_inbox_does_not_fill_that_of_its_feed() {
     let cluster = Cluster::start(1, node).await.unwrap();
     let (watcher, trades) = (cluster.get::<TraderService>(1), cluster.node(0).topic(&TRADES));
     watcher.watch().await.unwrap();
-    for _ in 0..4 {
-        watcher.plan_sales(2500).await.unwrap();
+    // Parked messages fill it.
+    for key in 10..14 {
+        let (grain, to) = (&grain_id::<TraderService>(key), grain_id::<TraderService>(1));
+        let sent = vec![Outgoing { to, due_ms: MessageId::NEVER_MS, body: "?".into() }; 2500];
+        let write = Write { grain, slot: "book", shard: None, token: Token::ABOVE_ALL, version: Version(0) };
+        let commit = Commit::new(vec![Part::new(write, Change::Clear).with_sent(sent)]).unwrap();
+        cluster.store().commit(commit).await.unwrap();
     }
     for price in 0..30 {
         trades.publish("axe", &Trade { price }).await.unwrap();
