@@ -183,6 +183,7 @@ fn t17_a_stored_try_becomes_a_death_only_if_a_node_dies() {
     let counts = first.running(SessionId(8), 5, &[count(id(2), 0), count(ACTIVATION, 2), count(id(1), 0)]);
     let after = |counts: &Counts, ended| counts.clone().taken_over(5, |session| session == SessionId(ended));
     assert_eq!(counts.clone().taken_over(6, |_| false), after(&counts, 8));
+    assert!(counts.clone().without(&[id(1)]).has(id(2)));
     assert!(after(&counts, 7).deaths().eq([(ACTIVATION, 2)]));
     assert_eq!([after(&counts, 8).of_activation(), after(&after(&counts, 8), 8).of_activation()], [3, 3]);
     assert!(

@@ -57,6 +57,8 @@ fn t14_each_callee_is_counted_apart_and_no_id_comes_twice() {
     let counts = CallCounts::default();
     let next = |callee: u128| counts.next(RequestId(callee << 32)).0 - (callee << 32);
     assert_eq!([0, 1, 0, 2, 1, 0].map(next), [0, 0, 1, 0, 1, 2]);
+    let odd = CallCounts::default();
+    assert_eq!([1, 8, 1].map(|callee| odd.next(RequestId(callee)).0), [1, 8, 2]);
     let most = 4 * limits::TARGETS as u128;
     assert!((3..=most).all(|callee| next(callee) == 0));
     assert_eq!([most + 1, most + 2, most + 1, 2].map(next), [0, 1, 2, 1]);
