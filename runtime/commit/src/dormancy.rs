@@ -93,7 +93,7 @@ struct NoGrain<'a>(&'a Active);
 impl Lent for NoGrain<'_> {
     fn visit(&mut self, _: Visitor<'_>) {}
 
-    fn run(&mut self, _: Envelope, _: Cause, _: Arc<Try>) -> BoxFuture<'_, Finished> {
+    fn run(&mut self, _: Envelope, _: Cause, _: Option<Arc<Try>>) -> BoxFuture<'_, Finished> {
         Box::pin(async { fail(ErrorKind::Fenced).into() })
     }
 

@@ -34,7 +34,7 @@ pub trait Lent: Send {
     /// Shows its states and tables.
     fn visit(&mut self, see: Visitor<'_>);
     /// Runs a method after the entry check. It saves nothing, and the outcome has not passed the exit check.
-    fn run(&mut self, call: Envelope, cause: Cause, running: Arc<Try>) -> BoxFuture<'_, Finished>;
+    fn run(&mut self, call: Envelope, cause: Cause, running: Option<Arc<Try>>) -> BoxFuture<'_, Finished>;
     /// Shows the node's hooks a request that has this stored answer. They may refuse it.
     fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome;
     /// Waits for commits that are under way, and saves write-behind states.

@@ -49,7 +49,7 @@ pub(crate) struct State {
     pub(crate) inbox_users: usize,
     /// While the activation has no grain.
     pub(crate) dormant: Option<Box<Dormant>>,
-    /// Of each state that was staged: its version, and a hash of its value that can stand for it.
+    /// Of each state that a turn has set to its own value: its version, and a hash of its value that can stand for it.
     values: Vec<(&'static str, (Version, u128))>,
     /// What the transaction that holds the grain does to it if it commits.
     pub(crate) on_commit: Vec<Box<dyn FnOnce() + Send>>,
@@ -89,13 +89,17 @@ impl State {
         self.jobs.pop_front()
     }
 
+    pub(crate) fn noted_value(&mut self, name: &str) -> Option<&mut (Version, u128)> {
+        self.values.iter_mut().find(|(known, _)| *known == name).map(|(_, noted)| noted)
+    }
+
     /// Returns what was noted of this state before.
     pub(crate) fn note_value(
         &mut self,
         name: &'static str,
         value: (Version, u128),
     ) -> Option<(Version, u128)> {
-        let Some((_, noted)) = self.values.iter_mut().find(|(known, _)| *known == name) else {
+        let Some(noted) = self.noted_value(name) else {
             self.values.reserve_exact(1);
             self.values.push((name, value));
             return None;

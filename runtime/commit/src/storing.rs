@@ -124,8 +124,9 @@ impl Active {
             fields(&mut |field| {
                 if field.slot().name == name && Arc::ptr_eq(&field.slot().store, store) {
                     field.saved(version, part.value().map(|json| Digest::of(json)));
-                    let hash = part.value().map_or(0, |json| xxh3_128(json));
-                    self.state().note_value(field.slot().name, (version, hash));
+                    if let Some(noted) = self.state().noted_value(name) {
+                        *noted = (version, part.value().map_or(0, |json| xxh3_128(json)));
+                    }
                 }
             });
         }

@@ -1,5 +1,5 @@
-//! One try of a turn that may run again under the same id: that of a message, a reminder, a `#[once]` method or a
-//! transaction, and every turn that the first three lead to.
+//! One try of a turn that may run again under the same id: that of a message, a reminder or a `#[once]` method, and every
+//! turn that they lead to.
 //!
 //! It gives the turn's calls their ids (T14), and notes why they have failed (T16). It belongs to the turn's future, so it
 //! also covers references that are kept in fields.
@@ -31,7 +31,7 @@ pub(crate) struct LastCalls(Mutex<BTreeSet<u128>>);
 pub struct Try {
     grain: GrainId,
     request: RequestId,
-    /// `None` for a transaction that only Millet retries.
+    /// `None` for the detached references of any other transaction.
     retry: Option<Arc<Retry>>,
     is_by_position: bool,
     counts: CallCounts,

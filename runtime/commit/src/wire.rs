@@ -132,7 +132,8 @@ impl Returned {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    let mut bytes = Vec::with_capacity(128);
+    // Room for the answer of a joined call with a small change.
+    let mut bytes = Vec::with_capacity(384);
     rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
     bytes.into()
 }

@@ -120,7 +120,12 @@ impl Origin {
     pub(crate) fn running(&self) -> Option<Arc<Try>> {
         match &self.ids {
             Ids::OfTry(running) => Some(running.clone()),
-            Ids::Detached => Try::running().filter(|running| *running.grain() == self.grain),
+            Ids::Detached => Try::running().filter(|running| *running.grain() == self.grain).or_else(|| {
+                match self.gate()? {
+                    Gate::Transaction(scope) => Some(scope.detached_try()),
+                    Gate::Commit(_) => None,
+                }
+            }),
             Ids::ByCallee(_) | Ids::ByPosition => None,
         }
     }

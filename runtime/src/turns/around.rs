@@ -35,8 +35,7 @@ impl Around {
             act.host.deps.commits.begin_try(act.id(), header.request, Some(retry.clone()))
         };
         let running = header.trail.retry().map(begin);
-        let around = Self::of(act, header, method, running);
-        (around.span.is_some() || around.running.is_some()).then(|| Box::new(around))
+        Self::of(act, header, method, running)
     }
 
     pub(super) fn of<G: Grain>(
@@ -44,9 +43,10 @@ impl Around {
         header: &mut Header,
         method: &'static str,
         running: Option<Arc<Try>>,
-    ) -> Self {
+    ) -> Option<Box<Self>> {
         running.iter().for_each(|running| header.trail.set_running(running.clone()));
-        Self { span: traced::begin(act, header, method), running }
+        let span = traced::begin(act, header, method);
+        (span.is_some() || running.is_some()).then(|| Box::new(Self { span, running }))
     }
 
     /// For one poll of the method.

@@ -77,7 +77,7 @@ impl<G: Grain> LentGrain<'_, G> {
         &mut self,
         call: Envelope,
         cause: Cause,
-        running: Arc<Try>,
+        running: Option<Arc<Try>>,
     ) -> Result<Finished, PlatformError> {
         let act = self.act;
         let now = may_start(act).await.map_err(|_| ErrorKind::Fenced)?;
@@ -93,11 +93,11 @@ impl<G: Grain> LentGrain<'_, G> {
             Cause::Joined | Cause::Message => _ = act.mark_turn(method, &mut header, now),
         }
         let name = act.host.method(method).map_or("", |info| info.name);
-        let around = Around::of(act, &mut header, name, Some(running));
+        let around = Around::of(act, &mut header, name, running);
         let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
         let outcome = match caught_now(|| G::Service::decode(method, args, reply.into())) {
             Ok(Ok(msg)) => {
-                self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, Some(&around), name, || ());
+                self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, around.as_deref(), name);
                 answer.try_recv().map_err(|_| unanswered())
             }
             Ok(Err((kind, _))) => Err(kind),
@@ -116,7 +116,7 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
         saving::visit(self.g, see);
     }
 
-    fn run(&mut self, call: Envelope, cause: Cause, running: Arc<Try>) -> BoxFuture<'_, Finished> {
+    fn run(&mut self, call: Envelope, cause: Cause, running: Option<Arc<Try>>) -> BoxFuture<'_, Finished> {
         Box::pin(self.turn(call, cause, running).unwrap_or_else(|error| Err(error.into()).into()))
     }
 

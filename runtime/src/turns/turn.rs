@@ -85,13 +85,14 @@ pub(crate) fn ended<G: Grain>(act: &Activation<G>, panicked: bool) -> Option<End
     }
 }
 
-/// The body of every exclusive turn; true if it panicked. `$on_wait` runs whenever the method waits. A macro, so that the
-/// method's future is built in its caller's: the state of an `async fn` would cost as much as a short method.
+/// The body of every exclusive turn; true if it panicked. With `$on_wait` it also looks after the mailbox. A macro, so
+/// that the method's future is built in its caller's: the state of an `async fn` would cost as much as a short method.
 macro_rules! exclusive_turn {
-    ($ctx:expr, $grain:expr, $msg:expr, $around:expr, $name:expr, $on_wait:expr) => {{
+    ($ctx:expr, $grain:expr, $msg:expr, $around:expr, $name:expr $(, $on_wait:expr)?) => {{
         let method = std::pin::pin!(<G::Service as $crate::Dispatch<G>>::write($grain, &$ctx, $msg));
         let turn = $crate::turns::turn::poll_exclusive(&$ctx, method, $around, $name);
-        $crate::activation::fence::watching_mailbox($ctx.activation(), turn, $on_wait).await
+        $(let turn = $crate::activation::fence::watching_mailbox($ctx.activation(), turn, $on_wait);)?
+        turn.await
     }};
 }
 pub(super) use exclusive_turn;

@@ -88,8 +88,9 @@ impl Loan<'_> {
         };
         let (id, retry) =
             request.as_ref().map_or((call.request, retry), |once| (once.id, Some(once.retry.clone())));
-        let running = self.active.node().begin_try(call.target.clone(), id, retry);
-        let note = |error: &PlatformError| running.note(Fault::of(error.kind()));
+        let running = retry.map(|retry| self.active.node().begin_try(call.target.clone(), id, Some(retry)));
+        let work = running.as_ref().filter(|running| running.is_of_stored_work());
+        let note = |error: &PlatformError| work.iter().for_each(|work| work.note(Fault::of(error.kind())));
         let turn = async {
             if let Some(request) = &request
                 && let Some(outcome) = Box::pin(self.look_up(request, cause)).await.inspect_err(note)?
@@ -109,13 +110,13 @@ impl Loan<'_> {
                 return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
             }
             if let Some(request) = request.filter(|_| !is_lost) {
-                let is_void = has_failed && running.is_of_stored_work() && !self.has_changed(undo);
+                let is_void = has_failed && work.is_some() && !self.has_changed(undo);
                 let stored = Box::pin(self.remember(*request, &outcome, has_failed, is_void)).await;
                 stored.inspect_err(note).map_err(|error| not_saved(error.into_parts().0))?;
             }
             outcome
         };
-        (turn.await, if running.is_of_stored_work() { running.fault() } else { Fault::Own })
+        (turn.await, work.map_or(Fault::Own, |work| work.fault()))
     }
 
     /// `None` unless the method is `#[once]`.

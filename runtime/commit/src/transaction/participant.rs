@@ -242,10 +242,10 @@ impl Held<'_, '_> {
         if let Some((call, cause)) = call {
             let chain = call.chain.with(Frame { grain: grain.clone(), shared: false });
             let refusal = if cause == Cause::Call { OnRefusal::Undo } else { OnRefusal::Fail };
+            let scope = Scope::new(active.clone(), attempt, until, chain, call.request);
             let turn = self.loan.turn(call, cause, &self.undo, refusal);
             let fault;
-            ((outcome, fault), members) =
-                Scope::new(active.clone(), attempt, until, chain).around(turn).await;
+            ((outcome, fault), members) = scope.around(turn).await;
             if let (Err(error), Fault::Blocked | Fault::Unclear) = (&outcome, fault) {
                 // The method may have made an error of its own of that (T16).
                 members.abort(Abort::Final(fault.named_in(format!("{grain}: {error}"))));

@@ -1,16 +1,20 @@
 //! The calls of one joined turn. The scope belongs to the turn's future, so it covers every reference of its activation,
 //! also one that is kept in a field.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use millet_core::{
-    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Outcome, PlatformError, sabotage,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Outcome, PlatformError, RequestId,
+    sabotage,
 };
 use parking_lot::Mutex;
 
 use crate::{
-    Active, Commits,
+    Active, Commits, Try,
     errors::{fail, unanswered},
     rules::{
         Attempt,
@@ -37,6 +41,8 @@ pub struct Scope {
     until: BootTime,
     /// Ends with this turn's grain.
     chain: Chain,
+    request: RequestId,
+    detached: OnceLock<Arc<Try>>,
     members: Mutex<Members>,
     /// Calls that the method no longer waits for. Their answers name the grains that need a verdict.
     dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Outcome>)>>,
@@ -50,8 +56,22 @@ impl Commits {
 }
 
 impl Scope {
-    pub(super) fn new(active: Active, attempt: Attempt, until: BootTime, chain: Chain) -> Arc<Self> {
-        Arc::new(Self { active, attempt, until, chain, members: Mutex::default(), dropped: Mutex::default() })
+    pub(super) fn new(
+        active: Active,
+        attempt: Attempt,
+        until: BootTime,
+        chain: Chain,
+        request: RequestId,
+    ) -> Arc<Self> {
+        let (detached, members, dropped) = Default::default();
+        Arc::new(Self { active, attempt, until, chain, request, detached, members, dropped })
+    }
+
+    /// Gives calls through detached references the same ids in every attempt, apart from those of the turn's other calls.
+    pub fn detached_try(&self) -> Arc<Try> {
+        let begin =
+            || self.active.node().begin_try(self.active.owner().grain(), RequestId(!self.request.0), None);
+        self.detached.get_or_init(begin).clone()
     }
 
     /// Runs the turn. Returns what its calls have done, too.
