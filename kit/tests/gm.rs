@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millet::{
     JsonCaller,
-    core::{KeyKind, MethodInfo, Service},
+    core::{KeyKind, MethodInfo, Service, store::StoreError},
     testing::*,
 };
 use millet_kit::{
@@ -13,7 +13,7 @@ use millet_kit::{
     gm::{Act, By, GM, GmRef, GmService},
     mail::{Letter, MailboxService},
     org::MemberService,
-    rank::{Board, RankService},
+    rank::RankService,
 };
 
 use crate::{
@@ -160,20 +160,15 @@ async fn an_erased_user_gets_only_newer_letters_to_all() {
 
 #[tokio::test(start_paused = true)]
 async fn a_ban_that_meets_a_full_inbox_leaves_no_record() {
-    let filler = Board::last().rewards(1, |ctx, _| {
-        (0..2_500).try_for_each(|_| ctx.send_after::<GmService>(GM, WEEK).carry_out(0, None))
-    });
-    let cluster = start(move |node| Kit::new().gm().board("b", filler.clone()).install(node)).await;
-    let (gm, board) = (cluster.get::<GmService>(GM), cluster.get::<RankService>(key("b")));
-    for season in 1..=4 {
-        board.submit("ada".into(), 1).await.unwrap();
-        board.reset(season).await.unwrap();
-    }
-    pass(Duration::from_secs(1)).await;
+    let cluster = start(|node| Kit::new().gm().install(node)).await;
+    let (gm, full) = (cluster.get::<GmService>(GM), StoreError::full_inbox(&grain_id::<GmService>(GM)));
+    let trap = cluster.inject(Writes::of::<GmService>(GM).times(usize::MAX), StoreFault::Refuse(full));
     // At the second try the node knows that the inbox is full.
     for _ in 0..2 {
-        gm.ban(by(), "ada".into(), 600, String::new()).await.unwrap_err();
+        let error = gm.ban(by(), "ada".into(), 600, String::new()).await.unwrap_err();
+        assert!(error.to_string().contains("no room"), "{error}");
     }
+    drop(trap);
     assert_eq!(eventually(async || gm.audit(None, None).await.ok()).await, []);
 }
 

@@ -245,7 +245,6 @@ impl Gm {
             (Act::Revoke { goods }, Some(user)) => ctx.get::<WalletService>(user).debit(goods).await?,
             (Act::Mail { letter }, Some(user)) => ctx.get::<MailboxService>(user).deliver(letter).await?,
             (Act::Recall { number }, _) => ctx.get::<BulletinService>(BULLETIN).recall(number).await?,
-            // The send comes first: a failed insert takes it back, but a failed send would keep the inserts.
             _ if act.is_deferred() => ctx.send::<GmService>(GM).carry_out(id, None)?,
             _ => {}
         }

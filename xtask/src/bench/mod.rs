@@ -304,6 +304,8 @@ fn build(root: &Path, options: &Options) -> Result<PathBuf> {
     // Alone: no feature of a test tool may get into what is measured.
     let mut alone = vec!["-p", "millet-benches", "--profile", profile];
     alone.extend(options.mimalloc.then_some("--features=mimalloc"));
+    // Otherwise rustix asks the kernel for the vDSO, which valgrind has unmapped.
+    alone.push("--features=rustix/use-libc-auxv");
     // Whatever the shell says: split for incremental builds, code is inlined less.
     cargo::executable(cargo.env("CARGO_INCREMENTAL", "0"), "millet-benches", &alone)
 }
