@@ -203,7 +203,7 @@ pub(crate) struct Record {
     /// The answer has the form of a value, and is an `Err` behind an alias.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_err: bool,
-    /// The answer is a refusal of that work, and the turn has changed nothing.
+    /// The answer is a refusal of that work, and the turn has had no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_void: bool,
 }

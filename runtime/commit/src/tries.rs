@@ -57,6 +57,8 @@ struct Seen {
     calls: Vec<(RequestId, RequestId)>,
     /// The calls that were refused since the last one began.
     refused: Vec<RequestId>,
+    /// What it may have done outside its own commit.
+    effect_count: usize,
 }
 
 impl Try {
@@ -106,7 +108,12 @@ impl Try {
 
     /// The id of the turn's next call, and what that call says of its work. A call through a detached reference has no
     /// `position`.
-    pub fn next_call(&self, callee: Callee<'_>, position: Option<u32>) -> (RequestId, Option<Arc<Retry>>) {
+    pub fn next_call(
+        &self,
+        callee: Callee<'_>,
+        position: Option<u32>,
+        only_reads: bool,
+    ) -> (RequestId, Option<Arc<Retry>>) {
         let first = ids::of_callee(self.request, &self.grain, callee);
         let id = match position.filter(|_| self.is_by_position) {
             Some(position) => ids::of_position(self.request, &self.grain, position),
@@ -118,6 +125,7 @@ impl Try {
         let was_last = last_calls.0.lock().remove(&id.0);
         let mut seen = self.seen.lock();
         seen.refused.clear();
+        seen.effect_count += usize::from(!only_reads);
         if seen.calls.len() >= LAST_CALLS {
             seen.calls.clear();
         }
@@ -125,17 +133,24 @@ impl Try {
         (id, Some(Arc::new(Retry::clone(retry).reruns_refusals(retry.reruns_refusals && was_last))))
     }
 
-    /// A callee has returned its own error.
-    pub fn note_refusal(&self, callee: Callee<'_>) {
+    /// A callee has returned its own error. A transaction or a `#[once]` method `is_safe` to ask again.
+    pub fn note_refusal(&self, callee: Callee<'_>, is_safe: bool) {
         let (first, mut seen) = (ids::of_callee(self.request, &self.grain, callee), self.seen.lock());
         let call = seen.calls.iter().rfind(|call| call.0 == first).map(|call| call.1);
         seen.refused.extend(call);
+        seen.effect_count = seen.effect_count.saturating_sub(is_safe.into());
     }
 
-    /// The turn has an effect outside, which may stand in for a refused call.
+    /// The turn has an effect other than a call, which may stand in for a refused call.
     pub fn note_effect(&self) {
         let mut seen = self.seen.lock();
         (seen.calls, seen.refused) = Default::default();
+        seen.effect_count += 1;
+    }
+
+    /// Whether a turn of stored work may have done anything outside its own commit.
+    pub(crate) fn has_effects(&self) -> bool {
+        self.seen.lock().effect_count > 0
     }
 
     /// Something that the turn needs has failed.

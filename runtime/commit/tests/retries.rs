@@ -88,7 +88,7 @@ async fn t16_a_retry_succeeds_once_the_cause_of_a_stored_refusal_is_mended() {
     let debit = Pay(3, vec![Need(1), Add(5)]);
     for (step, wallet) in [
         (debit.clone(), &[50, 5][..]),
-        (Pay(4, vec![Call(5, vec![debit.clone()])]), &[50, 5]),
+        (Call(5, vec![Pay(4, vec![debit.clone()])]), &[50, 5]),
         // Another wallet has paid in its place.
         (Or(debit.into(), pay(4).into()), &[50]),
     ] {
@@ -99,8 +99,45 @@ async fn t16_a_retry_succeeds_once_the_cause_of_a_stored_refusal_is_mended() {
         pass(SECOND).await;
         assert_eq!((stage.log(2).await, &stage.log(3).await[..]), (vec![1], wallet));
     }
-    let stage = sent(vec![Pay(3, vec![Add(1), Refuse])]).await;
-    assert_eq!(stage.log(3).await, [1], "a refusal with a change stays");
+}
+
+#[tokio::test(start_paused = true)]
+async fn g11_a_refusal_after_any_effect_stays() {
+    let item = || vec![Add(1)];
+    let refund = Or(Pay(4, vec![Refuse]).into(), pay(5).into());
+    for effect in [
+        Add(1),
+        pay(4),
+        refund,
+        Join(4, item()),
+        Call(4, item()),
+        Tell(4, item()),
+        NamedTimer(item()),
+        Charge,
+    ] {
+        let stage = sent(vec![Pay(3, vec![effect.clone(), First(0, Refuse.into())])]).await;
+        assert_eq!(stage.parked(2).await.len(), 1, "it has run again after {effect:?}");
+    }
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn g11_a_refusal_within_a_committed_transaction_is_stored() {
+    let stage = Stage::start().await;
+    let debit = |key| Box::new(JoinOnce(key, vec![Need(1), Add(5)]));
+    for wallet in [4, 3] {
+        stage.run(wallet, vec![Add(50)]).await;
+        assert_eq!(stage.get(1).atomic(vec![Or(debit(3), debit(4))]).await, Ok(0));
+    }
+    assert_eq!([stage.log(3).await, stage.log(4).await], [vec![50], vec![50, 5]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn t16_a_message_that_is_too_slow_for_its_calls_uses_its_tries() {
+    let stage = Stage::with(|options| options.message_tries(2)).await;
+    stage.run(1, vec![Post(2, vec![WaitMs(11_000), pay(3)])]).await;
+    pass(25 * SECOND).await;
+    assert_eq!(stage.parked(2).await.len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

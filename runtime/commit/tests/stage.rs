@@ -52,6 +52,8 @@ pub enum Step {
     Pay(u64, Vec<Step>),
     /// As `Pay`, through a detached reference.
     PayDetached(u64, Vec<Step>),
+    /// Calls the transaction that an argument names.
+    JoinOnce(u64, Vec<Step>),
     /// An outside effect.
     Charge,
     /// Adds the next id of a sequence.
@@ -257,6 +259,7 @@ impl Script {
             Step::PayDetached(key, steps) => {
                 _ = ScriptRef::from((*other(key)).clone().detached()).pay(steps).await?
             }
+            Step::JoinOnce(key, steps) => _ = other(key).both(1, steps).await?,
             Step::Charge => _ = outside(|outside| outside.charges.insert(ctx.effect_key(0).to_string())),
             Step::AddId => {
                 let id = ctx.id_sequence("items").next().await?;

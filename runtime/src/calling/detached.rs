@@ -60,7 +60,7 @@ impl Detached {
         let Some(running) = Try::running().filter(|running| Some(running.grain()) == own().as_ref()) else {
             return self.call_as(self.deps.fresh_request(), to, args, context, within).await;
         };
-        let (request, retry) = running.next_call((&to.0.ty, &to.0.key, to.1), None);
+        let (request, retry) = running.next_call((&to.0.ty, &to.0.key, to.1), None, false);
         let context = retry.map(|retry| with_entry(&context, &retry)).unwrap_or(context);
         let outcome = self.call_as(request, to, args, context, within).await;
         if let Err(CallError::Platform(error)) = &outcome {

@@ -86,12 +86,18 @@ pub(crate) enum Ids {
 impl Origin {
     /// The id of this turn's next call: the same if the same request runs the same turn again. Tells `trail` if it may.
     #[inline]
-    pub(crate) fn next_request(&self, callee: Callee<'_>, trail: &mut Trail, now: BootTime) -> RequestId {
+    pub(crate) fn next_request(
+        &self,
+        callee: Callee<'_>,
+        only_reads: bool,
+        trail: &mut Trail,
+        now: BootTime,
+    ) -> RequestId {
         let position = self.calls.fetch_add(1, Ordering::Relaxed);
         match &self.ids {
             Ids::ByCallee(counts) => counts.next(ids::of_callee(self.request, &self.grain, callee)),
             Ids::ByPosition | Ids::OfTry(_) | Ids::Detached => {
-                self.other_request(callee, position, trail, now)
+                self.other_request(callee, only_reads, position, trail, now)
             }
         }
     }
@@ -100,6 +106,7 @@ impl Origin {
     fn other_request(
         &self,
         callee: Callee<'_>,
+        only_reads: bool,
         position: u32,
         trail: &mut Trail,
         now: BootTime,
@@ -111,7 +118,7 @@ impl Origin {
         let Some(running) = self.running() else {
             return ids::of_position(self.request, &self.grain, position);
         };
-        let (request, retry) = running.next_call(callee, Some(position).filter(|_| !is_detached));
+        let (request, retry) = running.next_call(callee, Some(position).filter(|_| !is_detached), only_reads);
         retry.into_iter().for_each(|retry| trail.set_retry(retry));
         request
     }

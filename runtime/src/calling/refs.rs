@@ -10,7 +10,7 @@ use std::{
 };
 
 use millet_core::{
-    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, MethodId,
+    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, GrainType, Key, Method, MethodInfo,
     Outcome, PlatformError, Service, limits,
     marks::{Marks, OnceMark},
 };
@@ -153,7 +153,7 @@ impl<S: Hosted> GrainRef<S> {
         .map_err(|error| {
             match &error {
                 CallError::Platform(error) => self.note_failed(error),
-                CallError::App(_) => self.note_refusal(to, M::INFO.id),
+                CallError::App(_) => self.note_refusal(to, &M::INFO),
             }
             error.at(&to.id())
         })
@@ -172,9 +172,10 @@ impl<S: Hosted> GrainRef<S> {
     }
 
     #[cold]
-    fn note_refusal(&self, to: Target<'_>, method: MethodId) {
+    fn note_refusal(&self, to: Target<'_>, method: &MethodInfo) {
+        let is_safe = !method.shared && Marks::of::<S>(method.id) != Marks::default();
         let running = self.origin.as_ref().and_then(|origin| origin.running());
-        running.inspect(|running| running.note_refusal((to.ty, to.key, method)));
+        running.inspect(|running| running.note_refusal((to.ty, to.key, method.id), is_safe));
     }
 
     #[cold]
@@ -290,7 +291,7 @@ impl<S: Hosted> GrainRef<S> {
             })?,
         };
         let request = match &self.origin {
-            Some(origin) => origin.next_request((to.ty, to.key, M::INFO.id), &mut trail, now),
+            Some(origin) => origin.next_request((to.ty, to.key, M::INFO.id), M::INFO.shared, &mut trail, now),
             None => {
                 if Marks::of::<S>(M::INFO.id).once == Some(OnceMark::ByRequest) {
                     self.binding.deps.commits.note_fresh_id(M::INFO.name);

@@ -113,6 +113,7 @@ impl<G: Grain> Ctx<G> {
 
     pub(super) fn note_act(&self) {
         self.note(Note::Acted);
+        self.running().inspect(|running| running.note_effect());
     }
 
     pub(super) fn note(&self, note: Note) {

@@ -8,14 +8,16 @@ use std::collections::BTreeSet;
 use futures::future::try_join_all;
 use millet_core::{
     ErrorKind, GrainId, PlatformError, limits,
-    store::{Budget, MessageId},
+    store::{Budget, INBOX_SLOT, MessageId, Part},
 };
 
+use super::table::SLOT;
 use crate::{
     Node, Retry,
     loan::Loan,
     message::Message,
     node::reading::{FIRST_PARKED, following},
+    rules::is_change,
     state::{Record, RequestKey},
     wire::{decode, encode},
 };
@@ -99,6 +101,16 @@ impl Loan<'_> {
         let message = Message::new(grain.clone(), FORGET, encode(&(round_ms, start)), self.now_ms());
         Ok(self.active.send(grain, due_ms, &message)?)
     }
+}
+
+/// A grain's changes and the number of its sends, without what storing an answer adds to them.
+pub(crate) fn without_answers(parts: &[Part]) -> (Vec<Part>, usize) {
+    let own = parts.iter().filter(|part| is_change(part) && ![SLOT, INBOX_SLOT].contains(&part.write().slot));
+    let sent = parts.iter().flat_map(Part::sent).filter_map(|sent| Message::decode(&sent.body));
+    (
+        own.map(|part| part.clone().with_sent(Vec::new())).collect(),
+        sent.filter(|sent| sent.method != FORGET).count(),
+    )
 }
 
 /// A message, by its receiver and its request id.

@@ -8,5 +8,5 @@ mod players;
 mod table;
 mod turn;
 
-pub(crate) use forget::FORGET;
+pub(crate) use forget::{FORGET, without_answers};
 pub(crate) use turn::OnRefusal;

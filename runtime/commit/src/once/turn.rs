@@ -103,14 +103,18 @@ impl Loan<'_> {
                 return outcome;
             }
             let is_lost = has_failed && has_failed_send;
-            if is_lost || (has_failed && refusal == OnRefusal::Undo) {
+            // A joined call cannot be rolled back alone. Its error after a change aborts the transaction (T5).
+            if (is_lost && cause != Cause::Joined) || (has_failed && refusal == OnRefusal::Undo) {
                 self.restore(undo);
             }
             if self.lent.is_broken() {
                 return fail(ErrorKind::Unknown { why: "the activation has ended in this turn".into() });
             }
             if let Some(request) = request.filter(|_| !is_lost) {
-                let is_void = has_failed && work.is_some() && !self.has_changed(undo);
+                let is_void = has_failed
+                    && work.is_some_and(|work| {
+                        refusal == OnRefusal::Undo || !(work.has_effects() || self.has_changed(undo))
+                    });
                 let stored = Box::pin(self.remember(*request, &outcome, has_failed, is_void)).await;
                 stored.inspect_err(note).map_err(|error| not_saved(error.into_parts().0))?;
             }

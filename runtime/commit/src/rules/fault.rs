@@ -13,7 +13,7 @@ pub enum Fault {
     Own,
     /// Something that it needs is full, busy, quarantined or down.
     Blocked,
-    /// It has made a call that never answered, or has run out of time. That may be an outage, or its own doing.
+    /// It has made a call that never answered. That may be an outage, or its own doing.
     Unclear,
 }
 
@@ -26,8 +26,7 @@ impl Fault {
         match error {
             ErrorKind::Aborted { why } => named(why).unwrap_or(Self::Own),
             ErrorKind::Unknown { why } => named(why).unwrap_or(Self::Unclear),
-            ErrorKind::DeadlineExceeded { blocker: None } => Self::Unclear,
-            ErrorKind::DeadlineExceeded { .. } => Self::Blocked,
+            ErrorKind::DeadlineExceeded { blocker: Some(_) } => Self::Blocked,
             _ if error.is_retryable() => Self::Blocked,
             _ => Self::Own,
         }

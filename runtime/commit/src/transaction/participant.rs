@@ -16,7 +16,7 @@ use crate::{
     errors::{fail, unanswered},
     fields::{field::try_each, undo::Undo},
     loan::{Loan, Needs},
-    once::OnRefusal,
+    once::{OnRefusal, without_answers},
     rules::{
         Attempt, Verdict,
         ending::{self, Ending},
@@ -241,7 +241,11 @@ impl Held<'_, '_> {
         let (grain, token, mut outcome) = (active.owner().grain(), active.owner().token(), Ok(Bytes::new()));
         if let Some((call, cause)) = call {
             let chain = call.chain.with(Frame { grain: grain.clone(), shared: false });
-            let refusal = if cause == Cause::Call { OnRefusal::Undo } else { OnRefusal::Fail };
+            let refusal = match cause {
+                Cause::Call => OnRefusal::Undo,
+                Cause::Joined => OnRefusal::Keep,
+                Cause::Message => OnRefusal::Fail,
+            };
             let scope = Scope::new(active.clone(), attempt, until, chain, call.request);
             let turn = self.loan.turn(call, cause, &self.undo, refusal);
             let fault;
@@ -251,7 +255,7 @@ impl Held<'_, '_> {
                 members.abort(Abort::Final(fault.named_in(format!("{grain}: {error}"))));
             }
             if !matches!(outcome, Err(CallError::Platform(_))) {
-                match self.collect(taken).await {
+                match self.collect(taken, outcome.is_err()).await {
                     Ok(has_changed) => members.has_changed |= has_changed,
                     Err(why) => outcome = fail(why),
                 }
@@ -271,11 +275,14 @@ impl Held<'_, '_> {
         self.parts.iter().map(|part| part.clone().handed_over(&**store)).collect()
     }
 
-    /// Returns whether the last turn has changed anything.
-    async fn collect(&mut self, taken: Option<MessageId>) -> Result<bool, ErrorKind> {
+    /// Returns whether the last turn has changed anything. The stored answer of a refusal does not count.
+    async fn collect(&mut self, taken: Option<MessageId>, has_failed: bool) -> Result<bool, ErrorKind> {
         let parts = self.loan.changes(&self.undo, Vec::from_iter(taken).into()).await?.parts;
         let earlier = std::mem::replace(&mut self.parts, parts);
         self.has_handed |= self.parts.iter().any(is_change);
+        if has_failed {
+            return Ok(without_answers(&earlier) != without_answers(&self.parts));
+        }
         Ok(!earlier
             .iter()
             .filter(|part| is_change(part))

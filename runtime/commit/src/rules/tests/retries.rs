@@ -99,7 +99,7 @@ fn t16_every_error_has_a_fault_that_outlasts_an_abort() {
         assert_eq!(kinds.each_ref().map(Fault::of), [expected; 3], "{kinds:?}");
     }
     let late = |blocker| Fault::of(&ErrorKind::DeadlineExceeded { blocker });
-    assert_eq!([late(None), late(Some("a turn".into()))], [Fault::Unclear, Fault::Blocked]);
+    assert_eq!([late(None), late(Some("a turn".into()))], [Fault::Own, Fault::Blocked]);
 }
 
 #[test]
