@@ -46,13 +46,13 @@ async fn t17_a_message_that_ends_its_process_is_parked_and_no_sound_one_is() {
         stage
             .run(1, slow.chain([Post(2, vec![Add(1)]), deadly.clone(), Post(2, vec![Add(2)])]).collect())
             .await;
-        let deaths = supervise(&mut stage, 130).await;
+        let deaths = supervise(&mut stage, 150).await;
         let parked = stage.parked(2).await;
         assert!((4..=6).contains(&deaths), "{deaths} deaths by {deadly:?}");
         assert!(matches!(&parked[..], [why] if why.contains("deaths of nodes")), "{parked:?} by {deadly:?}");
         assert_eq!(stage.log(2).await, [1, 2]);
         for key in 10..16 {
-            assert_eq!(stage.log(key).await, [1], "beside {deadly:?}");
+            assert_eq!(stage.log(key).await, [1], "{:?} beside {deadly:?}", stage.parked(key).await);
         }
         assert!(stage.stored::<serde_json::Value>(2, INBOX_SLOT).await.is_null());
     }

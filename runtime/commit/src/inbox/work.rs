@@ -3,7 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use millet_core::{
-    MethodId, sabotage,
+    MethodId,
+    hash::grain_hash,
+    sabotage,
     store::{Incoming, MessageId},
 };
 
@@ -89,7 +91,12 @@ impl Work {
             active.node().failures.lock().get(&active.owner().grain()).cloned().unwrap_or_default();
         let state = active.state();
         for (id, deaths) in state.deaths.deaths().filter(|(id, _)| *id != ACTIVATION) {
-            failures.note_deaths(id, deaths);
+            failures.note_deaths(
+                id,
+                deaths,
+                now_ms,
+                jitter(grain_hash(&active.owner().grain()).into(), deaths.into()),
+            );
         }
         let barred = (state.dormant.is_some() && state.deaths.of_activation() >= PARKED_AT).then(|| {
             format!("its receiver's activation was under way in {PARKED_AT} deaths of nodes, and may end the process")
@@ -180,7 +187,7 @@ impl Work {
             (active.owner().grain(), &entry.message, moment(active));
         tracing::debug!(%grain, %from, method, why, ?fault, "the turn of a message has failed");
         active.node().count(Counter::MessageFailures, 1);
-        let jitter = xxhash_rust::xxh3::xxh3_64_with_seed(&request.to_le_bytes(), now.1);
+        let jitter = jitter(*request, now.1);
         let (times_ms, deaths) = ((began.0, now.0), (began.1, now.1));
         let failed = Failed { fault, why, ready_ms: entry.ready_ms(), times_ms, deaths, jitter };
         let delays = self.pass.failed(entry.id, from, &failed);
@@ -207,6 +214,10 @@ impl Work {
         let is_missing = active.resident.method(MethodId::of(method)).is_none();
         is_missing.then(|| format!("the receiver's build has no method `{method}`"))
     }
+}
+
+fn jitter(of: u128, round: u64) -> u64 {
+    xxhash_rust::xxh3::xxh3_64_with_seed(&of.to_le_bytes(), round)
 }
 
 fn moment(active: &Active) -> (u64, u64) {

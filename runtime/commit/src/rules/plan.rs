@@ -3,7 +3,10 @@
 //! A pass takes one page. Before it takes any but the first, it reads the inbox from the start again: a slow commit may
 //! have added a message there, which its sender's next one must not overtake.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use millet_core::{GrainId, error::beginning, sabotage, store::MessageId, wait::Backoff};
 
@@ -25,8 +28,9 @@ const DELAY: Backoff = Backoff::from_millis(250, 10_000);
 const UNCLEAR_TRIES: u32 = 100;
 /// A try that takes so long keeps others from the grain.
 const SLOW_MS: u64 = 1000;
-/// Messages that have lost a call in a death pause for up to so long, so that they do not meet again.
-const SPREAD_MS: u64 = 16_000;
+/// Messages that were under way in the same deaths pause for such a time, each for another. So they neither wait for the
+/// same failover nor meet again, also if they run on different nodes.
+const SPREAD_MS: Range<u64> = 5_000..25_000;
 /// So long a message waits for a build that can run it.
 const BUILD_PATIENCE_MS: u64 = 60 * 60 * 1000;
 /// Between two looks at such a message.
@@ -111,8 +115,11 @@ impl Failures {
     }
 
     /// Takes over a stored count (T17).
-    pub fn note_deaths(&mut self, id: MessageId, deaths: u32) {
+    pub fn note_deaths(&mut self, id: MessageId, deaths: u32, now_ms: u64, jitter: u64) {
         let failure = self.messages.entry(id).or_default();
+        if deaths > failure.deaths.max(1) {
+            failure.next_ms = now_ms + spread_ms(jitter);
+        }
         failure.deaths = failure.deaths.max(deaths);
     }
 
@@ -273,7 +280,7 @@ impl Failure {
         self.unclear_count = self.unclear_count.saturating_add(1);
         let Some(earlier) = self.lost_at.replace(*before) else { return 0 };
         self.deaths += u32::from(earlier < *after);
-        if earlier < *after && !self.is_deadly() { jitter % SPREAD_MS } else { 0 }
+        if earlier < *after && !self.is_deadly() { spread_ms(*jitter) } else { 0 }
     }
 
     /// Returns the pause.
@@ -292,6 +299,10 @@ impl Failure {
         let is_slow = std::mem::replace(&mut self.took_ms, took_ms).min(took_ms) >= SLOW_MS;
         if is_slow { pause_ms.max(2 * busy_ms) } else { pause_ms }
     }
+}
+
+fn spread_ms(jitter: u64) -> u64 {
+    SPREAD_MS.start + jitter % (SPREAD_MS.end - SPREAD_MS.start)
 }
 
 /// Puts due messages without a time and with one into one order: a timed one goes ahead of those that were sent after its

@@ -35,7 +35,7 @@ impl Inbox {
             ready_ms: 0,
             times_ms: (self.now_ms, end_ms),
             deaths,
-            jitter: 16_007,
+            jitter: 20_007,
         };
         pass.failed(id(number), &grain(1), &failed);
         let (failures, next_ms) = pass.end();
@@ -98,14 +98,21 @@ fn t17_deaths_between_lost_calls_count_and_spread_the_tries() {
     assert_eq!((inbox.fail(1, Blocked, 0, (0, 1)), inbox.count(false)), (250, None));
     assert_eq!((inbox.fail(1, Unclear, 0, (1, 1)), inbox.count(false)), (500, Some((0, 2))));
     assert_eq!((inbox.fail(1, Unclear, 0, (1, 1)), inbox.count(false)), (1000, Some((0, 2))));
-    assert_eq!((inbox.fail(1, Unclear, 0, (9, 9)), inbox.count(false)), (2007, Some((1, 2))));
-    inbox.failures.note_deaths(id(1), 2);
+    assert_eq!((inbox.fail(1, Unclear, 0, (9, 9)), inbox.count(false)), (7007, Some((1, 2))));
+    inbox.failures.note_deaths(id(1), 2, 0, 0);
     assert_eq!((inbox.fail(1, Own, 0, (9, 9)), inbox.count(false)), (250, Some((2, 1))));
     assert_eq!((inbox.fail(1, Unclear, 0, (9, 10)), inbox.count(false)), (4000, Some((2, 2))));
     assert_eq!((inbox.fail(1, Unclear, 0, (10, 11)), inbox.is_parked()), (8000, true));
 
     let mut inbox = Inbox::default();
-    [4, 1].into_iter().for_each(|deaths| inbox.failures.note_deaths(id(1), deaths));
+    for (deaths, now_ms, next_ms) in
+        [(1, 10, None), (2, 20, Some(5023)), (2, 30, Some(5023)), (4, 0, None), (1, 0, None)]
+    {
+        inbox.failures.note_deaths(id(1), deaths, now_ms, 3);
+        let mut pass = inbox.pass();
+        pass.step(id(1), &grain(1));
+        assert_eq!(pass.end().1, next_ms);
+    }
     assert!(inbox.is_parked());
 }
 
