@@ -3,6 +3,8 @@
 //! `generate` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
 //! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small.
 
+#![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
+
 mod campaign;
 mod counts;
 mod faults;

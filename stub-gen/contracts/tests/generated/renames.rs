@@ -1,5 +1,7 @@
 //! Calls that one build encodes and another decodes, where a parameter was renamed between them (T15).
 
+#![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
+
 use std::time::Duration;
 
 use millet::{
