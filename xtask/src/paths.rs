@@ -15,6 +15,8 @@ const CRATES: [(&str, &str); 4] = [
     ("millet_edge", "millet::edge"),
     ("millet_runtime", "millet::rt::runtime"),
 ];
+/// rustdoc writes pages below the `#[doc(hidden)]` module `commit` too. These parts of it serve only Millet's own crates.
+const HIDDEN: [&str; 3] = ["::commit::rules", "::commit::fields", "::commit::sweeps"];
 /// How the anchors of an item's own parts begin.
 const PARTS: [&str; 7] = [
     "method.",
@@ -42,6 +44,7 @@ pub fn run(root: &Path, is_saving: bool) -> Result<bool> {
         collect(&cargo::target(root).join("doc").join(folder), path, &mut now)
             .context("write the pages first: cargo xtask check lints --only doc")?;
     }
+    now.retain(|path| !HIDDEN.iter().any(|hidden| path.contains(hidden)));
     let text = fs::read_to_string(root.join(SAVED)).with_context(|| format!("cannot read {SAVED}"))?;
     let saved: BTreeSet<_> = text.lines().map(str::to_owned).collect();
     if is_saving {

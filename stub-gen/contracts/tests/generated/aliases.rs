@@ -1,7 +1,6 @@
 //! An `Err` fails its turn however the method's return type is spelled, and callers keep their released types.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
-
 #![allow(unused_parens, reason = "parentheses are one of the spellings")]
 
 use std::{collections::BTreeMap, convert::Infallible, result::Result as Renamed, time::Duration};
