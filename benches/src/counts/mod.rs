@@ -1,6 +1,6 @@
 //! Single operations whose instructions are counted: one file per subject. No node, no network, one thread,
 //! a clock that stands still, the same random numbers every time, so that the same program counts the same.
-//! Only `turns` has a whole node, with a real clock.
+//! Only `turns` has a whole node.
 //!
 //! The runner (`cargo xtask bench --counts`) runs each twice under valgrind, the second time with twice as
 //! many operations: the difference is what they cost, whatever the start cost.

@@ -1,8 +1,14 @@
 //! Turns that store or call, on a whole node. Its store is in memory: the built-in one has threads and timers, whose
-//! work depends on the machine. The node's clock runs, so its idle work adds a few in a thousand.
+//! work depends on the machine. Its clock stops once it is ready: a turn that seems long takes another path.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use anyhow::{Result, ensure};
 use millet::{prelude::*, world::World};
+use millet_core::{BootTime, Clock};
 
 use super::{Count, on_one_thread};
 use crate::rows::commit::grain::{Account, AccountService};
@@ -88,8 +94,11 @@ fn on_a_node(ops: u64, operation: impl AsyncFn(&Node, u64) -> Result<()>) -> Res
         // Fewer keepalives, and no freeze under valgrind on a busy machine.
         config.cluster.session_ttl_ms = 60_000;
         let builder = Node::builder().config(config).in_memory().grain::<Account>().grain::<Relay>();
-        let node = builder.launch_in(World::here()).await?;
+        let world = World::here();
+        let clock = Arc::new(Stopping { real: world.clock.clone(), at: OnceLock::new() });
+        let node = builder.launch_in(World { clock: clock.clone(), ..world }).await?;
         node.ready().await;
+        clock.at.get_or_init(|| clock.real.boottime());
         for key in 0..KEYS {
             node.get::<AccountService>(key).add(BALANCE).await?;
         }
@@ -98,4 +107,25 @@ fn on_a_node(ops: u64, operation: impl AsyncFn(&Node, u64) -> Result<()>) -> Res
         }
         Ok(())
     })
+}
+
+/// A real clock that can be stopped. A read costs the same afterwards.
+struct Stopping {
+    real: Arc<dyn Clock>,
+    at: OnceLock<BootTime>,
+}
+
+impl Clock for Stopping {
+    fn boottime(&self) -> BootTime {
+        let now = self.real.boottime();
+        self.at.get().copied().unwrap_or(now)
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.real.monotonic()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.real.wall_ms()
+    }
 }

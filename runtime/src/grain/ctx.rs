@@ -16,8 +16,8 @@ use std::{
 use futures::future::{AbortHandle, Abortable};
 use millet_commit::{Cause, Try, rules::fault::Fault};
 use millet_core::{
-    BootTime, BoxFuture, CallError, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId, Sender,
-    Service as _, SessionId,
+    BootTime, BoxFuture, CallError, Chain, Epoch, ErrorKind, Frame, GrainId, Key, PlatformError, RequestId,
+    Sender, Service as _, SessionId,
 };
 use millet_directory::NoId;
 
@@ -321,8 +321,11 @@ impl<G: Grain> Ctx<G> {
     fn origin(&self) -> &Arc<Origin> {
         self.origin.get_or_init(|| {
             let grain = self.grain();
-            let fence: Arc<dyn Fence> = self.act.clone();
-            let chain = self.header.trail.chain().with(Frame { grain: grain.clone(), shared: self.shared });
+            let frame = Frame { grain: grain.clone(), shared: self.shared };
+            let chain = match self.header.trail.chain() {
+                Chain(None) => Chain(Some(Arc::new([frame]))),
+                callers => callers.with(frame),
+            };
             // What a reminder's turn calls or tells is not repeated by Millet, and its panics are not excused.
             let context = self.header.trail.context().filter(|_| !self.is_repeated());
             Arc::new(Origin {
@@ -332,7 +335,7 @@ impl<G: Grain> Ctx<G> {
                 request: self.header.request,
                 session: self.session(),
                 epoch: self.epoch(),
-                fence: Arc::downgrade(&fence),
+                fence: Arc::downgrade(&self.act) as _,
                 calls: AtomicU32::new(0),
                 refused: AtomicU32::new(0),
                 ids: match self.running() {

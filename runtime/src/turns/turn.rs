@@ -62,15 +62,19 @@ pub(crate) async fn shared_turn<G: Grain>(
 }
 
 /// Whether a turn panicked. If so, answers its callers.
+#[inline]
 pub(crate) fn has_panicked<G: Grain>(ctx: &Ctx<G>, ended: Result<(), Panic>, name: &'static str) -> bool {
-    let Err(panic) = ended else { return false };
+    ended.map_err(|panic| note_panic(ctx, panic, name)).is_err()
+}
+
+#[cold]
+fn note_panic<G: Grain>(ctx: &Ctx<G>, panic: Panic, name: &'static str) {
     // One piece of stored work counts as one panic at most (T16).
     if ctx.is_stored_work() || ctx.running().is_some_and(|running| running.has_failed_before()) {
         ctx.activation().flags.set(Flag::Excused);
     }
     answer_panic(ctx.activation(), panic, name);
     ctx.hooked().inspect(|turn| turn.end(&End::Panicked));
-    true
 }
 
 /// After a turn: why the activation is over, if it is.

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use futures::TryFutureExt as _;
 use millet_core::{
     BootTime, BoxFuture, ErrorKind, limits, sabotage,
     store::{Change, Commit, Part, StoreError},
@@ -46,6 +47,7 @@ pub async fn save(
     Ok(staged.iter().any(|one| one.is_table))
 }
 
+#[inline]
 fn check_size(one: &Staged) -> Result<(), ErrorKind> {
     match &one.change {
         Change::Save(value) if value.len() > limits::STATE_BYTES => {
@@ -56,12 +58,18 @@ fn check_size(one: &Staged) -> Result<(), ErrorKind> {
     }
 }
 
-async fn save_alone(owner: &dyn Owner, one: &mut Staged, until: BootTime) -> Result<(), ErrorKind> {
-    let value = if let Change::Save(value) = &one.change { Some(value.clone()) } else { None };
-    let count = u64::from(value.is_some());
-    one.version = write(owner, &one.slot, one.version, value, until).await?;
-    owner.count_saves(count);
-    Ok(())
+/// Not an `async fn`, whose state would be part of every save's future.
+fn save_alone(
+    owner: &dyn Owner,
+    one: &mut Staged,
+    until: BootTime,
+) -> impl Future<Output = Result<(), ErrorKind>> {
+    let value = if let Change::Save(value) = &one.change { Some(value) } else { None };
+    let version = &mut one.version;
+    write(owner, &one.slot, *version, value, until).map_ok(move |saved| {
+        *version = saved;
+        owner.count_saves(value.is_some().into());
+    })
 }
 
 /// Boxed, to keep the future of every other turn small.

@@ -25,7 +25,13 @@ impl Slot {
     }
 
     /// Lists those `fields` that were not yet logged with the outcome `what`, and remembers them.
+    #[inline]
     pub(crate) fn untold(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
+        // Every save of the type asks, so the usual answer takes no lock.
+        if fields.is_empty() { None } else { self.remember(what, fields) }
+    }
+
+    fn remember(&self, what: &str, fields: &BTreeSet<&str>) -> Option<String> {
         let mut told = self.told.lock();
         let mut new = Vec::new();
         for field in fields {

@@ -56,7 +56,7 @@ pub(crate) fn encode(
     due: Due<'_>,
     checked: Option<&Arc<dyn StateStore>>,
 ) -> Result<Vec<Staged>, String> {
-    let mut staged = Vec::new();
+    let mut staged = Vec::with_capacity(4);
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {
             staged.push(Staged::change_of(field, due)?);
@@ -73,6 +73,7 @@ pub(crate) fn encode(
 ///
 /// # Errors
 /// Those of a write. They end the activation.
+#[inline]
 pub(crate) fn prepare<'a>(
     owner: &'a dyn Owner,
     fields: Fields<'a>,

@@ -3,7 +3,7 @@
 //! Every store that an activation writes to was opened when it started (R25). A write with an unknown outcome ends the
 //! activation (R3).
 
-use std::{panic::AssertUnwindSafe, time::Duration};
+use std::{any::Any, panic::AssertUnwindSafe, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -49,7 +49,8 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T, StoreError>> + Send>(
             Err(error) if may_pass(&error) => error,
             answer => return answer,
         };
-        if owner.has_ended() || !owner.pause(backoff.pause(), until).await {
+        // Boxed, to keep the future of every save small.
+        if owner.has_ended() || !Box::pin(owner.pause(backoff.pause(), until)).await {
             Try::running().inspect(|running| running.note(Fault::Blocked));
             return Err(error);
         }
@@ -110,12 +111,12 @@ pub async fn write(
     owner: &dyn Owner,
     slot: &Slot,
     version: Version,
-    value: Option<Bytes>,
+    value: Option<&Bytes>,
     until: BootTime,
 ) -> Result<Version, ErrorKind> {
     let (grain, in_doubt) = (owner.grain(), InDoubt::new(owner));
     let write = owner.write(&grain, slot.name, version);
-    let stored = store(owner, &*slot.store, Request::State(&write, value.as_ref()), until).await;
+    let stored = store(owner, &*slot.store, Request::State(&write, value), until).await;
     in_doubt.end(stored).map_err(|error| failure(&format!("state {:?}", slot.name), &error))
 }
 
@@ -132,11 +133,13 @@ pub(crate) fn failed(owner: &dyn Owner, kind: ErrorKind) -> ErrorKind {
 
 /// Awaits a store call and turns a panic into an error. The store may be a user's, and a panic outside a turn would leave
 /// an activation that never ends.
-pub async fn answered<T>(call: impl Future<Output = Result<T, StoreError>> + Send) -> Result<T, StoreError> {
-    let answer = AssertUnwindSafe(call).catch_unwind().await;
-    answer.unwrap_or_else(|panic| {
+pub fn answered<T>(
+    call: impl Future<Output = Result<T, StoreError>> + Send,
+) -> impl Future<Output = Result<T, StoreError>> + Send {
+    let panicked = |panic: Box<dyn Any + Send>| {
         Err(StoreError::Unknown(format!("the store panicked: {}", panic_message(&*panic))))
-    })
+    };
+    AssertUnwindSafe(call).catch_unwind().map(move |answer| answer.unwrap_or_else(panicked))
 }
 
 /// Whether nothing was written. `Unknown`, and whatever a newer store may say, is not definite.
