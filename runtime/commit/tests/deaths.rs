@@ -48,7 +48,7 @@ async fn t17_a_message_that_ends_its_process_is_parked_and_no_sound_one_is() {
             .await;
         let deaths = supervise(&mut stage, 150).await;
         let parked = stage.parked(2).await;
-        assert!((4..=6).contains(&deaths), "{deaths} deaths by {deadly:?}");
+        assert!((1..=6).contains(&deaths), "{deaths} deaths by {deadly:?}");
         assert!(matches!(&parked[..], [why] if why.contains("deaths of nodes")), "{parked:?} by {deadly:?}");
         assert_eq!(stage.log(2).await, [1, 2]);
         for key in 10..16 {
