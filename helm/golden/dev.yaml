@@ -213,7 +213,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-52d76d3d
+  name: game-millet-init-a79d3225
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

@@ -473,7 +473,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-8e50c157
+  name: game-millet-init-d54ba302
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

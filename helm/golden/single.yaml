@@ -248,7 +248,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-a0cf34b0
+  name: game-millet-init-be1d32b5
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game

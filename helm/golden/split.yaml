@@ -494,7 +494,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: game-millet-init-4d3e3423
+  name: game-millet-init-496c7997
   labels:
     app.kubernetes.io/name: millet
     app.kubernetes.io/instance: game
