@@ -23,11 +23,12 @@ impl Level {
     pub fn parse(text: &str, bound: Option<IpAddr>) -> Result<Self, String> {
         match text {
             "" if bound.is_none_or(|ip| ip.is_loopback()) => Ok(Self::Destroy),
-            "" | "none" => Ok(Self::None),
+            // `metrics` opens one page, and no method.
+            "" | "none" | "metrics" => Ok(Self::None),
             "view" => Ok(Self::View),
             "operate" => Ok(Self::Operate),
             "destroy" => Ok(Self::Destroy),
-            other => Err(format!("{other:?} is none of none, view, operate, destroy")),
+            other => Err(format!("{other:?} is none of none, metrics, view, operate, destroy")),
         }
     }
 }
@@ -102,9 +103,9 @@ pub enum Denied {
     /// The token is for another audience.
     #[error("the token is not for this cluster: its claim `aud` must name what security.jwt_audience says")]
     Elsewhere,
-    /// The token's role is missing or unknown, or it is `push` where that gives nothing.
+    /// The token's role is missing or unknown, or it is `push` or `metrics` where that gives nothing.
     #[error(
-        "the token's `role` is none of call, view, operate, destroy; the role push is for millet.Push only"
+        "the token's `role` is none of call, view, operate, destroy; the role push is for millet.Push only, and metrics for /metrics"
     )]
     Roleless,
 }

@@ -264,8 +264,8 @@ settings! {
         api_origins: Vec<String> = [];
         /// The listen address for health, metrics and administration; empty: disabled.
         admin_listen: String = "127.0.0.1:7402";
-        /// The permission of callers of `admin_listen`: `none`, `view`, `operate` or `destroy`. Each includes the
-        /// previous ones. Empty: `destroy` on a loopback address, else `none`.
+        /// The permission of callers of `admin_listen`: `none`, `metrics`, `view`, `operate` or `destroy`. Each includes
+        /// the previous ones. Empty: `destroy` on a loopback address, else `none`.
         admin_permission: String = "";
         /// Whether `admin_listen` serves the console, a web page at `/console/`.
         console: bool = true;
@@ -344,7 +344,7 @@ settings! {
         /// Lets a node without TLS listen beyond loopback. Any host on the network path can read and change traffic.
         allow_plaintext: bool = false;
         /// The tokens of callers of `api` and `admin`, one per line: `ROLE TOKEN [NAME]`. Roles are `call`, `push`,
-        /// `view`, `operate` and `destroy`. Reloaded on change.
+        /// `metrics`, `view`, `operate` and `destroy`. Reloaded on change.
         tokens_file: String = "";
         /// The keys that verify callers' JSON web tokens: public keys (PEM; RS256, ES256 or EdDSA), secrets (HS256) or
         /// a JSON web key set. Reloaded on change.

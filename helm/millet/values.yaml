@@ -163,7 +163,7 @@ auth:
   jwtAudienceOptional: false
   # Where callers need tokens: a secret whose key `token` is one with the role `operate`. The check before an upgrade and `helm test` show it.
   toolsSecret: ""
-  # What callers of the admin port may do without a token: `none`, `view`, `operate` or `destroy`.
+  # What callers of the admin port may do without a token: `none`, `metrics`, `view`, `operate` or `destroy`.
   adminPermission: view
 
 service:
@@ -185,7 +185,7 @@ networkPolicy:
 monitoring:
   # A ServiceMonitor for the Prometheus operator.
   serviceMonitor: false
-  # Where callers need tokens: a secret whose key `token` is one with the role `view`. Prometheus shows it.
+  # Where callers need tokens: a secret whose key `token` is one with the role `metrics`. Prometheus shows it.
   tokenSecret: ""
   # Alerts as a PrometheusRule; each names its page in docs/operate.
   rules: false

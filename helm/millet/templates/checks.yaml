@@ -35,7 +35,7 @@
 {{- fail "callers need tokens, and auth.toolsSecret is empty: the check before an upgrade would be turned away, and the upgrade with it; name a secret whose key `token` is one with the role operate, or say preUpgradeCheck=false" }}
 {{- end }}
 {{- if and $v.monitoring.serviceMonitor (not $v.monitoring.tokenSecret) }}
-{{- fail "callers need tokens, and monitoring.tokenSecret is empty: Prometheus would get no metrics; name a secret whose key `token` is one with the role view" }}
+{{- fail "callers need tokens, and monitoring.tokenSecret is empty: Prometheus would get no metrics; name a secret whose key `token` is one with the role metrics" }}
 {{- end }}
 {{- end }}
 {{- $gateway := include "millet.gateway" . | fromJson }}

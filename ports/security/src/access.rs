@@ -47,12 +47,21 @@ impl Access {
     ///
     /// # Errors
     /// The reason for the refusal. It is also logged each time the count of refusals doubles.
-    /// A token with the role `push` is [`Denied::Roleless`].
+    /// A token with the role `push` or `metrics` is [`Denied::Roleless`].
     pub fn bearer(&self, headers: &HeaderMap) -> Result<Option<Bearer>, Denied> {
         self.identify(headers)?
             .map(|(holder, _)| holder.into_bearer())
             .transpose()
             .inspect_err(|denied| self.count(*denied))
+    }
+
+    /// Whether the request's token may read the metrics. `None`: no token is required.
+    ///
+    /// # Errors
+    /// The token is missing or invalid.
+    #[doc(hidden)]
+    pub fn may_scrape(&self, headers: &HeaderMap) -> Result<Option<bool>, Denied> {
+        Ok(self.identify(headers)?.map(|(holder, _)| holder.grant.may_scrape()))
     }
 
     fn identify(&self, headers: &HeaderMap) -> Result<Option<(Holder, Principal)>, Denied> {

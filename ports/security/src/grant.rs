@@ -1,6 +1,6 @@
-//! What a token allows on the port `api`. Pure.
+//! What a token allows on the port `api`, and at `/metrics`. Pure.
 //!
-//! Programs match on [`Role`] without a wildcard, so the role `push` is no variant of it.
+//! Programs match on [`Role`] without a wildcard, so the roles `push` and `metrics` are no variants of it.
 
 use crate::{Bearer, Denied, Level, Role};
 
@@ -12,6 +12,7 @@ const PUSH: &str = "millet.Push/";
 pub(crate) enum Grant {
     Role(Role),
     Push,
+    Metrics,
 }
 
 /// A caller with a valid token of any role.
@@ -23,7 +24,11 @@ pub(crate) struct Holder {
 
 impl Grant {
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        if text == "push" { Some(Self::Push) } else { Role::parse(text).map(Self::Role) }
+        match text {
+            "push" => Some(Self::Push),
+            "metrics" => Some(Self::Metrics),
+            _ => Role::parse(text).map(Self::Role),
+        }
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -33,6 +38,15 @@ impl Grant {
             Self::Role(Role::Operate) => "operate",
             Self::Role(Role::Destroy) => "destroy",
             Self::Push => "push",
+            Self::Metrics => "metrics",
+        }
+    }
+
+    pub(crate) fn may_scrape(self) -> bool {
+        match self {
+            Self::Role(role) => role.level() >= Level::View,
+            Self::Push => false,
+            Self::Metrics => true,
         }
     }
 
@@ -44,6 +58,7 @@ impl Grant {
             Self::Push => {
                 (!is_push).then_some("the token is for millet.Push only; use one with the role call")
             }
+            Self::Metrics => Some("the token is for /metrics only; use one with the role call"),
             Self::Role(role) if is_push => {
                 (role.level() < Level::Operate).then_some("use a token with the role push")
             }
@@ -54,11 +69,11 @@ impl Grant {
 }
 
 impl Holder {
-    /// For code that knows only [`Role`]: it must not let the role `push` in.
+    /// For code that knows only [`Role`]: it must not let the other roles in.
     pub(crate) fn into_bearer(self) -> Result<Bearer, Denied> {
         match self.grant {
             Grant::Role(role) => Ok(Bearer { role, name: self.name }),
-            Grant::Push => Err(Denied::Roleless),
+            Grant::Push | Grant::Metrics => Err(Denied::Roleless),
         }
     }
 }

@@ -40,10 +40,18 @@ impl Runtime {
     /// # Errors
     /// Its type is not hosted here, it cannot be made, or a store does not answer.
     pub async fn stored_states(&self, grain: &GrainId) -> Result<Vec<StoredState>, String> {
-        match self.hosts.by_name.get(&grain.ty) {
-            Some(host) => host.stored(&grain.key).await,
-            None => Err(format!("grains of type {} are not hosted here", grain.ty)),
-        }
+        self.hosting(grain)?.stored(&grain.key).await
+    }
+
+    /// Whether the grain declares a state or table of this name as secret.
+    ///
+    /// # Errors
+    /// Its type is not hosted here, or it cannot be made.
+    #[doc(hidden)]
+    pub fn is_secret(&self, grain: &GrainId, state: &str) -> Result<bool, String> {
+        let (host, mut is_secret) = (self.hosting(grain)?, false);
+        host.declared(&grain.key, &mut |field| is_secret |= field.slot().name == state && field.slot().is_secret())?;
+        Ok(is_secret)
     }
 
     /// Whether [`Runtime::write_state`] could write this, as far as its type says.
@@ -96,9 +104,10 @@ impl Runtime {
     }
 
     fn host_of(&self, grain: &GrainId) -> Result<&std::sync::Arc<dyn AnyHost>, NotWritten> {
-        self.hosts.by_name.get(&grain.ty).ok_or_else(|| {
-            let what = format!("grains of type {} are not hosted here", grain.ty);
-            NotWritten::Refused(ErrorKind::Unavailable { what })
-        })
+        self.hosting(grain).map_err(|what| NotWritten::Refused(ErrorKind::Unavailable { what }))
+    }
+
+    fn hosting(&self, grain: &GrainId) -> Result<&std::sync::Arc<dyn AnyHost>, String> {
+        self.hosts.by_name.get(&grain.ty).ok_or_else(|| format!("grains of type {} are not hosted here", grain.ty))
     }
 }

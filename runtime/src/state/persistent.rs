@@ -129,6 +129,13 @@ impl<T> Persistent<T> {
         self
     }
 
+    /// Keeps the value out of `milletctl`, the console, errors and `Debug`, for every role. Exports and backups have it.
+    #[must_use]
+    pub fn secret(self) -> Self {
+        self.slot.make_secret();
+        self
+    }
+
     pub(crate) fn join_commit(&mut self) {
         self.marks |= AWAITS_COMMIT;
         if self.edit != Edit::Cleared {
@@ -162,7 +169,7 @@ impl<T> DerefMut for Persistent<T> {
 }
 impl<T: fmt::Debug> fmt::Debug for Persistent<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.value.fmt(f)
+        if self.slot.is_secret() { f.write_str("(secret)") } else { self.value.fmt(f) }
     }
 }
 

@@ -26,6 +26,9 @@ pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
         let (mut shown, mut left) = (Shown::default(), STATES_SHOWN);
         saving::visit(g, |state| {
             let name = state.slot().name;
+            if state.slot().is_secret() {
+                return shown.notes.push(format!("state {name:?} is secret"));
+            }
             match state.show(STATE_SHOWN.min(left)) {
                 Ok(json) => {
                     left -= json.len();

@@ -8,6 +8,7 @@ mod members;
 mod nodes;
 mod pins;
 mod placement;
+mod secrets;
 mod states;
 
 use millet::{

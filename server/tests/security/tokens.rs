@@ -25,6 +25,7 @@ use crate::security::{
 const CALL: Duration = Duration::from_secs(10);
 const CALLER: &str = "canary-caller-3f9d1c";
 const VIEWER: &str = "canary-viewer-77aa02";
+const SCRAPER: &str = "canary-scraper-5c4a9e";
 const OPERATOR: &str = "canary-operator-c0ffee";
 const UNKNOWN: &str = "canary-unknown-bad5ad";
 const SIGNER: &str = "canary-signing-secret-of-the-issuer-0001";
@@ -51,7 +52,7 @@ struct Guarded {
 async fn guarded() -> Guarded {
     let authority = Authority::new("ours");
     let files = Files::new(&[&authority], &authority.issue("127.0.0.1", 2099));
-    files.write("tokens", &format!("call {CALLER} shop\nview {VIEWER}\noperate {OPERATOR} ann\n"));
+    files.write("tokens", &format!("call {CALLER} shop\nview {VIEWER}\noperate {OPERATOR} ann\nmetrics {SCRAPER}\n"));
     files.write("signer", &format!("hs256:{SIGNER}\n"));
     let dir = tempfile::tempdir().expect("a folder");
     let mut config = settings(dir.path(), "127.0.0.1:0", &[]);
@@ -162,6 +163,9 @@ async fn each_role_does_what_it_may_and_no_secret_is_ever_written() {
     assert!(refused.starts_with("HTTP/1.1 401") && refused.contains("www-authenticate: Bearer"), "{refused}");
     assert!(here.get("/metrics", Some(CALLER)).await.starts_with("HTTP/1.1 403"));
     assert!(here.get("/metrics", Some(VIEWER)).await.contains("\nmillet_"));
+    assert!(here.get("/metrics", Some(SCRAPER)).await.contains("\nmillet_"));
+    assert!(status(Some(SCRAPER)).await.is_err_and(|(_, said)| said.contains("for /metrics")));
+    assert_eq!(kind(here.knock(Some(SCRAPER)).await), denied("test.House.knock"));
 
     // A list that is broken is refused and changes nothing; a good one counts.
     here.files.write("tokens", &format!("king {UNKNOWN}\n"));

@@ -90,16 +90,21 @@ async function storedStates(name) {
   const all = [];
   for (const state of (await ask("GetState", { name })).states) {
     const isShown = state.stored && +state.bytes <= STATE_BYTES;
-    all.push(isShown ? (await ask("GetState", { name, state: state.name })).states[0] : state);
+    try {
+      all.push(isShown ? (await ask("GetState", { name, state: state.name })).states[0] : state);
+    } catch (error) {
+      // A secret state must not hide the others.
+      all.push({ ...state, refusal: error instanceof Error ? error.message : String(error) });
+    }
   }
   return all;
 }
 
-/** @param {Admin.StoredState} state */
-function storedState({ name, stored, bytes, value = "", problem }) {
+/** @param {Admin.StoredState & { refusal?: string }} state */
+function storedState({ name, stored, bytes, value = "", problem, refusal }) {
   const text = new TextDecoder().decode(Uint8Array.from(atob(value), (byte) => byte.charCodeAt(0)));
   const absent = stored ? `${count(bytes)} bytes: use milletctl grain state get` : "not stored";
-  return named(name, [problem && note(problem), text ? stateValue(text) : badge(absent)]);
+  return named(name, [problem && note(problem), text ? stateValue(text) : badge(refusal ?? absent)]);
 }
 
 /** @type {Listing<Admin.GrainFailure>} */

@@ -25,6 +25,8 @@ pub struct Pages {
     clients: Option<ClientSources>,
     database: Option<Show>,
     guard: Guard,
+    /// Whether everybody gets the metrics, if no tokens are configured.
+    are_metrics_open: bool,
     scrapes: Mutex<ScrapeCache>,
 }
 
@@ -45,7 +47,14 @@ const PLAIN: &str = "text/plain; charset=utf-8";
 impl Pages {
     /// `guard` protects the metrics only. The probes are open, because kubelets and load balancers have no tokens.
     pub fn new(signs: Arc<Signs>, clock: Arc<dyn Clock>, sources: Sources, guard: Guard) -> Self {
-        Self { signs, clock, sources, clients: None, database: None, guard, scrapes: Mutex::default() }
+        let are_metrics_open = guard.level >= Level::View;
+        Self { signs, clock, sources, clients: None, database: None, guard, are_metrics_open, scrapes: Mutex::default() }
+    }
+
+    /// Opens the metrics to callers below the level `view`, if no tokens are configured.
+    #[doc(hidden)]
+    pub fn with_open_metrics(self) -> Self {
+        Self { are_metrics_open: true, ..self }
     }
 
     /// Adds the metrics of the client edge.
@@ -63,12 +72,12 @@ impl Pages {
     /// The response to a request for `path`.
     pub fn answer(&self, path: &str, headers: &HeaderMap) -> Answer {
         match path {
-            "/metrics" => match self.guard.access.bearer(headers) {
+            "/metrics" => match self.guard.access.may_scrape(headers) {
                 Err(why) => say(StatusCode::UNAUTHORIZED, format!("{why}\n")),
-                Ok(Some(bearer)) if bearer.role.level() < Level::View => {
-                    say(StatusCode::FORBIDDEN, "metrics need a token with the role view\n".into())
+                Ok(Some(false)) => {
+                    say(StatusCode::FORBIDDEN, "metrics need a token with the role metrics\n".into())
                 }
-                Ok(None) if self.guard.level < Level::View => {
+                Ok(None) if !self.are_metrics_open => {
                     say(StatusCode::FORBIDDEN, "node.admin_permission lets nobody see metrics here\n".into())
                 }
                 Ok(_) => self.metrics(),

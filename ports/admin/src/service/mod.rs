@@ -218,6 +218,14 @@ impl Admin {
         self.runtime.upgrade().ok_or_else(stopping)
     }
 
+    /// Refuses to show a secret state or table. Only a host of the type knows, so any other node refuses too.
+    fn refuse_secret(&self, grain: &millet_core::GrainId, state: &str) -> Result<(), Status> {
+        match self.runtime()?.is_secret(grain, state).map_err(Status::failed_precondition)? {
+            true => Err(Status::permission_denied(format!("{state:?} is secret: only an export or a backup has it"))),
+            false => Ok(()),
+        }
+    }
+
     fn cluster(&self) -> Result<&str, Status> {
         let unknown =
             "this node belongs to no cluster yet: make one with `millet init`, or wait for its members";

@@ -46,6 +46,12 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         self
     }
 
+    /// Hides its keys and values as `Persistent::secret` does.
+    #[must_use]
+    pub fn secret(self) -> Self {
+        Self { touched: self.touched.secret() }
+    }
+
     /// The number of rows. It needs no read.
     pub fn len(&self) -> usize {
         self.touched.len()

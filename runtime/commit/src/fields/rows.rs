@@ -185,7 +185,7 @@ impl Rows {
     }
 
     pub(crate) fn parse(&self, key: &[u8], json: &[u8]) -> Result<Box<dyn Pair>, String> {
-        panic_as_error(|| (self.decode)(&self.slot, key, json)).map_err(|why| in_row(key, &why))
+        panic_as_error(|| (self.decode)(&self.slot, key, json)).map_err(|why| in_row(&self.slot, key, &why))
     }
 
     /// Takes a stored row into memory. A paged table touches it next.
@@ -272,7 +272,7 @@ impl Rows {
             if let Some(row) = self.held.get_mut(key) {
                 let stored = Some(&row.json[..]).filter(|json| !json.is_empty());
                 row.json = panic_as_error(|| row.pair.encode(&self.slot, key, stored))
-                    .map_err(|why| in_row(key, &why))?;
+                    .map_err(|why| in_row(&self.slot, key, &why))?;
                 let json = json.insert(row.json.clone());
                 self.check_size(key, json)?;
             }
@@ -385,7 +385,7 @@ impl Rows {
         {
             if bytes > limit {
                 let name = self.slot.name;
-                return Err(in_row(
+                return Err(in_row(&self.slot,
                     key,
                     &format!("a {what} of table {name:?} may have {limit} bytes, not {bytes}"),
                 ));
@@ -401,6 +401,6 @@ fn read_key<K: RowKey>(slot: &Slot, key: &[u8]) -> Result<K, String> {
     K::from_stored(key).ok_or_else(other)
 }
 
-fn in_row(key: &[u8], why: &str) -> String {
-    format!("row {}: {why}", beginning(&key::show(key), 100))
+fn in_row(slot: &Slot, key: &[u8], why: &str) -> String {
+    format!("row {}: {why}", slot.quote(beginning(&key::show(key), 100)))
 }

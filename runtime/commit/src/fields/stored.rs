@@ -54,8 +54,8 @@ impl Slot {
     ) -> Result<(Bytes, Option<Kept>), String> {
         let saved = millet_json::save(value, kept).map_err(|e| {
             format!(
-                "state {:?} is not saved, because it could not be loaded again: {e}; what this turn changed is lost",
-                self.name
+                "state {:?} is not saved, because it could not be loaded again: {}; what this turn changed is lost",
+                self.name, self.quote(e)
             )
         })?;
         if let Some(fields) = self.untold("dropped", &saved.dropped) {
@@ -72,7 +72,7 @@ impl Slot {
     /// Parses a stored value.
     pub fn decode<T: RowValue>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
         let loaded: Loaded<T> = millet_json::load(json)
-            .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, advice(&e)))?;
+            .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e)))?;
         if let Some(kept) = &loaded.kept
             && let Some(fields) = self.untold("kept", &kept.names())
         {
@@ -83,6 +83,15 @@ impl Slot {
             );
         }
         Ok(loaded)
+    }
+
+    fn why_unreadable(&self, error: &Error) -> String {
+        match (self.is_secret(), error.missing()) {
+            (false, _) => advice(error),
+            // That name comes from the type. A path may have the keys of maps.
+            (true, Some(missing)) => format!("it is secret, and lacks the field {}", missing.field),
+            (true, None) => "it is secret; compare its type with the output of milletctl data export".into(),
+        }
     }
 
     /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.

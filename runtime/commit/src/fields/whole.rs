@@ -28,6 +28,13 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
         Self { rows: Rows::new::<K, V>(slot), types: PhantomData }
     }
 
+    /// Hides its keys and values as `Persistent::secret` does.
+    #[must_use]
+    pub fn secret(self) -> Self {
+        self.rows.slot.make_secret();
+        self
+    }
+
     /// The number of rows.
     pub fn len(&self) -> usize {
         self.rows.len

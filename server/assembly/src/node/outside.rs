@@ -91,6 +91,7 @@ impl Outside {
         let guard = Guard { level: node.config.admin_level(ports.address(PortId::Admin))?, access };
         let pages = Pages::new(signs.clone(), world.clock.clone(), sources(node, ports), guard.clone());
         let pages = pages.with_clients(client_sources(node, ports));
+        let pages = if node.config.node.admin_permission == "metrics" { pages.with_open_metrics() } else { pages };
         let database = node.stores.database.clone();
         let pages = pages.with_database(move |out| database.iter().for_each(|database| database.show(out)));
         let routes = self.0.routes(Routes::new(service)).map_err(StartError::Reflection)?;

@@ -101,6 +101,7 @@ pub(super) async fn tables(admin: &Admin, name: Option<GrainName>) -> Answer<adm
 pub(super) async fn rows(admin: &Admin, request: admin::ListRowsRequest) -> Answer<admin::ListRowsResponse> {
     let admin::ListRowsRequest { name, store, table, token, .. } = request;
     let (grain, stores) = (admin.grain_named(name)?, millet_data::stores(&admin.runtime()?.detached()));
+    admin.refuse_secret(&grain, &table)?;
     let (lines, next_token) =
         millet_data::rows(&stores, &grain, (store, table), &token, ROWS).await.map_err(status)?;
     Ok(Response::new(admin::ListRowsResponse { lines, next_token }))

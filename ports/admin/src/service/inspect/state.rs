@@ -34,6 +34,9 @@ pub(super) async fn state(
     }
     let Some(write) = write else {
         let whole = !request.state.is_empty();
+        if whole {
+            admin.refuse_secret(&grain, &request.state)?;
+        }
         let states = stored.into_iter().map(|s| shown(s, whole)).collect();
         return Ok(InspectStateResponse { states, version: 0 });
     };
