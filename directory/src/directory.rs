@@ -26,6 +26,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
+    backlog::PROBE_EVERY,
     cache::RouteCache,
     census::Census,
     keeper_loop::{KeeperEvent, Vitals},
@@ -44,8 +45,6 @@ use crate::{
 
 /// How long [`Directory::accepts_from`] waits for the watch to hear of a new session.
 const NEWS_WAIT: Duration = Duration::from_secs(1);
-/// Between two probes of the async runtime (R26).
-const PROBE_EVERY: Duration = Duration::from_millis(250);
 
 /// What the directory works with.
 #[derive(Clone)]
@@ -442,9 +441,10 @@ impl Directory {
             let activations = self.residents().map_or(0, |r| r.activations());
             self.vitals.set_sessions(self.view().sessions().count());
             self.vitals.beat(activations, self.ids.wanted_ms(self.deps.clock.wall_ms()));
+            self.vitals.backlog.probed(self.deps.clock.boottime());
             tokio::select! {
                 () = tokio::time::sleep(PROBE_EVERY) => {}
-                _ = stopped.wait_for(|s| *s) => return,
+                _ = stopped.wait_for(|s| *s) => return self.vitals.backlog.close(),
             }
         }
     }

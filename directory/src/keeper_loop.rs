@@ -23,6 +23,7 @@ use millet_core::{
 use tokio::sync::Notify;
 
 use crate::{
+    backlog::Backlog,
     keeper::{Effect, EndReason, Keeper, Report, To},
     metadata::KeeperLink,
 };
@@ -47,6 +48,7 @@ pub struct Vitals {
     reserve_ms: AtomicU64,
     sessions: AtomicUsize,
     probe: AtomicU64,
+    pub(crate) backlog: Backlog,
     stopped: AtomicBool,
     wake: Notify,
 }
@@ -72,6 +74,13 @@ impl Vitals {
     /// How often the probe task has run.
     pub fn beats(&self) -> u64 {
         self.probe.load(Ordering::Acquire)
+    }
+
+    /// While the probe task is overdue, a future that ends when it has run.
+    #[doc(hidden)]
+    #[inline]
+    pub fn backlog(&self, now: BootTime) -> Option<BoxFuture<'static, ()>> {
+        self.backlog.pause(now)
     }
 
     /// Ends the keeper: it renews nothing and opens nothing any more. Returns at once.

@@ -5,6 +5,7 @@
 //! what this node owns and has given up (R1, R8). This crate knows no tonic, no Raft and no activation:
 //! it reaches them through [`Meta`], [`Peers`] and [`Residents`].
 
+mod backlog;
 pub mod cache;
 mod call_node;
 mod census;

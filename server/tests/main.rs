@@ -11,6 +11,7 @@ mod conformance;
 mod counters;
 mod decoders;
 mod edge;
+mod floods;
 mod grains;
 mod memory_bound;
 mod node;

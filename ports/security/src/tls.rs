@@ -36,8 +36,9 @@ use super::{
 /// Per listener. At the limit, a new connection evicts the longest idle handshake or waits in the accept queue. Each
 /// costs a socket, a task and up to about 20 KiB. The limit is high so that a few clients cannot block a port.
 const MAX_HANDSHAKES: usize = 4096;
-/// Divides the open file limit. Four listeners' handshakes then leave half for established connections and the disk.
-const FILES_PER_HANDSHAKE: usize = 8;
+/// Divides the open file limit. The handshakes of both public ports then fit into the eighth that connections leave
+/// free, with room for a member's files.
+const FILES_PER_HANDSHAKE: usize = 32;
 /// The handshake limit divided by this gives the extra slots for evicted handshakes that are still closing.
 const LEAVING_DIVISOR: usize = 4;
 /// A handshake may take as long as the preface that follows it.

@@ -50,7 +50,9 @@ impl Runtime {
     #[doc(hidden)]
     pub fn is_secret(&self, grain: &GrainId, state: &str) -> Result<bool, String> {
         let (host, mut is_secret) = (self.hosting(grain)?, false);
-        host.declared(&grain.key, &mut |field| is_secret |= field.slot().name == state && field.slot().is_secret())?;
+        host.declared(&grain.key, &mut |field| {
+            is_secret |= field.slot().name == state && field.slot().is_secret()
+        })?;
         Ok(is_secret)
     }
 
@@ -108,6 +110,9 @@ impl Runtime {
     }
 
     fn hosting(&self, grain: &GrainId) -> Result<&std::sync::Arc<dyn AnyHost>, String> {
-        self.hosts.by_name.get(&grain.ty).ok_or_else(|| format!("grains of type {} are not hosted here", grain.ty))
+        self.hosts
+            .by_name
+            .get(&grain.ty)
+            .ok_or_else(|| format!("grains of type {} are not hosted here", grain.ty))
     }
 }

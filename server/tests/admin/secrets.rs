@@ -57,9 +57,15 @@ async fn only_an_export_has_a_secret() {
     config.node.admin_listen = "127.0.0.1:0".into();
     let node = builder(config).grain::<Safe>().start().await.unwrap();
     let (safe, channel) = (node.get::<SafeService>(1), admin(&node).await);
-    let (grains, name) = (|| GrainServiceClient::new(channel.clone()), || Some(GrainName { r#type: "test.Safe".into(), key: "1".into() }));
-    let show = async || format!("{:?}", grains().get_grain(GetGrainRequest { name: name(), state: true }).await.unwrap());
-    let get = async |state: &str| grains().get_state(GetStateRequest { name: name(), state: state.into() }).await;
+    let (grains, name) = (
+        || GrainServiceClient::new(channel.clone()),
+        || Some(GrainName { r#type: "test.Safe".into(), key: "1".into() }),
+    );
+    let show = async || {
+        format!("{:?}", grains().get_grain(GetGrainRequest { name: name(), state: true }).await.unwrap())
+    };
+    let get =
+        async |state: &str| grains().get_state(GetStateRequest { name: name(), state: state.into() }).await;
     let hides = |text: String, has: &str| assert!(text.contains(has) && !text.contains(CANARY), "{text}");
 
     hides(until_ok("it is filled", async || safe.fill(CANARY.into()).await, LIMIT).await, "secret");
@@ -67,7 +73,12 @@ async fn only_an_export_has_a_secret() {
     hides(format!("{:?}", get("label").await), "plain");
     assert_eq!(get("code").await.unwrap_err().code(), Code::PermissionDenied);
     for table in ["keys", "old_keys"] {
-        let ask = ListRowsRequest { name: name(), store: "default".into(), table: table.into(), ..Default::default() };
+        let ask = ListRowsRequest {
+            name: name(),
+            store: "default".into(),
+            table: table.into(),
+            ..Default::default()
+        };
         hides(format!("{:?}", ConsoleServiceClient::new(channel.clone()).list_rows(ask).await), "is secret");
     }
     let ask = ExportDataRequest { r#type: "test.Safe".into(), ..Default::default() };
@@ -76,7 +87,15 @@ async fn only_an_export_has_a_secret() {
     // Errors quote what they could not save or load.
     hides(safe.fill(CANARY.repeat(1000)).await.unwrap_err().to_string(), "a key of table");
     let (state, value) = ("code".into(), format!("{CANARY:?}").into());
-    let spoil = SetStateRequest { name: name(), state, value, if_version: None, unread: true, options: once("spoil"), any_version: true };
+    let spoil = SetStateRequest {
+        name: name(),
+        state,
+        value,
+        if_version: None,
+        unread: true,
+        options: once("spoil"),
+        any_version: true,
+    };
     grains().set_state(spoil).await.unwrap();
     hides(safe.fill(String::new()).await.unwrap_err().to_string(), "cannot be read");
     hides(format!("{:?}", get("").await), "cannot be read");
@@ -87,7 +106,9 @@ async fn only_an_export_has_a_secret() {
 /// Whoever adds such a method must see to it that it shows no secret.
 #[test]
 fn the_methods_that_the_role_view_has_for_grains_data_are_known() {
-    let is_data = |path: &str| ["Grain", "Data", "Inbox", "Console"].iter().any(|of| path.contains(&format!(".{of}Service/")));
+    let is_data = |path: &str| {
+        ["Grain", "Data", "Inbox", "Console"].iter().any(|of| path.contains(&format!(".{of}Service/")))
+    };
     let open = declared().filter(|(path, needs)| *needs == Permission::View && is_data(path));
     let mut methods: Vec<_> = open.filter_map(|(path, _)| path.rsplit('/').next()).collect();
     methods.sort_unstable();

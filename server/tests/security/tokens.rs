@@ -52,7 +52,10 @@ struct Guarded {
 async fn guarded() -> Guarded {
     let authority = Authority::new("ours");
     let files = Files::new(&[&authority], &authority.issue("127.0.0.1", 2099));
-    files.write("tokens", &format!("call {CALLER} shop\nview {VIEWER}\noperate {OPERATOR} ann\nmetrics {SCRAPER}\n"));
+    files.write(
+        "tokens",
+        &format!("call {CALLER} shop\nview {VIEWER}\noperate {OPERATOR} ann\nmetrics {SCRAPER}\n"),
+    );
     files.write("signer", &format!("hs256:{SIGNER}\n"));
     let dir = tempfile::tempdir().expect("a folder");
     let mut config = settings(dir.path(), "127.0.0.1:0", &[]);

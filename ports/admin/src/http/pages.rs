@@ -48,7 +48,16 @@ impl Pages {
     /// `guard` protects the metrics only. The probes are open, because kubelets and load balancers have no tokens.
     pub fn new(signs: Arc<Signs>, clock: Arc<dyn Clock>, sources: Sources, guard: Guard) -> Self {
         let are_metrics_open = guard.level >= Level::View;
-        Self { signs, clock, sources, clients: None, database: None, guard, are_metrics_open, scrapes: Mutex::default() }
+        Self {
+            signs,
+            clock,
+            sources,
+            clients: None,
+            database: None,
+            guard,
+            are_metrics_open,
+            scrapes: Mutex::default(),
+        }
     }
 
     /// Opens the metrics to callers below the level `view`, if no tokens are configured.

@@ -221,7 +221,9 @@ impl Admin {
     /// Refuses to show a secret state or table. Only a host of the type knows, so any other node refuses too.
     fn refuse_secret(&self, grain: &millet_core::GrainId, state: &str) -> Result<(), Status> {
         match self.runtime()?.is_secret(grain, state).map_err(Status::failed_precondition)? {
-            true => Err(Status::permission_denied(format!("{state:?} is secret: only an export or a backup has it"))),
+            true => Err(Status::permission_denied(format!(
+                "{state:?} is secret: only an export or a backup has it"
+            ))),
             false => Ok(()),
         }
     }

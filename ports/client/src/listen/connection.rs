@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -50,6 +50,8 @@ pub(super) struct Connection {
     calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
     login: Option<BoxFuture<'static, Refusal>>,
     renewal: Option<BoxFuture<'static, ()>>,
+    /// Ends when the grains' threads have caught up. To the client, that is a task which gets its turn late.
+    backlog: Option<BoxFuture<'static, ()>>,
     report: Report,
     /// Those that wait for the connection's end.
     enders: Vec<oneshot::Sender<Stage>>,
@@ -94,6 +96,7 @@ impl Connection {
             calls: Vec::new(),
             login: None,
             renewal: None,
+            backlog: None,
             report: Report::Unneeded,
             enders: Vec::new(),
             subscriptions: Vec::new(),
@@ -119,6 +122,7 @@ impl Connection {
                 return Poll::Ready(());
             }
             let now = self.hub.now();
+            ready!(self.await_backlog(cx, now));
             let was_quiet = !self.port.is_writing() && self.link.output_while_listening() == Some(0);
             self.take_orders(now);
             let mut is_busy = !self.hub.awaits_bans.load(Ordering::SeqCst)
@@ -145,6 +149,19 @@ impl Connection {
         }
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    fn await_backlog(&mut self, cx: &mut Context<'_>, now: Now) -> Poll<()> {
+        loop {
+            if let Some(backlog) = &mut self.backlog {
+                ready!(backlog.poll_unpin(cx));
+            }
+            // All that waited are woken at once, and those before this one may have used the time up.
+            self.backlog = self.hub.vitals.backlog(now.boot);
+            if self.backlog.is_none() {
+                return Poll::Ready(());
+            }
+        }
     }
 
     /// True if something may have waited for this write. Nothing has if a listening connection began the round without

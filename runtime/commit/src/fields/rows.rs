@@ -385,7 +385,8 @@ impl Rows {
         {
             if bytes > limit {
                 let name = self.slot.name;
-                return Err(in_row(&self.slot,
+                return Err(in_row(
+                    &self.slot,
                     key,
                     &format!("a {what} of table {name:?} may have {limit} bytes, not {bytes}"),
                 ));

@@ -1,6 +1,12 @@
 //! The named states of a grain type, and the store that each is in.
 
-use std::{collections::BTreeSet, sync::{Arc, atomic::{AtomicBool, Ordering}}};
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use millet_core::store::StateStore;
 use parking_lot::Mutex;

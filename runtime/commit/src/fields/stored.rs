@@ -71,8 +71,9 @@ impl Slot {
 
     /// Parses a stored value.
     pub fn decode<T: RowValue>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
-        let loaded: Loaded<T> = millet_json::load(json)
-            .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e)))?;
+        let loaded: Loaded<T> = millet_json::load(json).map_err(|e| {
+            format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e))
+        })?;
         if let Some(kept) = &loaded.kept
             && let Some(fields) = self.untold("kept", &kept.names())
         {

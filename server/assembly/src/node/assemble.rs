@@ -23,6 +23,7 @@ use super::{
     files, health,
     listeners::Listeners,
     parts::{ApiListener, Assembly, Parts, advertised},
+    plan::PortPools,
     rebalance, reminders,
     stores::{MakeLink, Memory, Replicated, Stores},
     trim,
@@ -49,7 +50,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     if cfg!(panic = "abort") {
         return Err(StartError::PanicAbort);
     }
-    let Plan { mut hosting, memory, in_memory, launcher } = plan;
+    let Plan { mut hosting, memory, in_memory, launcher, pools } = plan;
     hosting.run_checks(world.clock.wall_ms())?;
     let mut polled =
         hosting.files.drain(..).map(|file| file.open(&*world.disk)).collect::<Result<Vec<_>, _>>()?;
@@ -75,6 +76,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         stores: &stores,
         transport: &transport,
         parts: &parts,
+        pools: &pools.unwrap_or_else(|| PortPools { api: world.io.clone(), admin: world.io.clone() }),
         api: &api,
         stop: &stop,
     };

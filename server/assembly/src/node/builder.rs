@@ -11,7 +11,11 @@ use millet_world::{
     signals::{Ending, Endings},
 };
 
-use super::{DataFile, Departure, Node, StartError, assemble, blocked, plan::Plan, stores::Memory};
+use super::{
+    DataFile, Departure, Node, StartError, assemble, blocked,
+    plan::{Plan, PortPools},
+    stores::Memory,
+};
 use crate::adapters::launcher::Launcher;
 
 /// Describes a node; see [`Node::builder`].
@@ -288,15 +292,20 @@ impl NodeBuilder {
         let workers = usize::try_from(described.config.node.worker_threads).unwrap_or(0);
         let (grains, spare) = Spare::with_pool(workers).map_err(system("the grains' threads"))?;
         let io = network_pool().map_err(system("the network's threads"))?;
-        let handshakes = tls_thread("millet-tls").map_err(system("the thread for handshakes"))?;
+        let api = pool("millet-api", io.metrics().num_workers()).map_err(system("the API's threads"))?;
+        let admin = pool("millet-admin", 1).map_err(system("the admin port's thread"))?;
+        // One thread each, so that unauthenticated clients can occupy one core at most.
+        let handshakes = pool("millet-tls", 1).map_err(system("the thread for handshakes"))?;
         let caller_handshakes =
-            tls_thread("millet-tls-api").map_err(system("the thread for callers' handshakes"))?;
+            pool("millet-tls-api", 1).map_err(system("the thread for callers' handshakes"))?;
+        let tasks = |pool: &tokio::runtime::Runtime| Arc::new(Tasks::new(pool.handle().clone()));
         let mut world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
         world.spawner = Arc::new(spare.tasks());
-        world.handshakes = Arc::new(Tasks::new(handshakes.handle().clone()));
-        world.caller_handshakes = Arc::new(Tasks::new(caller_handshakes.handle().clone()));
+        world.handshakes = tasks(&handshakes);
+        world.caller_handshakes = tasks(&caller_handshakes);
         let Self { config, mut plan, .. } = described;
         plan.launcher = Launcher::inherited();
+        plan.pools = Some(PortPools { api: tasks(&api), admin: tasks(&admin) });
         let assembled = io.spawn(assemble(world, config, plan));
         let result = tokio::select! {
             assembled = assembled => {
@@ -304,17 +313,15 @@ impl NodeBuilder {
             }
             signal = ended => Err(StartError::Ended(signal)),
         };
+        let threads = vec![grains, io, api, admin, handshakes, caller_handshakes];
         match result {
             Ok(mut node) => {
                 blocked::start(&node.world, spare, &node.runtime, &node.directory);
-                node.threads = vec![grains, io, handshakes, caller_handshakes];
+                node.threads = threads;
                 Ok(node)
             }
             Err(e) => {
-                grains.shutdown_background();
-                io.shutdown_background();
-                handshakes.shutdown_background();
-                caller_handshakes.shutdown_background();
+                threads.into_iter().for_each(tokio::runtime::Runtime::shutdown_background);
                 Err(e)
             }
         }
@@ -375,7 +382,6 @@ fn system(what: &'static str) -> impl FnOnce(std::io::Error) -> StartError {
     move |source| StartError::System { what, source }
 }
 
-/// One thread for TLS handshakes, so that unauthenticated clients can occupy one core at most.
-fn tls_thread(name: &str) -> std::io::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_multi_thread().enable_time().thread_name(name).worker_threads(1).build()
+fn pool(name: &str, threads: usize) -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_multi_thread().enable_all().thread_name(name).worker_threads(threads).build()
 }

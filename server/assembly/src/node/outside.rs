@@ -91,7 +91,8 @@ impl Outside {
         let guard = Guard { level: node.config.admin_level(ports.address(PortId::Admin))?, access };
         let pages = Pages::new(signs.clone(), world.clock.clone(), sources(node, ports), guard.clone());
         let pages = pages.with_clients(client_sources(node, ports));
-        let pages = if node.config.node.admin_permission == "metrics" { pages.with_open_metrics() } else { pages };
+        let pages =
+            if node.config.node.admin_permission == "metrics" { pages.with_open_metrics() } else { pages };
         let database = node.stores.database.clone();
         let pages = pages.with_database(move |out| database.iter().for_each(|database| database.show(out)));
         let routes = self.0.routes(Routes::new(service)).map_err(StartError::Reflection)?;
@@ -105,7 +106,7 @@ impl Outside {
             None => serve(routes),
         };
         let (name, stop) = (port.name(), node.stop.clone().cancelled_owned());
-        world.io.spawn(
+        node.pools.admin.spawn(
             name,
             Box::pin(millet_listen::serve_service(port, service, listener, stop, LISTENER_GRACE)),
         );
@@ -114,7 +115,7 @@ impl Outside {
 }
 
 fn serve_api(
-    &Assembly { world, config, security, parts, api, .. }: &Assembly<'_>,
+    &Assembly { world, config, security, parts, pools, api, .. }: &Assembly<'_>,
     (port, listener): Bound,
     address: Option<SocketAddr>,
 ) -> Result<Reporter, StartError> {
@@ -142,7 +143,7 @@ fn serve_api(
         let _closed = api.closed.drop_guard();
         millet_listen::serve_service(port, service, listener, api.closing.cancelled_owned(), API_GRACE).await;
     };
-    world.io.spawn("api listener", Box::pin(serving));
+    pools.api.spawn("api listener", Box::pin(serving));
     Ok(Reporter::Grpc(health))
 }
 

@@ -50,6 +50,7 @@ pub(super) struct Assembly<'a> {
     pub(super) stores: &'a Stores,
     pub(super) transport: &'a Arc<Transport>,
     pub(super) parts: &'a Parts,
+    pub(super) pools: &'a super::plan::PortPools,
     pub(super) api: &'a ApiListener,
     pub(super) stop: &'a CancellationToken,
 }

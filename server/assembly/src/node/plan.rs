@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use millet_core::world::Spawner;
+
 use super::{hosting::Hosting, stores::Memory};
 use crate::adapters::launcher::Launcher;
 
@@ -14,4 +16,12 @@ pub struct Plan {
     pub(super) in_memory: bool,
     /// Who is told of this node's sessions.
     pub(super) launcher: Option<Arc<Launcher>>,
+    /// `None` in a world of the caller's, where all listeners run on `io`.
+    pub(super) pools: Option<PortPools>,
+}
+
+/// Where the ports for callers and operators are served. A flood there must not delay votes and keepalives on `io`.
+pub(super) struct PortPools {
+    pub(super) api: Arc<dyn Spawner>,
+    pub(super) admin: Arc<dyn Spawner>,
 }

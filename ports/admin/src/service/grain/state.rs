@@ -26,7 +26,9 @@ pub(super) async fn get(admin: &Admin, request: GetStateRequest) -> Result<GetSt
     for node in hosts(admin, &grain)? {
         match ask(admin, &node, READ_TIMEOUT, &grain, &request.state, None).await {
             Ok(answer) => return Ok(GetStateResponse { states: answer.states }),
-            Err(status) if matches!(status.code(), Code::NotFound | Code::PermissionDenied) => return Err(status),
+            Err(status) if matches!(status.code(), Code::NotFound | Code::PermissionDenied) => {
+                return Err(status);
+            }
             Err(status) => why = status,
         }
     }
