@@ -60,13 +60,13 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
         return Err(Trouble::new(Exit::Failed, what, "name one that does not exist"));
     }
     let name = package(dir)?;
-    let (millet, histogram) = dependencies(new)?;
+    let millet = dependency(new)?;
     let Template::Hello = new.template;
     for (file, text) in HELLO {
         let path = dir.join(file);
         let text = match *file {
             "Cargo.toml" | "Containerfile" | "README.md" => {
-                text.replace("{name}", &name).replace("{millet}", &millet).replace("{histogram}", &histogram)
+                text.replace("{name}", &name).replace("{millet}", &millet)
             }
             _ => (*text).to_owned(),
         };
@@ -94,12 +94,12 @@ fn package(dir: &Path) -> Result<String, Trouble> {
     }
 }
 
-/// Where `millet` comes from, and what stands in for a crate that it uses (`raft-meta/histogram`), as TOML.
-fn dependencies(new: &New) -> Result<(String, String), Trouble> {
+/// Where `millet` comes from, as TOML.
+fn dependency(new: &New) -> Result<String, Trouble> {
     // A TOML string of these is the same as a JSON one.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     if let Some(git) = new.millet_git.as_deref().map(quote) {
-        return Ok((format!("{{ {LITE}, git = {git} }}"), format!("{{ git = {git} }}")));
+        return Ok(format!("{{ {LITE}, git = {git} }}"));
     }
     let root = new.millet_path.clone().unwrap_or_default();
     let root = fs::canonicalize(&root)
@@ -109,9 +109,7 @@ fn dependencies(new: &New) -> Result<(String, String), Trouble> {
             let what = format!("{} holds no millet: no server/Cargo.toml", root.display());
             Trouble::new(Exit::NotFound, what, "name the folder of Millet's repository")
         })?;
-    let path = |folder| quote(&root.join(folder).display().to_string());
-    let millet = format!("{{ {LITE}, path = {} }}", path("server/lite"));
-    Ok((millet, format!("{{ path = {} }}", path("raft-meta/histogram"))))
+    Ok(format!("{{ {LITE}, path = {} }}", quote(&root.join("server/lite").display().to_string())))
 }
 
 #[cfg(test)]

@@ -6,10 +6,13 @@
 use std::io;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use openraft::entry::RaftEntry;
+use openraft::{
+    entry::RaftEntry,
+    raft::{AppendResult, StreamAppendResult, VoteRequest},
+};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::types::{Blob, Entry, LeaderId, LogId, Payload, SnapshotMeta, Vote};
+use super::types::{Blob, Cfg, Entry, LeaderId, LogId, Payload, SnapshotMeta, Vote};
 use crate::{group::Applied, log::LogEntry};
 
 /// Version of every form in this file.
@@ -148,15 +151,32 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     }
 }
 
+/// Without openraft's conflict hint, which released members cannot read.
+pub(super) fn put_append_answer(answer: AppendResult<Cfg>) -> io::Result<Bytes> {
+    put::<StreamAppendResult<Cfg>>(&answer.map_err(Into::into))
+}
+
+pub(super) fn append_answer(bytes: &[u8]) -> io::Result<AppendResult<Cfg>> {
+    Ok(read::<StreamAppendResult<Cfg>>(bytes)?.map_err(Into::into))
+}
+
+/// A request for a vote, and whether it is a pre-vote.
+///
+/// In a transfer of leadership, members up to 0.1.1 send a flag where later ones name the old leader. They read that
+/// name as the flag. Their flag counts for the leader that this member follows, `own`: no read rests on its lease (R24).
+pub(super) fn vote_request(bytes: &[u8], own: Vote) -> io::Result<(bool, VoteRequest<Cfg>)> {
+    read(bytes).or_else(|_| {
+        let (is_pre, vote, last_log_id, is_transfer): (_, _, _, bool) = read(bytes)?;
+        Ok((is_pre, VoteRequest { vote, last_log_id, leadership_transfer_from: is_transfer.then_some(own) }))
+    })
+}
+
 /// Runs every decoder of this file on `bytes`, and asserts that accepted input survives a round trip.
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) fn any_bytes(bytes: &[u8], index: u64) {
-    use openraft::raft::{
-        AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, VoteRequest,
-        VoteResponse,
-    };
+    use openraft::raft::{AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteResponse};
 
-    use super::types::{Cfg, SnapshotMeta, StoredMembership};
+    use super::types::StoredMembership;
 
     if let Ok(Some(id)) = log_id(bytes) {
         assert_eq!(put_log_id(&id)[..], bytes[..25]);
@@ -176,6 +196,7 @@ pub(crate) fn any_bytes(bytes: &[u8], index: u64) {
     }
     again::<StreamAppendResult<Cfg>>(bytes);
     again::<(bool, VoteRequest<Cfg>)>(bytes);
+    drop(vote_request(bytes, Vote::new(1, 1)));
     again::<VoteResponse<Cfg>>(bytes);
     again::<TransferLeaderRequest<Cfg>>(bytes);
     again::<(Vote, SnapshotMeta)>(bytes);
@@ -233,7 +254,18 @@ mod tests {
         );
     }
 
-    /// openraft is an alpha: an update may change its types, and members of both builds must understand each other
+    #[test]
+    fn a_transfer_of_leadership_is_understood_between_released_members_and_these() {
+        let (leader, vote, last_log_id) = (Vote::new_committed(6, 1), Vote::new(7, 2), Some(id(6, 1, 30)));
+        let request = (false, VoteRequest { vote, last_log_id, leadership_transfer_from: Some(leader) });
+        let released = [1, 0, 7, 2, 0, 1, 6, 1, 30, 1];
+        assert_eq!(vote_request(&released, leader).unwrap(), request);
+        let sent = put(&request).unwrap();
+        assert_eq!(read(&sent).ok(), Some((false, vote, last_log_id, true)), "as they read it");
+        assert_eq!(vote_request(&sent, Vote::new_committed(8, 3)).unwrap(), request);
+    }
+
+    /// An update of openraft may change its types, and members of both builds must understand each other
     /// while they are upgraded.
     #[test]
     fn golden_bytes_of_what_members_say_to_each_other() {
@@ -273,9 +305,9 @@ mod tests {
             bytes(&|| put(&(true, asked.clone()))),
             bytes(&|| put(&granted)),
             bytes(&|| put(&append)),
-            bytes(&|| put(&answers[0])),
-            bytes(&|| put(&answers[1])),
-            bytes(&|| put(&answers[2])),
+            bytes(&|| put_append_answer(answers[0].clone().map_err(Into::into))),
+            bytes(&|| put_append_answer(answers[1].clone().map_err(Into::into))),
+            bytes(&|| put_append_answer(answers[2].clone().map_err(Into::into))),
             bytes(&|| put(&transfer)),
             bytes(&|| put(&taken)),
             bytes(&|| put(&(vote, meta.clone()))),

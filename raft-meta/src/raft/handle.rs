@@ -167,10 +167,12 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         election_timeout_max: ms(timing.election_max),
         enable_pre_vote: Some(true),
         quorum_loss_probe_interval: Some(ms(timing.quorum_probe)),
-        // Leadership restored in the same term appends no entry to base the leader's clock on (R21).
+        // A former leader would campaign at its start, before the member can serve.
         enable_leader_restore: Some(false),
         // `Group::take_part` enables elections.
         enable_elect: false,
+        // `heartbeat` sends them.
+        enable_tick: false,
         allow_log_reversion: Some(false),
         max_payload_entries: 512,
         max_append_entries: Some(1_024),
@@ -183,9 +185,9 @@ fn config(options: &GroupOptions) -> io::Result<Config> {
         api_channel_size: Some(4_096),
         notification_channel_size: Some(65_536),
         state_machine_channel_size: Some(1_024),
-        api_batch_capacity: 512,
+        api_batch_capacity: Some(512),
         // One value alone would double up to a second, and a member that returns would stay behind for two.
-        backoff: "20ms 20ms 20ms".into(),
+        backoff: Some("20ms 20ms 20ms".into()),
         ..Config::default()
     };
     config.validate().map_err(io::Error::other)

@@ -9,7 +9,8 @@ use millet_core::{BoxFuture, world::Threads};
 use millet_proto::wire::SnapshotChunk;
 use openraft::{
     Raft, Snapshot,
-    raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest},
+    async_runtime::WatchReceiver as _,
+    raft::{AppendEntriesRequest, TransferLeaderRequest},
 };
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::Status;
@@ -77,13 +78,14 @@ impl Inbound for GroupInbound {
         let stopped_here = async move { _ = stops.wait_for(|stops| *stops).await };
         let requests = requests.filter_map(|r| async move { r.ok() }).take_until(stopped_here);
         let answers = self.raft.stream_append(requests.inspect(move |r| contacts.heard(r.leader_commit)));
-        answers.map(|answer| codec::put(&answer.map_err(stopped)?).map_err(unreadable)).boxed()
+        answers.map(|answer| codec::put_append_answer(answer.map_err(stopped)?).map_err(unreadable)).boxed()
     }
 
     fn vote(&self, payload: Bytes) -> BoxFuture<'_, Result<Bytes, Status>> {
         Box::pin(async move {
             self.is_open()?;
-            let (pre, request) = codec::read::<(bool, VoteRequest<Cfg>)>(&payload).map_err(unreadable)?;
+            let own = self.raft.metrics().borrow_watched().vote;
+            let (pre, request) = codec::vote_request(&payload, own).map_err(unreadable)?;
             let answer = if pre { self.raft.pre_vote(request).await } else { self.raft.vote(request).await };
             codec::put(&answer.map_err(stopped)?).map_err(unreadable)
         })

@@ -20,8 +20,8 @@ use openraft::{
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable},
     network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+        VoteRequest, VoteResponse,
     },
 };
 use parking_lot::Mutex;
@@ -144,7 +144,7 @@ struct IdleStream {
 const REOPEN_BACKOFF: Backoff = Backoff::from_millis(10, 200);
 
 type Rpc<T> = Result<T, RPCError<Cfg>>;
-type Answer = Rpc<StreamAppendResult<Cfg>>;
+type Answer = Rpc<AppendResult<Cfg>>;
 
 fn failed(status: &Status) -> RPCError<Cfg> {
     match status.code() {
@@ -288,9 +288,7 @@ impl MemberConnection {
                 };
                 waiting.fetch_sub(1, Ordering::Relaxed);
                 let result = match answer {
-                    Ok(message) => {
-                        codec::read::<StreamAppendResult<Cfg>>(&message.payload).map_err(|e| broken(&e))
-                    }
+                    Ok(message) => codec::append_answer(&message.payload).map_err(|e| broken(&e)),
                     Err(status) => Err(refusal_handler.heard(&status)),
                 };
                 if result.is_err() {
@@ -359,14 +357,10 @@ pub(crate) fn checksum(piece: &[u8]) -> u32 {
 impl RaftNetworkV2<Cfg> for MemberConnection {
     type SnapshotData = SnapshotFile;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Cfg>,
-        option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Cfg>> {
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<Cfg>, option: RPCOption) -> Answer {
         let mut answers = self.stream_append(stream::iter([rpc]), option).await?;
         match answers.next().await {
-            Some(answer) => answer.map(AppendEntriesResponse::from),
+            Some(answer) => answer,
             None => {
                 Err(RPCError::Network(NetworkError::from_string("the append stream ended without an answer")))
             }
