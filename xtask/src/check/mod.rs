@@ -1,5 +1,6 @@
 //! `cargo xtask check`: the gate, in named parts. `steps` lists what each part runs, and `changed` finds the crates that
-//! `quick` tests. Every step runs even if an earlier one failed. At the end each has a line with its time.
+//! `quick` tests. Every step runs even if an earlier one failed. At the end each has a line with its time
+//! and its CPU time.
 
 mod changed;
 mod steps;
@@ -26,7 +27,8 @@ pub const USAGE: &str =
   clients  the TypeScript and C# SDKs, pomelo's clients, players on real nodes
   proof    the parts `simulation` (models and seeds) and `faults` (real disks and processes), each with its controls
   deploy   the programs of the releases, the operator's first hour and the chart
-  long     all that .ci/run leaves out
+  long     the proofs that .ci/run leaves out
+  advisories  known faults of dependencies; it downloads their list
   --since  `quick` compares with this commit; else with the upstream branch, else with HEAD
   --fast   the same as `quick --skip test`
   --list   prints the steps and their commands";
@@ -95,31 +97,36 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let mut done = Vec::new();
     for step in plan.steps {
         eprintln!("== {}: {}", step.name, step.action);
-        let start = Instant::now();
+        let (start, cpu_before) = (Instant::now(), children_cpu());
         let outcome = perform(root, &step.action, plan.since).unwrap_or_else(|error| {
             eprintln!("xtask: {error:#}");
             Outcome::Failed
         });
-        done.push((step.name, outcome, start.elapsed()));
+        let cpu = children_cpu().zip(cpu_before).map(|(after, before)| after - before);
+        done.push((outcome, line(step.name, outcome, start.elapsed(), cpu)));
     }
-    done.iter().for_each(|&(name, outcome, took)| eprintln!("{}", line(name, outcome, took)));
-    Ok(done.iter().all(|(_, outcome, _)| *outcome != Outcome::Failed))
+    done.iter().for_each(|(_, line)| eprintln!("{line}"));
+    Ok(done.iter().all(|(outcome, _)| *outcome != Outcome::Failed))
+}
+
+/// The CPU time of the processes that this one has waited for, with that of theirs. `None` where there is no `/proc`.
+fn children_cpu() -> Option<Duration> {
+    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
+    // `cutime` and `cstime` of proc(5), in hundredths of a second.
+    let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(13).take(2);
+    fields.map(|ticks| Some(Duration::from_millis(10) * ticks.parse().ok()?)).sum()
 }
 
 fn perform(root: &Path, action: &Action, since: Option<&str>) -> Result<Outcome> {
     let is_passed = match action {
         Action::Shell(script) => {
-            let mut shell = Command::new("sh");
+            let (mut shell, tools) = (Command::new("sh"), root.join("target/deny/bin"));
+            let path = std::env::var_os("PATH").unwrap_or_default();
+            shell.env("PATH", std::env::join_paths(std::env::split_paths(&path).chain([tools]))?);
             succeeds(
                 shell.args(["-c", script]).current_dir(root).env("BUILT", cargo::target(root).join("debug")),
             )?
         }
-        Action::Deny if Command::new("cargo-deny").arg("--version").output().is_err() => {
-            return Ok(Outcome::NotRun(
-                "cargo-deny is not on PATH; tidy checks licences, sources and versions",
-            ));
-        }
-        Action::Deny => succeeds(cargo::command(root).args(["deny", "check"]))?,
         Action::TestChanged => {
             let packages = changed::packages(root, since)?;
             if packages.is_empty() {
@@ -133,13 +140,14 @@ fn perform(root: &Path, action: &Action, since: Option<&str>) -> Result<Outcome>
     Ok(if is_passed { Outcome::Passed } else { Outcome::Failed })
 }
 
-fn line(name: &str, outcome: Outcome, took: Duration) -> String {
+fn line(name: &str, outcome: Outcome, took: Duration, cpu: Option<Duration>) -> String {
     let (word, why) = match outcome {
         Outcome::Passed => ("ok", ""),
         Outcome::Failed => ("FAILED", ""),
         Outcome::NotRun(why) => ("not run", why),
     };
-    format!("{word:<8}{name:<18}{:>7.1} s  {why}", took.as_secs_f64()).trim_end().to_owned()
+    let cpu = cpu.map(|cpu| format!("{:>8.1} s of CPU", cpu.as_secs_f64())).unwrap_or_default();
+    format!("{word:<8}{name:<24}{:>7.1} s{cpu}  {why}", took.as_secs_f64()).trim_end().to_owned()
 }
 
 #[cfg(test)]
@@ -178,13 +186,13 @@ mod tests {
 
     /// A new part must not be forgotten there.
     #[test]
-    fn ci_runs_the_readmes_test_command_and_every_part_but_quick_and_long() {
+    fn ci_runs_the_readmes_test_command_and_every_part_of_the_gate() {
         let [ci, readme] =
             [".ci/run", "README.md"].map(|file| std::fs::read_to_string(crate::root().join(file)).unwrap());
         let commands = readme.lines().filter_map(|line| line.split('#').next());
         let test = commands.map(str::trim).find(|command| command.starts_with("cargo test")).unwrap();
         let parts =
-            PARTS.iter().map(|(name, _)| name).filter(|name| !["quick", "tests", "long"].contains(name));
+            PARTS.iter().map(|(name, _)| name).filter(|name| !["quick", "tests", "advisories", "long"].contains(name));
         let commands: Vec<_> = ci.lines().filter(|line| !line.starts_with('#')).collect();
         assert!(commands.iter().any(|line| line.ends_with(test)), "{test}");
         let named = commands.iter().filter_map(|line| Some(line.split_once("cargo xtask check ")?.1));

@@ -14,8 +14,6 @@ pub enum Action {
     Shell(&'static str),
     /// The tests of the crates that have changed, and of those that depend on them.
     TestChanged,
-    /// `cargo deny check`, where it is installed.
-    Deny,
 }
 
 impl fmt::Display for Action {
@@ -23,7 +21,6 @@ impl fmt::Display for Action {
         f.write_str(match self {
             Self::Shell(script) => script,
             Self::TestChanged => "cargo test --package CHANGED...",
-            Self::Deny => "cargo deny check",
         })
     }
 }
@@ -32,8 +29,8 @@ const fn step(name: &'static str, script: &'static str) -> Step {
     Step { name, action: Action::Shell(script) }
 }
 
-/// The parts by name; `proof` stands for `simulation` and `faults`. `.ci/run` runs all but `quick` and `long`.
-pub const PARTS: [(&str, &[Step]); 9] = [
+/// The parts by name; `proof` stands for `simulation` and `faults`. `.ci/run` runs all but `quick`, `advisories` and `long`.
+pub const PARTS: [(&str, &[Step]); 10] = [
     ("quick", &[FMT, TIDY, CLIPPY, Step { name: "test", action: Action::TestChanged }]),
     ("lints", LINTS),
     ("tests", &[step("test", "cargo test --workspace --no-fail-fast")]),
@@ -42,6 +39,7 @@ pub const PARTS: [(&str, &[Step]); 9] = [
     ("simulation", SIMULATION),
     ("faults", FAULTS),
     ("deploy", DEPLOY),
+    ("advisories", &[step("advisories", "cargo deny --workspace check advisories")]),
     ("long", LONG),
 ];
 
@@ -63,7 +61,7 @@ const LINTS: &[Step] = &[
         "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp",
     ),
     step("paths", "cargo xtask paths"),
-    Step { name: "deny", action: Action::Deny },
+    step("deny", "cargo deny --workspace check bans licenses sources"),
 ];
 
 const DEMO: &[Step] = &[

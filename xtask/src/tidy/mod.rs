@@ -12,7 +12,6 @@ mod promises;
 mod seams;
 mod shown;
 mod source;
-mod supply;
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
@@ -83,7 +82,6 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         controls::check(&metadata),
         imports::check(&tree, &members),
         programs::check(&tree, &members),
-        supply::check(&tree, &metadata),
     ]
     .concat();
     found.sort();
