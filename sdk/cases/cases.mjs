@@ -322,6 +322,58 @@ export const cases = {
     deepEqual([me.errors.sort(), me.heard()], [["missed", "no_handler", "thrown"], ["throw"]]);
   },
 
+  async "confirmed pushes: one comes again, in its place, if the line breaks during its handler"({ join, proxy }) {
+    for (const text of ["claim", "claim and hide the cause"]) {
+      const net = await proxy();
+      const me = await join(text, net);
+      loseAnswer(net, "claimed");
+      const sender = await join(`${text}'s sender`);
+      await give(sender, text, [text]);
+      await give(sender, text, ["next"], "note");
+      await me.hears("next");
+      await outboxHas(sender, text, 0);
+      deepEqual([me.heard(), me.events[0].id, me.errors.length], [[text, text, "next"], me.events[1].id, 1]);
+    }
+  },
+
+  async "confirmed pushes: one comes again after a deadline or RetryLater, but not after a refusal"({ join }) {
+    const me = await join("patient");
+    await give(me, "patient", ["time out", "retry", "refuse", "last"]);
+    await me.hears("last");
+    await outboxHas(me, "patient", 0);
+    deepEqual(me.heard(), ["time out", "time out", "retry", "retry", "refuse", "last"]);
+    deepEqual([me.errors, me.states], [["wrapped", "refused"], ["online"]]);
+  },
+
+  async "confirmed pushes: a postponed one holds up only its event, and outlasts a logout"({ join }) {
+    const first = await join("fighter");
+    await give(first, "fighter", ["retry tomorrow", "behind"]);
+    await give(first, "fighter", ["other"], "note");
+    await first.hears("other");
+    await first.do("close");
+    const second = await join("fighter");
+    await second.hears("retry tomorrow");
+    await outboxHas(second, "fighter", 2);
+    deepEqual([first.heard(), first.errors, second.events[0]], [["retry tomorrow", "other"], [], first.events[0]]);
+    await second.call("Player.push", { user: "fighter", text: "retry" });
+    await until(() => second.errors.includes("only a confirmed push comes again"));
+  },
+
+  async "values: every result can be sent back, as it came and with the language's own numbers"({ join }) {
+    const me = await join("mirror");
+    for (let seed = 0; seed < (process.env.SEEDS ?? 40); seed++) {
+      equal(await me.do("mirror", seed).catch((error) => `seed ${seed}: ${error.message}`), null);
+    }
+  },
+
+  async "values: a long integer in untyped JSON arrives as text"({ join }) {
+    const me = await join("collector");
+    await me.call("Player.join", { room: "collector" });
+    await me.call("Till.relay", { json: '{"text":9007199254740993}' });
+    await until(() => me.events.length + me.errors.length === 3);
+    deepEqual(me.events.map(({ body }) => body), Array(3).fill("9007199254740993"));
+  },
+
   async "confirmed pushes: one whose handler logs out does not come again"({ join }) {
     await give(await join("ed's sender"), "ed", ["close", "later"]);
     const first = await join("ed");

@@ -7,6 +7,8 @@ import { BUILT } from "./csharp.mjs";
 
 const bytes = (hex) => Buffer.from(hex, "hex").toString("base64");
 const give = (by, to, texts, event = "gift") => by.call("Till.give", { to, event, texts, seconds: 3600 });
+const OWN = "test.Till.own";
+const show = (by, key, value) => by.call(`Till/${key}.show`, { json: JSON.stringify(value) });
 
 export const csharpCases = {
   async "polls: events and a lost connection wait for the next one"({ join, proxy }) {
@@ -22,6 +24,37 @@ export const csharpCases = {
     await me.do("pause", false);
     await me.hears("late");
     deepEqual(me.heard(), ["early", "late"]);
+  },
+
+  async "polls: one shows a view once, and values that were shown never change"({ join, proxy }) {
+    const net = await proxy();
+    const [me, friend] = [await join("sleeper", net), await join("sleeper's friend")];
+    const value = (n) => ({ fixed: "x".repeat(99), units: [{ at: `step ${n};`, name: "a long name" }, ...numbers(n >> 2)] });
+    let passed = "";
+    net.cutsAt = (passing) => void (passed += passing);
+    await show(friend, "sleeper", value(0));
+    for (const verb of ["keep", "watch"]) await me.do(verb, OWN);
+    await me.sees(OWN, value(0));
+    await me.do("pause", true);
+    for (let n = 1; n <= 10; n++) await show(friend, "sleeper", value(n)).then(() => until(() => passed.includes(`step ${n};`)));
+    await me.do("pause", false);
+    await me.sees(OWN, value(10));
+    await me.sees(OWN, await show(friend, "sleeper", value(11)));
+    equal(new Set(me.views.map(({ frame }) => frame)).size, me.views.length);
+    deepEqual(await me.do("kept"), me.views.map((view) => view.value));
+  },
+
+  async "types: a view's values share the parts that have not changed"({ join }) {
+    const me = await join("sharer");
+    const sample = await me.call("Values.sample", { seed: 0 });
+    const change = (id, items) =>
+      show(me, "sharer", { ...sample, id, orders: items.map((item) => ({ type: "Give", item, to: "somebody" })) });
+    await change(1, [1, 2]);
+    await me.do("share", OWN);
+    await until(() => me.views.length === 1).then(() => change(1, [1, 3]));
+    await until(() => me.views.length === 2).then(() => change(2, [1, 3]));
+    await until(() => me.views.length === 3);
+    deepEqual(me.views.slice(1), [[true, false, true, false], [true, true, true, true]]);
   },
 
   async "polls: Dispose ends open requests without one"({ join }) {

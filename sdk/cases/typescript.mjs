@@ -8,12 +8,15 @@ const require = createRequire(new URL("../typescript/", import.meta.url));
 const contents = ["index", "views", "lz4"].map((entry) => `export * from "./${entry}.ts";`).join("");
 const outfile = join(scratch, "sdk.cjs");
 require("esbuild").buildSync({ stdin: { contents, resolveDir: "../typescript/src" }, bundle: true, format: "cjs", outfile });
-const { connect, view, lz4 } = require(outfile);
+const { connect, view, lz4, RetryLater } = require(outfile);
 
 const plain = (body) => (body instanceof Uint8Array ? Buffer.from(body).toString("base64") : body);
 
+/** The `Scalars` of a sample as a program would hold them. */
+const native = (it) => ({ ...it, id: BigInt(it.id), change: BigInt(it.change), single: +it.single, double: it.double && +it.double });
+
 function open(tell) {
-  const [life, views] = [new AbortController(), {}];
+  const [life, views, seen] = [new AbortController(), {}, new Set()];
   let me, storage, hangsAt;
   let tokensAsked = 0;
 
@@ -23,7 +26,20 @@ function open(tell) {
     if (body === hangsAt) await new Promise(() => {});
     if (body === "close") await me.close();
     if (body === "throw") throw new Error("thrown");
+    if (!seen.has(body) && seen.add(body)) await firstTime[body]?.();
   }
+
+  const claim = () => me.request("test.Player.echo", { text: "claimed" });
+  const slow = () => me.request("test.Player.write", { text: "", after_ms: 2000 }, { timeout: 0 });
+  /** What a handler does when it first hears this text. */
+  const firstTime = {
+    claim,
+    "claim and hide the cause": () => claim().catch(() => Promise.reject(new Error("hidden"))),
+    "time out": () => slow().catch((cause) => Promise.reject(new Error("wrapped", { cause }))),
+    refuse: () => me.request("test.Player.repeat", { text: "no", times: 1, fails: true }),
+    retry: () => Promise.reject(new RetryLater(0)),
+    "retry tomorrow": () => Promise.reject(new RetryLater(86_400_000)),
+  };
 
   const orders = {
     /** The token function gives the `tokens` in turn, repeats the last, and fails for null. */
@@ -40,6 +56,11 @@ function open(tell) {
     },
     request: ({ route, args, ...options }) =>
       me.request(route, typeof args === "string" ? Buffer.from(args, "base64") : args, options).then(plain),
+    async mirror(seed) {
+      const sample = await me.request("test.Values.sample", { seed });
+      await me.request("test.Values.check", { seed, sample });
+      return me.request("test.Values.check", { seed, sample: { ...native(sample), plain: native(sample.plain) } });
+    },
     status: () => ({ user: me.user ?? null, session: me.session, url: me.url, tokensAsked }),
     listen: ({ event, stream }) => me.room(stream).on(event, hear),
     watch(name) {

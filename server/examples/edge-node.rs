@@ -5,6 +5,7 @@
 #[path = "../tests/edge/grains.rs"]
 mod grains;
 mod heroes;
+mod values;
 
 use std::time::Duration;
 
@@ -70,6 +71,15 @@ impl Till {
         })
     }
 
+    /// Sends the JSON as a plain push, as an event of the user's room of the same name, and as a confirmed push.
+    #[client]
+    async fn relay(&mut self, ctx: &Ctx<Self>, json: String) -> Result<(), PlatformError> {
+        let user = ctx.user(ctx.text_key());
+        user.push_json("note", &json).await?;
+        ctx.room(ctx.key()).publish_json("note", &json).await?;
+        user.push_confirmed(ctx, Confirmed::json("note", &json)?)
+    }
+
     #[client]
     async fn waiting(&self, ctx: &Ctx<Self>, user: String) -> Result<usize, PlatformError> {
         Ok(ctx.user(user).outbox().await?.waiting)
@@ -103,6 +113,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .config(Config::from_env()?)
         .grain::<grains::Player>()
         .grain::<Till>()
+        .grain::<values::Values>()
         .init(init)
         .start()
         .await?;

@@ -150,6 +150,7 @@ impl de::Error for Error {
         Self::new(what.to_string())
     }
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        crate::mismatch::record(&found);
         Self::new(format!("expected {}, found {}", wanted(expected), shown(&found)))
     }
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {

@@ -10,7 +10,7 @@ use serde::{
 
 use crate::{
     Error, Form, SOME,
-    read::{Guess, Reader, out_of_range, visit_text, wide_in},
+    read::{Reader, out_of_range, visit_text, wide_in},
     scan::{Number, number_in, odd_number},
     write::Writer,
 };
@@ -74,16 +74,16 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
             && let Some(scalar) = scalar(text)
         {
             self.reader.seen.doubtful = true;
-            match (self.reader.guess, scalar) {
-                (Guess::Text, _) => {}
-                (Guess::Number, Scalar::Number(Number::Natural(n))) => return visitor.visit_u64(n),
-                (Guess::Number, Scalar::Number(Number::Negative(n))) => return visitor.visit_i64(n),
-                (Guess::Number, Scalar::Number(number)) => match number.to_f64() {
+            match (self.reader.guess.is_number(text), scalar) {
+                (false, _) => {}
+                (true, Scalar::Number(Number::Natural(n))) => return visitor.visit_u64(n),
+                (true, Scalar::Number(Number::Negative(n))) => return visitor.visit_i64(n),
+                (true, Scalar::Number(number)) => match number.to_f64() {
                     Some(n) => return visitor.visit_f64(n),
                     None => return Err(self.other(&visitor)),
                 },
-                (Guess::Number, Scalar::Float(n)) => return visitor.visit_f64(n),
-                (Guess::Number, Scalar::Bool(b)) => return visitor.visit_bool(b),
+                (true, Scalar::Float(n)) => return visitor.visit_f64(n),
+                (true, Scalar::Bool(b)) => return visitor.visit_bool(b),
             }
         }
         visit_text(self.text, visitor)
@@ -139,6 +139,10 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
         visit_text(self.text, visitor)
     }
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        // The keys of a flattened map are buffered from here.
+        if self.reader.guess.has_chosen(&self.text) {
+            return self.deserialize_any(visitor);
+        }
         visit_text(self.text, visitor)
     }
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

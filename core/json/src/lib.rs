@@ -16,6 +16,7 @@
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
 //!   `shape`: which variant an object is.
+//! - `resolve` with `mismatch`: which texts stand for numbers; `quote`: long integers in JSON that others wrote.
 //! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
 
 mod copy;
@@ -24,10 +25,13 @@ mod error;
 mod inside;
 mod keep;
 mod key;
+mod mismatch;
 pub mod named;
 pub mod parameters;
+mod quote;
 mod raw;
 mod read;
+mod resolve;
 mod scan;
 mod shape;
 pub mod travel;
@@ -41,11 +45,13 @@ pub use self::{
     copy::Copy,
     error::{Error, Missing},
     keep::Kept,
+    quote::quote_long_integers,
 };
 use self::{
     digest::digest,
     keep::Back,
-    read::{Guess, Reader, Seen, read, read_with},
+    read::{Reader, Seen, read, read_with},
+    resolve::Guess,
     shape::Shapes,
     write::Writer,
 };

@@ -2,8 +2,9 @@
 //!
 //! serde asks in two ways. Mostly it says what it wants, and gets that: a number also where JSON could only
 //! have a text, such as `"NaN"` or a map's key. But an enum with its tag inside, one without tags, and a
-//! flattened struct first take *anything* and find out later what it was to be. They get a key as text and,
-//! where that turns out wrong, everything once more with numbers for numbers ([`Guess`]).
+//! flattened struct first take *anything* and find out later what it was to be. They get a key as text. Where that
+//! turns out wrong, a stored value is read once more with numbers for numbers ([`Guess`]): its real texts are marked.
+//! A sent value has no marks, so [`resolve`] decides for each text.
 
 mod numbers;
 
@@ -17,22 +18,16 @@ use serde::de::{
 use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
+    resolve::{self, Guess},
     roomy,
-    scan::{Cursor, Number, odd_number},
+    scan::{Cursor, Number, number_in, odd_number},
 };
-
-/// What a text is taken for that looks like a number, where a type takes anything.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Guess {
-    Text,
-    Number,
-}
 
 /// Reads one text.
 pub(crate) struct Reader<'de> {
     pub(crate) cursor: Cursor<'de>,
     pub(crate) form: Form,
-    pub(crate) guess: Guess,
+    pub(crate) guess: Guess<'de>,
     /// Types read the form that they have in MessagePack: an address as its numbers, say.
     pub(crate) compact: bool,
     level: usize,
@@ -66,20 +61,21 @@ pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
     unwanted: &[usize],
     seen: &mut Seen,
 ) -> Result<T, Error> {
-    let mut once = |guess| {
+    let mut once = |guess: Guess<'_>| {
         let mut reader = Reader::new(text, form, guess, unwanted);
         let value = T::deserialize(&mut reader).and_then(|value| reader.cursor.end().map(|()| value));
         *seen = reader.seen;
-        (value, seen.doubtful)
+        (value, if form == Form::Sent { seen.unread } else { seen.doubtful })
     };
     match once(Guess::Text) {
+        (Err(first), true) if form == Form::Sent => resolve::read(&[text], first, |guess| once(guess).0),
         (Err(first), true) => once(Guess::Number).0.map_err(|_| first),
         (read, _) => read,
     }
 }
 
 impl<'de> Reader<'de> {
-    pub fn new(text: &'de str, form: Form, guess: Guess, unwanted: &'de [usize]) -> Self {
+    pub fn new(text: &'de str, form: Form, guess: Guess<'de>, unwanted: &'de [usize]) -> Self {
         let (cursor, seen) = (Cursor::new(text), Seen::default());
         Self { cursor, form, guess, compact: false, level: 0, untyped: 0, seen, unwanted }
     }
@@ -162,13 +158,14 @@ impl<'de> Reader<'de> {
     fn any_text<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         let text = self.cursor.string()?;
         if let Cow::Borrowed(text) = text {
-            let (odd, long) = (odd_number(text), self.long_number(text));
-            self.seen.doubtful |= odd.is_some() || long.is_some();
-            match (self.guess, odd, long) {
-                (Guess::Number, Some(odd), _) => return visitor.visit_f64(odd),
-                (Guess::Number, _, Some(Number::Natural(n))) => return visitor.visit_u64(n),
-                (Guess::Number, _, Some(Number::Negative(n))) => return visitor.visit_i64(n),
-                (Guess::Number, _, Some(large)) if let Some(n) = large.to_f64() => {
+            let odd = odd_number(text);
+            let number = if self.guess.has_chosen(text) { number_in(text) } else { self.long_number(text) };
+            self.seen.doubtful |= odd.is_some() || number.is_some();
+            match (self.guess.is_number(text), odd, number) {
+                (true, Some(odd), _) => return visitor.visit_f64(odd),
+                (true, _, Some(Number::Natural(n))) => return visitor.visit_u64(n),
+                (true, _, Some(Number::Negative(n))) => return visitor.visit_i64(n),
+                (true, _, Some(other)) if let Some(n) = other.to_f64() => {
                     return visitor.visit_f64(n);
                 }
                 _ => {}
@@ -252,7 +249,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
                     // As a float it would lose digits.
                     Number::Large(text)
                         if self.form == Form::Sent
-                            && self.guess == Guess::Text
+                            && !self.guess.is_number(text)
                             && !text.parse().is_ok_and(|n: f64| n.to_string() == text) =>
                     {
                         (self.seen.doubtful, self.seen.large) = (true, true);

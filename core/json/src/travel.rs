@@ -20,7 +20,8 @@ use crate::{
     Any, Copy, Error, Form, members,
     parameters::Parameters,
     parse,
-    read::{Guess, Reader},
+    read::Reader,
+    resolve::{self, Guess},
     write,
 };
 
@@ -138,12 +139,15 @@ pub fn unpack_for<T>(
     if let (Some(parameters), [_mark, sent @ ..]) = (parameters, &mut members[..]) {
         parameters.assign(sent)?;
     }
-    let doubtful = Cell::new(false);
-    let read = |guess, compact| {
-        seed.clone().deserialize(Arguments { members: &members, guess, compact, doubtful: &doubtful })
+    let may_buffer = Cell::new(false);
+    let read = |guess: Guess<'_>, compact| {
+        seed.clone().deserialize(Arguments { members: &members, guess, compact, may_buffer: &may_buffer })
     };
     let guessing = |compact| match read(Guess::Text, compact) {
-        Err(first) if doubtful.get() => read(Guess::Number, compact).map_err(|_| first),
+        Err(first) if may_buffer.get() => {
+            let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
+            resolve::read(&texts, first, |guess| read(guess, compact))
+        }
         read => read,
     };
     // Results have the compact form of a type, and callers send them back.
@@ -158,9 +162,9 @@ pub fn null<'de, T: Deserialize<'de>>() -> Option<T> {
 #[derive(Clone, std::marker::Copy)]
 struct Arguments<'de> {
     members: &'de [(String, &'de str)],
-    guess: Guess,
+    guess: Guess<'de>,
     compact: bool,
-    doubtful: &'de Cell<bool>,
+    may_buffer: &'de Cell<bool>,
 }
 
 impl<'de> Deserializer<'de> for Arguments<'de> {
@@ -219,7 +223,7 @@ impl<'de> Deserializer<'de> for Argument<'de> {
         let mut reader = Reader::new(json, Form::Sent, self.of.guess, &[]);
         reader.compact = self.of.compact;
         let read = visitor.visit_some(&mut reader);
-        self.of.doubtful.set(self.of.doubtful.get() || reader.seen.doubtful);
+        self.of.may_buffer.set(self.of.may_buffer.get() || reader.seen.unread);
         read
     }
     forward_to_deserialize_any! {

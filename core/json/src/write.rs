@@ -19,7 +19,7 @@ pub(crate) struct Writer<'a> {
     pub out: &'a mut Vec<u8>,
     pub form: Form,
     /// So that a text is never taken for a number, nor a number for another, even by whoever reads anything:
-    /// see [`crate::read::Guess`].
+    /// see [`crate::resolve::Guess`].
     pub marked: bool,
     /// No more bytes than this.
     pub limit: usize,

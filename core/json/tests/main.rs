@@ -3,5 +3,6 @@
 mod belongs;
 mod kept;
 mod saved;
+mod sent;
 mod text;
 mod travel;

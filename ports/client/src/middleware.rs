@@ -1,11 +1,13 @@
 //! The application's code on a gateway: it sees, changes or refuses clients' calls, and sees or changes their answers.
 
 use std::{
+    borrow::Cow,
     net::IpAddr,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
 };
 
+use millet_json::quote_long_integers;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -49,12 +51,15 @@ impl Body {
         &self.0
     }
 
-    /// Parses it, for example as a `serde_json::Value`.
+    /// Parses it, for example as a `serde_json::Value`. A number may be written as text, as for a grain.
     ///
     /// # Errors
     /// Why it does not fit the type.
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
-        serde_json::from_str(&self.0).map_err(|e| e.to_string())
+        serde_json::from_str(&self.0).or_else(|e| {
+            let lenient = e.is_data().then(|| millet_json::parse(&self.0).ok());
+            lenient.flatten().ok_or_else(|| e.to_string())
+        })
     }
 
     /// Replaces it.
@@ -96,7 +101,18 @@ impl Chain {
                 "middleware must leave an error a JSON object"
             );
         })?;
-        Ok(answer.map(|body| body.0))
+        Ok(match answer {
+            Ok(Body(json)) => Ok(quoted(&json).unwrap_or(json)),
+            Err(error) => Err(quoted(&error.to_string()).and_then(|json| json.parse().ok()).unwrap_or(error)),
+        })
+    }
+}
+
+/// `None` if the JSON has no integer that a client would round.
+fn quoted(json: &str) -> Option<String> {
+    match quote_long_integers(json) {
+        Cow::Owned(json) => Some(json),
+        Cow::Borrowed(_) => None,
     }
 }
 
@@ -105,4 +121,31 @@ fn guarded<T>(call: &ClientCall<'_>, run: impl FnOnce() -> T) -> Result<T, Reaso
         tracing::error!(route = call.route, "middleware has panicked; the call fails");
         Reason::MiddlewareFailed
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    struct NextId;
+
+    impl Middleware for NextId {
+        fn answer(&self, _: &ClientCall<'_>, answer: Result<&mut Body, &mut Value>) {
+            match answer {
+                Ok(body) => body.set(&json!(body.read::<u64>().unwrap() + 1)),
+                Err(error) => error["id"] = u64::MAX.into(),
+            }
+        }
+    }
+
+    #[test]
+    fn middleware_reads_and_writes_long_integers_exactly() {
+        let call =
+            ClientCall { route: "a.b", key: &1_u64.into(), user: None, address: [127, 0, 0, 1].into() };
+        let answer = |answer| Chain(vec![Arc::new(NextId)]).answer(&call, answer).unwrap();
+        assert_eq!(answer(Ok("\"9007199254740992\"".into())), Ok("\"9007199254740993\"".into()));
+        assert_eq!(answer(Err(json!({}))), Err(json!({ "id": u64::MAX.to_string() })));
+    }
 }

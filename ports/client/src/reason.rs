@@ -56,7 +56,7 @@ reasons! {
     OldSecret = "old_secret", false, "the secret is not that of the user's current connection";
     SessionEnded = "session_ended", true, "the session cannot be resumed; log in again";
     Replaced = "replaced", false, "the user has logged in elsewhere";
-    Moved = "moved", true, "the session goes on on another connection";
+    Moved = "moved", true, "the session has moved to another connection";
     Kicked = "kicked", false, "the server has ended the session";
     LoggedOut = "logged_out", false, "the client has ended the session";
     Closed = "closed", true, "the connection was closed";

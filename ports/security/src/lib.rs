@@ -33,6 +33,9 @@ mod dev_ca;
 mod download;
 #[cfg(feature = "tls")]
 mod expiry;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod grant;
 #[cfg(feature = "tls")]
 mod identity;

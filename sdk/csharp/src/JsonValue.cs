@@ -1,13 +1,14 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Globalization;
-using System.Linq;
-using System.Text;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Globalization;
+    using System.Linq;
+    using System.Text;
+    using Millet.Internal;
+
     /// <summary>The kinds of JSON values.</summary>
     public enum JsonKind
     {
@@ -40,17 +41,25 @@ namespace Millet
         private readonly string? text;
         private readonly string[] keys = Array.Empty<string>();
         private readonly JsonValue[] values = Array.Empty<JsonValue>();
+        /// <summary>Set in the lists and objects of a view: the batch of patches that has made this one.</summary>
+        private readonly object? draft;
+        /// <summary>The last result of <see cref="Shared"/>.</summary>
+        private object? typed;
 
         internal JsonValue(JsonKind kind, double number = 0, string? text = null) =>
             (Kind, this.number, this.text) = (kind, number, text);
 
         /// <summary>An object if there are keys, else a list.</summary>
-        internal JsonValue(IEnumerable<string>? keys, IEnumerable<JsonValue> values)
+        internal JsonValue(IEnumerable<string>? keys, IEnumerable<JsonValue> values, object? draft = null)
         {
             Kind = keys == null ? JsonKind.List : JsonKind.Object;
             this.keys = keys?.ToArray() ?? this.keys;
             this.values = values.ToArray();
+            this.draft = draft;
         }
+
+        private JsonValue(JsonValue original, object draft) =>
+            (Kind, keys, values, this.draft) = (original.Kind, original.keys, (JsonValue[])original.values.Clone(), draft);
 
         /// <summary>JSON's null.</summary>
         public static JsonValue Null { get; } = new(JsonKind.Null);
@@ -180,10 +189,25 @@ namespace Millet
             return map;
         }
 
+        /// <summary>
+        /// What <paramref name="read"/> makes of this value. A list or object of a view remembers the result, and returns it
+        /// when the same type is asked for again. So the typed values of a view share the parts that have not changed.
+        /// </summary>
+        public T Shared<T>(Func<JsonValue, T> read) where T : class =>
+            draft == null ? read(this) : typed as T ?? (T)(typed = read(this));
+
         /// <summary>The JSON text.</summary>
         public override string ToString() => JsonText.Write(new StringBuilder(), this).ToString();
 
         internal byte[] ToUtf8() => Encoding.UTF8.GetBytes(ToString());
+
+        /// <summary>With another value at an index: in place if this belongs to that draft, else in a copy that does.</summary>
+        internal JsonValue Replace(int index, JsonValue value, object inDraft)
+        {
+            var changed = draft == inDraft ? this : new JsonValue(this, inDraft);
+            changed.values[index] = value;
+            return changed;
+        }
 
         private double Whole() => AsDouble() % 1 == 0 ? number : throw new FormatException($"{this} is not an integer");
 

@@ -1,10 +1,11 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using System.Collections.Generic;
+    using Millet.Internal;
+
     // One coroutine dials, logs in, waits until the link ends or asks for a move, and dials again. It yields the
     // conditions that it waits for, and polls check them.
     public sealed partial class MilletClient

@@ -1,10 +1,11 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using System.Collections.Generic;
+    using Millet.Internal;
+
     // The client's links: which one counts, where its packets go, and how the client ends.
     public sealed partial class MilletClient : ILinkListener
     {

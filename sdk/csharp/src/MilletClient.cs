@@ -1,12 +1,13 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Linq;
-using System.Threading.Tasks;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Threading.Tasks;
+    using Millet.Internal;
+
     /// <summary>Whether requests leave now, wait, or fail.</summary>
     public enum ClientState
     {
@@ -113,6 +114,7 @@ namespace Millet
                 {
                     loop.RunCallbacks();
                     PollLinks();
+                    watches.Poll();
                     calls.Poll();
                     confirmed.Poll();
                     loop.Poll();

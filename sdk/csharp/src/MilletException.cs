@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet
 {
+    using System;
+
     /// <summary>Whether the method of a failed request ran.</summary>
     public enum Ran
     {

@@ -1,10 +1,11 @@
 #nullable enable
-using System;
-using System.Threading.Tasks;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using System.Threading.Tasks;
+    using Millet.Internal;
+
     /// <summary>Settings of a <see cref="MilletClient"/>.</summary>
     public sealed class ClientOptions
     {

@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet
 {
+    using System;
+
     /// <summary>An event's name, and how to read its body.</summary>
     public sealed class EventType<T>
     {

@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet
 {
+    using System;
+
     /// <summary>A connection to a gateway. No method may block. <c>Dispose</c> closes it at once.</summary>
     public interface ITransport : IDisposable
     {

@@ -1,9 +1,10 @@
 #nullable enable
-using System;
-using Millet.Internal;
 
 namespace Millet
 {
+    using System;
+    using Millet.Internal;
+
     /// <summary>A value that a grain shows. It changes during polls, until it is disposed.</summary>
     public sealed class View<T> : IDisposable
     {
@@ -24,7 +25,7 @@ namespace Millet
         /// <summary><c>Interface.method</c> or <c>Interface/key.method</c>.</summary>
         public string Name { get; }
 
-        /// <summary>The newest value that has come, or the type's default.</summary>
+        /// <summary>The newest value that has come, or the type's default. Do not change it: later values share its parts.</summary>
         public T? Value { get; private set; }
 
         /// <summary>Whether there is a value, current or not.</summary>

@@ -11,10 +11,13 @@ namespace Millet.Tests
         private static Player? polling;
 
         private readonly Dictionary<string, View<JsonValue>> views = new();
+        private readonly HashSet<string> seen = new();
+        private readonly List<JsonValue> kept = new();
         private readonly MilletClient me;
         private readonly JsonValue options;
         private readonly long number;
         private int tokensAsked;
+        private long frame;
         private bool isPaused;
 
         public Player(long number, JsonValue options)
@@ -40,6 +43,7 @@ namespace Millet.Tests
 
         public void Frame()
         {
+            frame++;
             if (!isPaused) AllowCallbacks(me.Poll);
         }
 
@@ -61,13 +65,25 @@ namespace Millet.Tests
                     break;
                 case "watch":
                     views[args.AsString()] = me.Watch(args.AsString(), view => Tell("views", JsonValue.Object(
-                        ("name", view.Name), ("value", view.Value), ("isCurrent", view.IsCurrent), ("error", view.Error?.Error))));
+                        ("name", view.Name), ("frame", frame),
+                        ("value", view.Value), ("isCurrent", view.IsCurrent), ("error", view.Error?.Error))));
+                    break;
+                case "keep":
+                    views["kept"] = me.Watch(args.AsString(), view => kept.Add(view.Value ?? JsonValue.Null));
+                    break;
+                case "kept":
+                    return JsonValue.List(kept, value => value);
+                case "share":
+                    Typed.WatchSharing(me, args.AsString(), same => Tell("views", same));
                     break;
                 case "unwatch":
                     views[args.AsString()].Dispose();
                     break;
                 case "play":
                     return await Typed.PlayAsync(me);
+                case "mirror":
+                    await Typed.MirrorAsync(me, (uint)args.AsLong());
+                    break;
                 case "crowd":
                     return JsonValue.List(await Threads.CrowdAsync(me));
                 case "misread":
@@ -117,9 +133,31 @@ namespace Millet.Tests
             while (body == options["asksAt"].Text) await me.RequestAsync("test.Player.log");
             if (body == "cancel") throw new OperationCanceledException("canceled");
             if (body == "close") await me.CloseAsync();
+            if (seen.Add(body)) await HearFirstTimeAsync(body);
             if (body != "throw") return;
             await Task.Yield();
             throw new InvalidOperationException("thrown");
+        }
+
+        private async Task HearFirstTimeAsync(string text)
+        {
+            var player = new Generated.PlayerGrain(me);
+            try
+            {
+                await (text switch
+                {
+                    "claim" or "claim and hide the cause" => player.EchoAsync("claimed"),
+                    "time out" => player.WriteAsync("", 2000, new CallOptions { Timeout = TimeSpan.Zero }),
+                    "refuse" => player.RepeatAsync("no", times: 1, fails: true),
+                    "retry" => throw new RetryLaterException(TimeSpan.Zero),
+                    "retry tomorrow" => throw new RetryLaterException(TimeSpan.FromDays(1)),
+                    _ => Task.CompletedTask,
+                });
+            }
+            catch (MilletException cause) when (text is "time out" or "claim and hide the cause")
+            {
+                throw new InvalidOperationException("wrapped", text == "time out" ? cause : null);
+            }
         }
 
         private void AllowCallbacks(Action during)

@@ -63,7 +63,7 @@ namespace Millet.Tests
                     "integers" => Integers(JsonValue.Parse(args.AsString())),
                     "internals" => JsonValue.List(typeof(JsonValue).Assembly.GetTypes().Where(type => type.IsNotPublic), type => type.FullName),
                     "token" => Threads.TakesTokenAtOnce(),
-                    "patch" => Patch.Apply(Patch.Apply(JsonValue.Null, args[0].AsBytes(), 0), args[1].AsBytes(), 0),
+                    "patch" => Patch.Apply(Patch.Apply(JsonValue.Null, args[0].AsBytes(), 0, order), args[1].AsBytes(), 0, order),
                     "convert" => Typed.Convert(args[0].AsString(), args[1]),
                     "lz4" => JsonValue.Bytes(Lz4.Decode(args.AsBytes())),
                     _ => await Players[player].DoAsync(verb, args),

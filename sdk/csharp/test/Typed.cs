@@ -1,3 +1,5 @@
+using System;
+using System.Linq;
 using System.Threading.Tasks;
 using Millet.Generated;
 
@@ -15,6 +17,28 @@ namespace Millet.Tests
             "Suit" => Codecs.ReadSuit(json).ToString(),
             _ => Codecs.WriteTask_(Codecs.ReadTask_(json)),
         };
+
+        /// <summary>Sends a result back: as JSON, and through the generated types.</summary>
+        public static async Task MirrorAsync(MilletClient me, uint seed)
+        {
+            var (values, args) = (new ValuesGrain(me), JsonValue.Object(("seed", seed)));
+            var json = await me.RequestAsync("test.Values.sample", args);
+            await me.RequestAsync("test.Values.check", args.With(JsonValue.Object(("sample", json))));
+            await values.CheckAsync(seed, await values.SampleAsync(seed));
+        }
+
+        /// <summary>Tells for each value of a view which parts are the same objects as in the value before.</summary>
+        public static void WatchSharing(MilletClient me, string name, Action<JsonValue> tell)
+        {
+            var last = new Sample();
+            _ = me.Watch(name, Codecs.ReadSample, view =>
+            {
+                var now = view.Value!;
+                var same = new[] { now.Plain == last.Plain, now.Orders == last.Orders }.Concat(now.Orders.Select(last.Orders.Contains));
+                tell(JsonValue.List(same, isSame => isSame));
+                last = now;
+            });
+        }
 
         public static async Task<JsonValue> PlayAsync(MilletClient me)
         {

@@ -124,7 +124,7 @@ export interface Client<Events = Record<string, any>> {
   on(event: "millet.missed", handler: (missed: { expired: number; dropped: number }) => unknown): () => void;
   /**
    * Hears an event from any room, or from the user's own stream `""`. A confirmed push has an `id`, and is acknowledged
-   * when its handlers and their promises have ended.
+   * when its handlers and their promises have ended. It comes again if one throws `RetryLater`, or could not reach the cluster.
    */
   on<Name extends keyof Events & string>(
     event: Name,

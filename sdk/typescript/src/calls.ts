@@ -201,6 +201,11 @@ function hasRoom(route: Uint8Array, body: Uint8Array, id?: Uint8Array): boolean 
   return route.length + body.length + (id ? 2 + id.length : 0) <= REQUEST_BYTES;
 }
 
+/** JSON has no `bigint`, and would make null of `NaN` and the infinities. */
+function numberAsText(_: string, value: unknown): unknown {
+  return typeof value === "bigint" || (typeof value === "number" && !isFinite(value)) ? `${value}` : value;
+}
+
 function encode(name: string, args: object, ownId?: string) {
   const flag = args instanceof Uint8Array ? BINARY : 0;
   let route, body;
@@ -208,7 +213,7 @@ function encode(name: string, args: object, ownId?: string) {
     route = utf8(name);
     // A copy, since a repeat must send the same bytes.
     if (flag) body = new Uint8Array(args as Uint8Array);
-    else body = utf8(JSON.stringify(args, (_, value) => (typeof value === "bigint" ? `${value}` : value)));
+    else body = utf8(JSON.stringify(args, numberAsText));
   } catch (error) {
     throw new MilletError({ error: "bad_request", message: `the arguments of ${name} are not JSON: ${error}` });
   }

@@ -1,15 +1,22 @@
 // Confirmed pushes: fetches them, runs their handlers one push at a time, and acknowledges them with the next fetch.
 
-import { type Failure, MilletError } from "./error.js";
+import { type Failure, MilletError, type RetryLater } from "./error.js";
 import type { Handlers } from "./handlers.js";
 import { after } from "./host.js";
 import type { Link } from "./link.js";
+import { isTransient } from "./repeats.js";
 import type { Session } from "./session.js";
 
 /** So many fetches in a row may fail, as in a failover, before `onError` hears of it. */
 const QUIET_FAILURES = 6;
 /** So many names fit into a fetch. A further event without a handler holds up the later pushes. */
 const SKIPPED = 128;
+/** The first and the longest wait before a push is offered again, and the shortest that a handler can ask for. */
+const RETRY_MS = 1000;
+const MAX_RETRY_MS = 60_000;
+const MIN_RETRY_MS = 100;
+/** So many errors may wrap the one that counts. */
+const CAUSES = 8;
 
 interface Push {
   id: string;
@@ -18,14 +25,16 @@ interface Push {
 }
 
 export class Confirmed {
-  /** Events without a handler. They stay in the outbox. */
+  /** Events without a handler, or whose first push waits for a retry. They stay in the outbox. */
   private readonly skip = new Set<string>();
+  /** By event: its next wait, and the timer that ends the present one. */
+  private readonly retries = new Map<string, { ms: number; timer: ReturnType<typeof setTimeout> }>();
   private isDue = false;
   private isRunning = false;
   /** The id of the push whose handlers run. */
   private showing?: string;
   /** Ends the wait for an answer or for the next try. */
-  interrupt = () => {};
+  private interrupt = () => {};
 
   constructor(
     private readonly active: () => Link | undefined,
@@ -40,7 +49,12 @@ export class Confirmed {
     void this.fetch();
   }
 
-  /** An event has got a handler. */
+  stop(): void {
+    this.interrupt();
+    this.retries.forEach(({ timer }) => clearTimeout(timer));
+  }
+
+  /** An event has got a handler, or its wait is over. */
   listen(event: string): void {
     if (this.skip.delete(event) || this.skip.size === SKIPPED) void this.fetch();
   }
@@ -93,15 +107,26 @@ export class Confirmed {
       if (this.active() !== link) return;
       if (passed.has(event)) continue;
       this.showing = id;
-      const runs = this.handlers.run(event, [JSON.parse(json), "", id], "");
+      const thrown: unknown[] = [];
+      const runs = this.handlers.run(event, [JSON.parse(json), "", id], "", (error) => {
+        thrown.push(error);
+        if ((error as Error)?.name !== "RetryLater") this.report(error);
+      });
       if (runs.length) await Promise.all(runs);
       this.showing = undefined;
-      if (runs.length || event === "millet.missed") {
+      // Whatever was thrown, the end of the connection may have caused it. The next one fetches the push again (C3).
+      if (thrown.length && this.active() !== link) return;
+      const retry = thrown.map(retryCause).find(Boolean);
+      const last = this.retries.get(event);
+      clearTimeout(last?.timer);
+      this.retries.delete(event);
+      if (!retry && (runs.length || event === "millet.missed")) {
         if (!runs.length) this.tell("missed", `were missed: ${json}`);
         ids.push(id);
         this.kept.setHandled(ids);
       } else {
-        this.tell("no_handler", `wait for a handler of ${event}`);
+        if (retry) this.postpone(event, retry.retryAfter, last?.ms);
+        else this.tell("no_handler", `wait for a handler of ${event}`);
         if (this.skip.size === SKIPPED) return;
         passed.add(event);
         this.skip.add(event);
@@ -110,7 +135,21 @@ export class Confirmed {
     }
   }
 
+  private postpone(event: string, askedMs?: number, ms = RETRY_MS): void {
+    const wait = askedMs ?? ms * (1 - Math.random() / 2);
+    const timer = after(wait > MIN_RETRY_MS ? wait : MIN_RETRY_MS, () => this.listen(event));
+    this.retries.set(event, { timer, ms: Math.min(2 * ms, MAX_RETRY_MS) });
+  }
+
   private tell(error: string, what: string): void {
     this.report(new MilletError({ error, message: `confirmed pushes ${what}` }));
+  }
+}
+
+/** The error or cause for which a push must come again. It goes by name, since each bundle has its own classes. */
+function retryCause(thrown: unknown): MilletError | RetryLater | undefined {
+  for (let left = CAUSES; thrown && left--; thrown = (thrown as { cause?: unknown }).cause) {
+    const error = thrown as MilletError | RetryLater;
+    if (error.name === "RetryLater" || (error.name === "MilletError" && isTransient(error))) return error;
   }
 }

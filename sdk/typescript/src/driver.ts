@@ -391,7 +391,7 @@ export class Driver implements Client<any> {
     // A `connect` that has failed leaves the stored session to the next one.
     if (!this.connected) this.kept.forget();
     this.calls.close(why);
-    this.confirmed.interrupt();
+    this.confirmed.stop();
     this.links.forEach((link) => link.close());
     this.tokens?.stop();
     this.unwatch();

@@ -37,3 +37,13 @@ export class MilletError extends Error {
     this.retryAfter = failure.retry_after_ms;
   }
 }
+
+/** Thrown by the handler of a confirmed push: the push stays in the outbox, and is offered again. */
+export class RetryLater extends Error {
+  readonly name = "RetryLater";
+
+  /** `retryAfter` is in milliseconds. Without it, the wait doubles from 1 s to 1 min. */
+  constructor(readonly retryAfter?: number) {
+    super("only a confirmed push comes again");
+  }
+}

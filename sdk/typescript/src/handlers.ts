@@ -29,14 +29,14 @@ export class Handlers {
     this.held ? this.held.push(run) : run();
   }
 
-  /** Runs the handlers now. Returns a promise for the end of each, which never rejects. */
-  run(name: string, args: unknown[], stream?: string): Promise<void>[] {
+  /** Runs the handlers now. Returns a promise for the end of each, which never rejects: `fail` gets what they throw. */
+  run(name: string, args: unknown[], stream?: string, fail = this.report): Promise<void>[] {
     const entries = [...(this.all.get(name) ?? [])].filter((entry) => (entry.stream ?? stream) === stream);
     return entries.map(async (entry) => {
       try {
         await entry.handler(...args);
       } catch (error) {
-        this.report(error);
+        fail(error);
       }
     });
   }

@@ -5,7 +5,7 @@ import { Driver } from "./driver.js";
 
 export type { CallOptions, Client, Gap, Options, Room, Service, Signal, State, Storage } from "./api.js";
 export type { Immutable, View, ViewState } from "./api.js";
-export { MilletError, type Ran } from "./error.js";
+export { MilletError, type Ran, RetryLater } from "./error.js";
 
 /**
  * Connects to the first gateway that answers. Resumes the stored session if there is one, else logs in with the token.

@@ -28,6 +28,11 @@ export function isPassing({ error, ran }: Failure, doubts: number, tookMs: numbe
   return ran === "no" && (PASSING.includes(error) || (doubts > 0 && PRESSURE.includes(error)));
 }
 
+/** Whether a request has failed for want of the cluster, and not by its own fault. */
+export function isTransient({ error, ran }: Failure): boolean {
+  return ran === "unknown" || [...PASSING, ...PRESSURE, "Aborted", "deadline", "too_many_calls"].includes(error);
+}
+
 /** Doubles from 0.1 s to 1 s, and is shortened at random by half at most. */
 export function pause(failures: number): number {
   return Math.min(25 * 2 ** failures, 500) * (1 + Math.random());

@@ -19,6 +19,10 @@ const RESERVED: &str = "Action CallOptions ClientOptions ClientState Codecs Even
     MilletClient MilletException Object Ran String System Task";
 /// A generic type may contain itself with ever longer arguments. Beyond this depth it is plain JSON.
 const MAX_GENERIC_DEPTH: usize = 8;
+/// An instance method wins against this extension.
+const SHARED_FALLBACK: &str = "// Used only with an SDK whose JsonValue lacks this method.
+internal static T Shared<T>(this JsonValue json, global::System.Func<JsonValue, T> read) => read(json);
+";
 
 pub(super) struct Declarations<'a> {
     api: &'a Api,
@@ -48,7 +52,8 @@ impl<'a> Declarations<'a> {
     }
 
     pub(super) fn finish(self) -> Vec<String> {
-        let (mut types, codecs): (Vec<_>, Vec<_>) = self.code.into_values().unzip();
+        let (mut types, mut codecs): (Vec<_>, Vec<_>) = self.code.into_values().unzip();
+        codecs.push(SHARED_FALLBACK.to_owned());
         types.push(block("public static class Codecs", &codecs.join("\n")));
         types
     }

@@ -71,10 +71,11 @@ impl Type {
             Self::Scalar("ulong") => format!("{json}.AsULong()"),
             Self::Scalar("long") => format!("{json}.AsLong()"),
             Self::Scalar(narrow) => format!("checked(({narrow}){json}.AsLong())"),
-            Self::Class(name) | Self::Enum(name) => format!("Codecs.Read{name}({json})"),
+            Self::Class(name) => format!("{json}.Shared(x => Codecs.Read{name}(x))"),
+            Self::Enum(name) => format!("Codecs.Read{name}({json})"),
             Self::Optional(inner) => format!("{json}.IsNull ? default({self}) : {}", inner.read(json)),
-            Self::List(item) => format!("{json}.AsList<{item}>(x => {})", item.read("x")),
-            Self::Map(value) => format!("{json}.AsMap<{value}>(x => {})", value.read("x")),
+            Self::List(item) => format!("{json}.Shared(x => x.AsList<{item}>(x => {}))", item.read("x")),
+            Self::Map(value) => format!("{json}.Shared(x => x.AsMap<{value}>(x => {}))", value.read("x")),
             Self::Tuple(items) => {
                 format!("({})", each(items, |at, item| item.read(&format!("{json}[{at}]"))))
             }

@@ -230,7 +230,7 @@ impl Outbox {
                 batch.push(Fetched {
                     id: id.clone(),
                     event: message.name().into(),
-                    json: message.json().into(),
+                    json: millet_json::quote_long_integers(message.json()).into(),
                 });
             }
         }

@@ -31,7 +31,9 @@ impl Confirmed {
     /// # Errors
     /// Also `BadArgument` for the name, or for text that is no JSON.
     pub fn json(event: &str, json: &str) -> Result<Self, PlatformError> {
-        Ok(Self { message: Message::checked(event, json)?, lifetime_ms: millis(DEFAULT_EXPIRY) })
+        Message::checked(event, json)?;
+        // A retry of `push_confirmed_once` must have the same bytes from every build.
+        Ok(Self { message: Message::unquoted(event, json)?, lifetime_ms: millis(DEFAULT_EXPIRY) })
     }
 
     /// Repeats the checks of the constructors, which one that was deserialized has not passed.

@@ -121,13 +121,15 @@ async fn each_audience_hears_a_key_once(api: SocketAddr, events: &mut mpsc::Rece
         // A double of the first would come before the second.
         for round in 0..2 {
             let key = format!("{to} {confirmed} {round}");
-            let body = json!({ "key": key, "text": "é\n🎁", "id": u64::MAX, "odd": ["7", "NaN", 0.1, null] });
+            let mut body =
+                json!({ "key": key, "text": "é\n🎁", "id": u64::MAX, "odd": ["7", "NaN", 0.1, null] });
             let push = json!({ "key": key, "to": to, "event": "news", "body": body, "confirmed": confirmed });
             let text = push.to_string();
             let by_grpc = client.call_json("millet.Push", "0", "send", &text, LIMIT);
             let (by_grpc, by_post) = tokio::join!(by_grpc, post(api, "push", SEND, &push));
             assert_eq!(by_post, (200, serde_json::from_str(&by_grpc.unwrap()).unwrap()));
-            assert_eq!(next(events).await, body);
+            body["id"] = u64::MAX.to_string().into();
+            assert_eq!(next(events).await, body, "JavaScript would round the id as a number");
             assert_eq!(client.call::<Status>(0, StatusArgs { key }, LIMIT).await.unwrap().sent, 1);
         }
     }

@@ -12,10 +12,14 @@ mod config;
 mod edge;
 mod files;
 mod gateway;
+mod json;
 mod log;
 mod machine;
+mod patches;
+mod players;
 mod raft;
 mod state;
+mod tokens;
 mod wire;
 
 /// A group of decoders.
@@ -41,6 +45,10 @@ pub const TARGETS: &[Target] = &[
     // The descriptors are read once, at the first input.
     Target { name: "gateway", decode: gateway::run, seeds: gateway::seeds, memory: 8 * MIB },
     Target { name: "arguments", decode: arguments::run, seeds: arguments::seeds, memory: 2 * MIB },
+    Target { name: "players", decode: players::run, seeds: players::seeds, memory: MIB },
+    Target { name: "json", decode: json::run, seeds: json::seeds, memory: MIB },
+    Target { name: "patches", decode: patches::run, seeds: patches::seeds, memory: MIB },
+    Target { name: "tokens", decode: tokens::run, seeds: tokens::seeds, memory: MIB },
     Target { name: "config", decode: config::run, seeds: config::seeds, memory: 4 * MIB },
     // A session may declare 65,536 shards in a few bytes, up to a million in all: 32 bytes each.
     Target { name: "meta", decode: machine::run, seeds: machine::seeds, memory: 256 * MIB },

@@ -18,6 +18,9 @@ mod data;
 mod events;
 mod extras;
 mod forms;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod later;
 mod places;
 mod policy;

@@ -59,11 +59,17 @@ pub struct Message(
 );
 
 impl Message {
-    /// The event `name` with a body that the caller knows to be JSON.
+    /// The event `name` with a body that the caller knows to be JSON. Integers beyond ±(2^53 − 1) become text, as in results.
     ///
     /// # Errors
     /// `BadArgument` for a name that is empty, over 255 bytes or begins with `millet.`; `TooLarge` for the body.
     pub fn new(name: &str, json: &str) -> Result<Self, ErrorKind> {
+        Self::unquoted(name, &millet_json::quote_long_integers(json))
+    }
+
+    /// As [`Message::new`], but long integers stay numbers. For an outbox, which quotes them when they are fetched.
+    #[doc(hidden)]
+    pub fn unquoted(name: &str, json: &str) -> Result<Self, ErrorKind> {
         if !(1..=wire::ROUTE_BYTES).contains(&name.len()) || name.starts_with(wire::OWN_ROUTES) {
             let why = "an event's name has 1 to 255 bytes and does not begin with \"millet.\"".into();
             return Err(ErrorKind::BadArgument { why });

@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn e16_a_tail_is_bounded_by_bytes_age_and_the_nodes_sum() {
         let mut tail = Tail { history: 3, ..Tail::new(Position::default()) };
-        let kibibyte = Message::new("e", &"1".repeat(927)).unwrap();
+        let kibibyte = Message::new("e", &format!("{:927}", 1)).unwrap();
         (0..2_000).for_each(|_| tail.push(kibibyte.clone(), BootTime(0)));
         let kept = |seconds, pressure| {
             let mut tail = tail.clone();

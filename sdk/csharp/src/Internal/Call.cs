@@ -1,9 +1,10 @@
 #nullable enable
-using System;
-using System.Text;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Text;
+
     /// <summary>A request of the game, and what has become of its tries.</summary>
     internal sealed class Call
     {

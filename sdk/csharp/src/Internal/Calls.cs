@@ -1,11 +1,12 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Linq;
-using System.Text;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Text;
+
     /// <summary>The game's requests until their answers: order, deadlines, limits, and what is sent again.</summary>
     internal sealed class Calls
     {

@@ -1,10 +1,12 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Threading.Tasks;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Threading.Tasks;
+
     /// <summary>Fetches confirmed pushes, runs the handlers of one at a time, and acknowledges with the next fetch (E19).</summary>
     internal sealed class Confirmed
     {
@@ -13,16 +15,20 @@ namespace Millet.Internal
         private const int QuietFailures = 6;
         /// <summary>So many names fit into a fetch. A further event without a handler holds up the later pushes.</summary>
         private const int MaxSkipped = 128;
+        /// <summary>The first and the longest wait before a push is offered again, and the shortest that a handler can ask for.</summary>
+        private const double RetryMs = 1000, MaxRetryMs = 60_000, MinRetryMs = 100;
 
-        /// <summary>Events without a handler. They stay in the outbox.</summary>
+        /// <summary>Events without a handler, or whose first push waits for a retry. They stay in the outbox.</summary>
         private readonly HashSet<string> skip = new();
+        /// <summary>By event: its next wait, and when the present one ends.</summary>
+        private readonly Dictionary<string, (double Ms, double At)> retries = new();
         private readonly Loop loop;
         private readonly Session session;
         private readonly Handlers handlers;
         private List<RawPush> batch = new();
         private Link? link;
-        /// <summary>The id of the push whose handlers run.</summary>
-        private string? showing;
+        /// <summary>The push whose handlers run, and the link that brought it.</summary>
+        private (string Id, string Name, Link? Link)? showing;
         /// <summary>Their tasks; null until each has returned one.</summary>
         private List<Task>? runs;
         private bool isDue;
@@ -32,6 +38,8 @@ namespace Millet.Internal
 
         public Confirmed(Loop loop, Session session, Handlers handlers) =>
             (this.loop, this.session, this.handlers) = (loop, session, handlers);
+
+        private bool HasEnded => runs?.TrueForAll(run => run.IsCompleted) == true;
 
         /// <summary>Begins again on another link. Another device may have handled the rest of the batch meanwhile.</summary>
         public void Use(Link? active)
@@ -48,7 +56,7 @@ namespace Millet.Internal
         /// <summary>Acknowledges before a logout. A push whose handler logs out must not come at every login.</summary>
         public void Flush()
         {
-            if (showing != null) session.Handled.Add(showing);
+            if (showing is { } push && !(HasEnded && MustComeAgain(push.Link))) session.Handled.Add(push.Id);
             if (session.Handled.Count > 0) link?.Ask(Route, Arguments());
         }
 
@@ -61,9 +69,25 @@ namespace Millet.Internal
         public void Poll()
         {
             if (!TryFinish()) return;
+            EndWait();
             if (batch.Count > 0) loop.PostLocked(ShowBatch);
             else if (link != null && isDue && !isFetching && loop.Now >= retryAt) Fetch(link);
         }
+
+        /// <summary>The exception, or one inside it, for which a push must come again.</summary>
+        private static Exception? RetryCause(Exception? error) => error switch
+        {
+            null or RetryLaterException => error,
+            MilletException failure when Repeats.IsTransient(failure) => error,
+            AggregateException all => all.InnerExceptions.Select(RetryCause).FirstOrDefault(cause => cause != null),
+            _ => RetryCause(error.InnerException),
+        };
+
+        private Exception? RetryCause() => runs!.Select(run => RetryCause(run.Exception)).FirstOrDefault(cause => cause != null);
+
+        /// <summary>Whatever a handler has thrown, the end of its connection may have caused it (C3).</summary>
+        private bool MustComeAgain(Link? from) =>
+            !runs!.TrueForAll(run => run.IsCompletedSuccessfully) && (from != link || RetryCause() != null);
 
         private JsonValue Arguments() =>
             JsonValue.Object(("handled", JsonValue.List(session.Handled, id => id)), ("skip", JsonValue.List(skip, name => name)));
@@ -96,28 +120,65 @@ namespace Millet.Internal
             {
                 var push = batch[0];
                 batch.RemoveAt(0);
-                (showing, runs) = (push.Id, null);
+                (showing, runs) = ((push.Id!, push.Name, link), null);
                 runs = handlers.Run(push);
                 if (runs.Count > 0) continue;
-                if (push.Name == "millet.missed") Report("missed", $"were missed: {push.Json}");
-                else Skip(push.Name);
+                if (push.Name == "millet.missed")
+                {
+                    Report("missed", $"were missed: {push.Json}");
+                    continue;
+                }
+                Report("no_handler", $"wait for a handler of {push.Name}");
+                showing = null;
+                Skip(push.Name);
             }
         }
 
         /// <summary>Notes a push whose handlers have ended. False while they run.</summary>
         private bool TryFinish()
         {
-            if (showing == null) return true;
-            if (runs == null || !runs.TrueForAll(run => run.IsCompleted)) return false;
-            session.Handled.Add(showing);
-            (showing, isDue) = (null, true);
+            if (showing is not { } push) return true;
+            if (!HasEnded) return false;
+            showing = null;
+            if (MustComeAgain(push.Link))
+            {
+                // Another link fetches it at once.
+                if (push.Link == link) Postpone(push.Name);
+                return true;
+            }
+            session.Handled.Add(push.Id);
+            retries.Remove(push.Name);
+            isDue = true;
             return true;
+        }
+
+        private void Postpone(string name)
+        {
+            var ms = retries.TryGetValue(name, out var last) ? last.Ms : RetryMs;
+            var wait = RetryCause() switch
+            {
+                RetryLaterException { RetryAfter: { } asked } => Loop.Limit(asked),
+                MilletException { RetryAfter: { TotalMilliseconds: > 0 and var asked } } => asked,
+                _ => ms * (1 - (loop.Jitter() / 2)),
+            };
+            retries[name] = (Math.Min(2 * ms, MaxRetryMs), loop.Now + Math.Max(wait, MinRetryMs));
+            Skip(name);
+        }
+
+        /// <summary>Ends one wait that is over. The next poll ends the next.</summary>
+        private void EndWait()
+        {
+            foreach (var (name, (ms, at)) in retries)
+            {
+                if (loop.Now < at) continue;
+                retries[name] = (ms, double.PositiveInfinity);
+                OnHandler(name);
+                return;
+            }
         }
 
         private void Skip(string name)
         {
-            showing = null;
-            Report("no_handler", $"wait for a handler of {name}");
             var isFull = skip.Count == MaxSkipped;
             // A handler that comes in the middle of a batch must not get a later push before an earlier one.
             batch.RemoveAll(later => isFull || later.Name == name);

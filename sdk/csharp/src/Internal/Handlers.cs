@@ -1,10 +1,11 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Threading.Tasks;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Threading.Tasks;
+
     /// <summary>The game's handlers of events. What one throws reaches neither the others nor the connection.</summary>
     internal sealed class Handlers
     {
@@ -37,7 +38,7 @@ namespace Millet.Internal
                     runs.Add(Task.FromException(error));
                 }
             }
-            runs.ForEach(loop.Observe);
+            foreach (var run in runs) loop.Observe(run, isConfirmed: push.Id != null);
             return runs;
         }
 

@@ -1,12 +1,13 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Globalization;
-using System.Linq;
-using System.Text;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Globalization;
+    using System.Linq;
+    using System.Text;
+
     /// <summary>Reads and writes JSON text, which .NET Standard cannot do without reflection.</summary>
     internal sealed class JsonText
     {

@@ -1,11 +1,12 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Linq;
-using System.Text;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+    using System.Text;
+
     /// <summary>Called once: with the answer's body, its error, or the end of the link.</summary>
     internal delegate void Answer(MilletException? failure, byte[] body);
 

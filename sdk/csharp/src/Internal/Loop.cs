@@ -1,12 +1,13 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Diagnostics;
-using System.Threading;
-using System.Threading.Tasks;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Diagnostics;
+    using System.Threading;
+    using System.Threading.Tasks;
+
     /// <summary>
     /// What the parts of a client share: the time, and the queue of callbacks. The game's code runs only from this queue,
     /// so it never finds a part in the middle of a change. It runs without the lock, so it may wait for the game's threads.
@@ -15,7 +16,7 @@ namespace Millet.Internal
     {
         private readonly Queue<(Action Run, bool IsLocked)> callbacks = new();
         /// <summary>The tasks of handlers that have not ended.</summary>
-        private readonly List<Task> running = new();
+        private readonly List<(Task Task, bool IsConfirmed)> running = new();
         private readonly Stopwatch clock = Stopwatch.StartNew();
         // Mono seeds from the clock, which clients that start together would share.
         private readonly Random random = new(Guid.NewGuid().GetHashCode());
@@ -87,25 +88,25 @@ namespace Millet.Internal
             }
         });
 
-        /// <summary>Reports the task's failure, when it has one.</summary>
-        public void Observe(Task task)
+        /// <summary>Reports the task's failure, when it has one. For a confirmed push, asking for a retry is none.</summary>
+        public void Observe(Task task, bool isConfirmed)
         {
-            if (task.Status != TaskStatus.RanToCompletion) running.Add(task);
+            if (task.Status != TaskStatus.RanToCompletion) running.Add((task, isConfirmed));
         }
 
         public void Poll()
         {
             for (var at = 0; at < running.Count; at++)
             {
-                if (!running[at].IsCompleted) continue;
+                if (!running[at].Task.IsCompleted) continue;
                 try
                 {
                     // A canceled task, as after a timeout of HttpClient, shows its exception only this way.
-                    running[at].GetAwaiter().GetResult();
+                    running[at].Task.GetAwaiter().GetResult();
                 }
                 catch (Exception error)
                 {
-                    Report(error);
+                    if (error is not RetryLaterException || !running[at].IsConfirmed) Report(error);
                 }
                 running.RemoveAt(at--);
             }

@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet.Internal
 {
+    using System;
+
     /// <summary>Decodes compressed packets: a size in four bytes, then an LZ4 block.</summary>
     internal static class Lz4
     {

@@ -1,11 +1,12 @@
 #nullable enable
-using System;
-using System.Buffers.Binary;
-using System.Collections.Generic;
-using System.Text;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Buffers.Binary;
+    using System.Collections.Generic;
+    using System.Text;
+
     /// <summary>Reads snapshots and patches (docs/clients/patches.md). A patched value shares what has not changed.</summary>
     internal sealed class Patch
     {
@@ -14,21 +15,25 @@ namespace Millet.Internal
         private static readonly double[] Scales = { 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8 };
 
         private readonly byte[] bytes;
+        private readonly object draft;
         private int at;
 
-        private Patch(byte[] bytes, int at) => (this.bytes, this.at) = (bytes, at);
+        private Patch(byte[] bytes, int at, object draft) => (this.bytes, this.at, this.draft) = (bytes, at, draft);
 
         private enum Kind
         {
             Simple, Integer, NegativeInteger, Decimal, NegativeDecimal, Text, List, Object, Keep, Remove, Insert, Edit,
         }
 
-        /// <summary>The value after the bytes from <paramref name="start"/> on.</summary>
+        /// <summary>
+        /// The value after the bytes from <paramref name="start"/> on. Lists and objects that were made with the same
+        /// <paramref name="draft"/> are changed in place, so a backlog of patches copies them once.
+        /// </summary>
         /// <exception cref="FormatException">They are malformed, or do not fit the old value.</exception>
-        public static JsonValue Apply(JsonValue old, byte[] bytes, int start)
+        public static JsonValue Apply(JsonValue old, byte[] bytes, int start, object draft)
         {
             Check(bytes.Length - start <= MaxBytes);
-            var patch = new Patch(bytes, start);
+            var patch = new Patch(bytes, start, draft);
             var value = patch.Change(old, patch.Head(), 0);
             Check(patch.at == bytes.Length);
             return value;
@@ -47,9 +52,27 @@ namespace Millet.Internal
         private JsonValue Edit(JsonValue old, long steps, int depth)
         {
             Check(old.Kind is JsonKind.List or JsonKind.Object);
+            for (long index = 0; steps > 0; steps--)
+            {
+                var (start, (kind, n)) = (at, Head());
+                if (kind is Kind.Remove or Kind.Insert)
+                {
+                    at = start;
+                    return Rebuild(old, index, steps, depth);
+                }
+                Check((index += kind == Kind.Keep ? n : 1) <= old.Values.Count);
+                if (kind != Kind.Keep) old = old.Replace((int)index - 1, Change(old[(int)index - 1], (kind, n), depth), draft);
+            }
+            return old;
+        }
+
+        /// <summary>The rest of an edit that removes or inserts entries.</summary>
+        private JsonValue Rebuild(JsonValue old, long kept, long steps, int depth)
+        {
             var keys = old.Kind == JsonKind.Object ? new List<string>(old.Keys.Count) : null;
             var values = new List<JsonValue>(old.Values.Count);
             long index = 0;
+            while (index < kept) values.Add(Next());
             for (; steps > 0; steps--)
             {
                 var (kind, n) = Head();
@@ -59,7 +82,7 @@ namespace Millet.Internal
                 else values.Add(Change(Next(), (kind, n), depth));
             }
             while (index < old.Values.Count) values.Add(Next());
-            return new JsonValue(keys, values);
+            return new JsonValue(keys, values, draft);
 
             JsonValue Next()
             {
@@ -91,7 +114,7 @@ namespace Millet.Internal
             var values = new List<JsonValue>();
             while (at < end) Entry(keys, values, depth);
             Check(at == end);
-            return new JsonValue(keys, values);
+            return new JsonValue(keys, values, draft);
         }
 
         private void Entry(List<string>? keys, List<JsonValue> values, int depth)

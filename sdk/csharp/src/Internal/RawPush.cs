@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet.Internal
 {
+    using System;
+
     /// <summary>
     /// An event before it is read. JSON that the decoder refuses must fail in its handler's place: if it ended the link,
     /// each resume would bring it again.

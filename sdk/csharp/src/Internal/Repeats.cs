@@ -1,8 +1,9 @@
 #nullable enable
-using System;
 
 namespace Millet.Internal
 {
+    using System;
+
     /// <summary>When a failed request is sent again (docs/requests.md): which failures, the pause, and the budget.</summary>
     internal sealed class Repeats
     {
@@ -31,6 +32,10 @@ namespace Millet.Internal
             (Ran.No, "Overloaded" or "ActivateFailed" or "Quarantined" or "rate_limit") => doubts > 0,
             _ => false,
         };
+
+        /// <summary>Whether a request has failed for want of the cluster, and not by its own fault.</summary>
+        public static bool IsTransient(MilletException failure) =>
+            failure.Error is "Aborted" or "deadline" or "too_many_calls" || IsPassing(failure, doubts: 1, tookMs: 0);
 
         /// <summary>Doubles from 0.1 s to 1 s, and is shortened at random by half at most.</summary>
         public static double PauseMs(int failures, double jitter) => Math.Min(25 * Math.Pow(2, failures), 500) * (1 + jitter);

@@ -1,9 +1,10 @@
 #nullable enable
-using System;
-using System.Threading.Tasks;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Threading.Tasks;
+
     /// <summary>The user's token: asks the game for one, one question at a time, and renews it on the living connection.</summary>
     internal sealed class Tokens
     {

@@ -1,10 +1,11 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
-using System.Linq;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+    using System.Linq;
+
     /// <summary>The views that are watched. A watch belongs to a connection, so each new one is asked for all again.</summary>
     internal sealed class Watches
     {
@@ -13,6 +14,8 @@ namespace Millet.Internal
 
         private readonly Dictionary<string, Watch> byName = new();
         private readonly SortedDictionary<int, Watch> byId = new();
+        /// <summary>Those whose subscribers have not heard of their state.</summary>
+        private readonly List<Watch> changed = new();
         private readonly Loop loop;
         private MilletException? end;
         private Link? link;
@@ -28,9 +31,20 @@ namespace Millet.Internal
         public void Subscribe(string name, Action<ViewState> subscriber)
         {
             var watch = byName.TryGetValue(name, out var known) ? known : Add(name);
-            var state = watch.State;
             watch.Subscribers += subscriber;
-            loop.Post(() => subscriber(state));
+            Show(watch, watch.State);
+        }
+
+        /// <summary>Shows the newest state of each view once, however many packets this poll has read.</summary>
+        public void Poll()
+        {
+            foreach (var watch in changed)
+            {
+                var state = watch.State;
+                (watch.IsChanged, watch.Shown, watch.Draft) = (false, state.Value, new object());
+                loop.Raise(watch.Subscribers, subscriber => subscriber(state));
+            }
+            changed.Clear();
         }
 
         public void Unsubscribe(string name, Action<ViewState> subscriber)
@@ -60,6 +74,8 @@ namespace Millet.Internal
         {
             (link, end) = (null, why);
             foreach (var watch in byId.Values) Show(watch, new(null, error: why));
+            // No further poll may follow.
+            Poll();
         }
 
         public void Take(Link from, byte[] body)
@@ -69,12 +85,13 @@ namespace Millet.Internal
             try
             {
                 if (part == Part.NoValue) Show(watch, new(null, error: MilletException.From(JsonValue.Parse(body.AsSpan(3)))));
-                else if (part == Part.Snapshot) Show(watch, new(Patch.Apply(JsonValue.Null, body, 3), true));
-                else if (part == Part.Patch && old.IsCurrent) Show(watch, new(Patch.Apply(old.Value!, body, 3), true));
+                else if (part == Part.Snapshot) Show(watch, new(Patch.Apply(JsonValue.Null, body, 3, watch.Draft), true));
+                else if (part == Part.Patch && old.IsCurrent) Show(watch, new(Patch.Apply(old.Value!, body, 3, watch.Draft), true));
             }
             catch (FormatException error)
             {
-                Show(watch, new(old.Value, error: ReportUnreadable(watch.Name, error)));
+                // A part of the patch may have changed the draft.
+                Show(watch, new(old.Value == null ? null : watch.Shown, error: ReportUnreadable(watch.Name, error)));
                 // After a bad snapshot, the same one would come again and again.
                 if (part == Part.Patch) Restart(watch);
             }
@@ -110,8 +127,8 @@ namespace Millet.Internal
 
         private void Show(Watch watch, ViewState state)
         {
-            watch.State = state;
-            loop.Raise(watch.Subscribers, subscriber => subscriber(state));
+            if (!watch.IsChanged) changed.Add(watch);
+            (watch.State, watch.IsChanged) = (state, true);
         }
 
         private sealed class Watch
@@ -121,6 +138,10 @@ namespace Millet.Internal
             public int Id { get; }
             public string Name { get; }
             public ViewState State { get; set; }
+            public bool IsChanged { get; set; }
+            public JsonValue? Shown { get; set; }
+            /// <summary>Marks the parts of the value that the game has not seen.</summary>
+            public object Draft { get; set; } = new();
             public Action<ViewState>? Subscribers { get; set; }
         }
     }

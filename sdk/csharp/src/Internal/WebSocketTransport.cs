@@ -1,13 +1,14 @@
 #nullable enable
-using System;
-using System.Collections.Concurrent;
-using System.IO;
-using System.Net.WebSockets;
-using System.Threading;
-using System.Threading.Tasks;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Concurrent;
+    using System.IO;
+    using System.Net.WebSockets;
+    using System.Threading;
+    using System.Threading.Tasks;
+
     /// <summary>The default transport, and the only code of the SDK that runs on the thread pool.</summary>
     internal sealed class WebSocketTransport : ITransport
     {

@@ -1,9 +1,10 @@
 #nullable enable
-using System;
-using System.Collections.Generic;
 
 namespace Millet.Internal
 {
+    using System;
+    using System.Collections.Generic;
+
     internal enum PacketType
     {
         Handshake = 1, Acknowledgement, Heartbeat, Data, Farewell, Position, View, Block = 15,

@@ -1,0 +1,142 @@
+//! Finds out which texts of sent JSON stand for numbers, where serde buffers a value before it knows the type: in an
+//! enum with `tag` or `untagged`, and in a flattened struct.
+//!
+//! Such a type refuses `"9007199254740993"` for a `u64`, and the number for a `String`. Its error borrows the refused
+//! text, so the address identifies it. The JSON is read again with that text as a number, until the type accepts it.
+//! Texts in like places are converted together (`candidates`), so a long list does not take a read for each item.
+
+mod candidates;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use self::candidates::{Candidate, Group};
+use crate::{
+    Error,
+    mismatch::{self, Mismatch, Scalar},
+};
+
+/// A sender can cause reads of so many bytes in all, but no fewer and no more reads than the next two say.
+const READ_BYTES: usize = 2 << 20;
+const MIN_READS: usize = 8;
+const MAX_READS: usize = 128;
+
+/// What a text is taken for that looks like a number, where a type takes anything.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Guess<'a> {
+    Text,
+    /// A number, wherever this crate would write that number as this text.
+    Number,
+    /// A number if it has one of these addresses, which are sorted.
+    Chosen(&'a [usize]),
+}
+
+impl Guess<'_> {
+    pub fn is_number(self, text: &str) -> bool {
+        self == Self::Number || self.has_chosen(text)
+    }
+
+    pub fn has_chosen(self, text: &str) -> bool {
+        matches!(self, Self::Chosen(all) if all.binary_search(&text.as_ptr().addr()).is_ok())
+    }
+}
+
+/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the error of [`Guess::Text`].
+#[cold]
+pub(crate) fn read<T>(
+    texts: &[&str],
+    first: Error,
+    mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let mut value = None;
+    search(texts, first, &mut |guess| attempt(guess).map(|read| value = Some(read)))?;
+    Ok(value.expect("an attempt has succeeded"))
+}
+
+/// Not generic, so that it is compiled once.
+fn search(
+    texts: &[&str],
+    first: Error,
+    attempt: &mut dyn FnMut(Guess<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let mut choices = Choices { candidates: candidates::of(texts), ..Choices::default() };
+    if choices.candidates.is_empty() {
+        return Err(first);
+    }
+    let bytes: usize = texts.iter().map(|text| text.len()).sum();
+    let mut left = (READ_BYTES / bytes).clamp(MIN_READS, MAX_READS);
+    let error = loop {
+        let (read, mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
+        let Err(error) = read else { return Ok(()) };
+        left -= 1;
+        if !choices.learn(&mismatches) {
+            break error;
+        } else if left == 0 {
+            break Error::new(format!(
+                "too many numbers are written as text beside text that looks like a number; send fewer at once ({error})"
+            ));
+        }
+    };
+    // A type's own `Deserialize` may refuse a text without saying which.
+    attempt(Guess::Number).map_err(|_| error)
+}
+
+/// What the failed reads have shown.
+#[derive(Default)]
+struct Choices {
+    /// In the order of their addresses.
+    candidates: Vec<Candidate>,
+    /// By address: true if it was refused as text, and false if it was then refused as a number too.
+    known: BTreeMap<usize, bool>,
+    /// How many of a group were refused as text. `None`: the group also has real text.
+    refused: BTreeMap<Group, Option<usize>>,
+}
+
+impl Choices {
+    /// The addresses of the texts to read as numbers.
+    fn numbers(&self) -> Vec<usize> {
+        let is_number = |it: &&Candidate| {
+            self.known.get(&it.address).copied().unwrap_or_else(|| self.converted_groups(it).next().is_some())
+        };
+        self.candidates.iter().filter(is_number).map(|it| it.address).collect()
+    }
+
+    fn converted_groups(&self, of: &Candidate) -> impl Iterator<Item = Group> {
+        of.groups().filter(|group| self.refused.get(group).copied().flatten() >= Some(group.quorum))
+    }
+
+    /// Changes one choice, for the newest mismatch that allows it. False if there is none.
+    fn learn(&mut self, mismatches: &VecDeque<Mismatch>) -> bool {
+        let is_changed = mismatches.iter().any(|mismatch| match *mismatch {
+            Mismatch::Text { address } => self.convert(address),
+            Mismatch::Scalar(value) => self.split_group(value),
+        });
+        is_changed || mismatches.iter().any(|it| matches!(*it, Mismatch::Scalar(value) if self.revert(value)))
+    }
+
+    fn convert(&mut self, address: usize) -> bool {
+        let found = self.candidates.binary_search_by_key(&address, |it| it.address);
+        let Some(at) = found.ok().filter(|_| !self.known.contains_key(&address)) else { return false };
+        self.known.insert(address, true);
+        for group in self.candidates[at].groups() {
+            if let Some(count) = self.refused.entry(group).or_insert(Some(0)) {
+                *count += 1;
+            }
+        }
+        true
+    }
+
+    /// A number has no address. Of the groups that have produced this value, the widest is the likeliest to be wrong.
+    fn split_group(&mut self, value: Scalar) -> bool {
+        let guessed =
+            self.candidates.iter().filter(|it| it.value == value && !self.known.contains_key(&it.address));
+        let widest = guessed.flat_map(|it| self.converted_groups(it)).max_by_key(|group| group.quorum);
+        widest.map(|group| self.refused.insert(group, None)).is_some()
+    }
+
+    /// One variant of an untagged enum may have refused the text that another wants.
+    fn revert(&mut self, value: Scalar) -> bool {
+        let is_converted = |it: &&Candidate| it.value == value && self.known.get(&it.address) == Some(&true);
+        let last = self.candidates.iter().rfind(is_converted);
+        last.map(|it| self.known.insert(it.address, false)).is_some()
+    }
+}

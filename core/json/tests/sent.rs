@@ -1,0 +1,157 @@
+//! What was sent is taken back, also where serde buffers numbers as text beside real text.
+
+use std::{cell::Cell, collections::BTreeMap, fmt::Debug};
+
+use millet_json::{Form, parse, quote_long_integers, travel, write};
+use proptest::{
+    collection::{btree_map, vec},
+    prelude::*,
+};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+const LONG: u64 = (1 << 60) + 1;
+
+#[derive(Serialize, Deserialize, Debug, Clone)]
+#[serde(tag = "type")]
+enum Order {
+    Give { item: u64, to: String },
+    Swap { item: String, to: i64 },
+    Aim { range: f64, note: Value },
+    Pack { slots: BTreeMap<u32, String>, names: BTreeMap<String, u64> },
+    Pairs { pairs: Vec<(u64, String)> },
+    Loose { inner: Loose },
+    All { orders: Vec<Order> },
+}
+
+#[derive(Serialize, Deserialize, Debug, Clone)]
+#[serde(untagged)]
+enum Loose {
+    Named { id: String, count: u64 },
+    Numbered { id: u64, label: String },
+}
+
+#[derive(Serialize, Deserialize, Debug)]
+struct Flat<T> {
+    price: u32,
+    #[serde(flatten)]
+    rest: T,
+}
+
+fn argument<T: DeserializeOwned>(json: &str) -> Result<T, String> {
+    #[derive(Deserialize)]
+    struct Arguments<T> {
+        value: Option<T>,
+    }
+    let packed = travel::pack(&format!(r#"{{"value":{json}}}"#), &["value"]).expect("an object");
+    travel::unpack(&packed).map(|it: Arguments<T>| it.value.expect("it was sent")).map_err(|e| e.to_string())
+}
+
+/// `Debug` also compares `NaN`.
+#[track_caller]
+fn comes_back<T: Serialize + DeserializeOwned + Debug>(value: &T) {
+    let json = write(value, Form::Sent).expect("it has a form");
+    for read in [argument::<T>(&json), parse(&json).map_err(|e| e.to_string())] {
+        assert_eq!(format!("{:?}", read.expect("it is taken back")), format!("{value:?}"));
+    }
+}
+
+fn ids() -> impl Strategy<Value = u64> {
+    prop_oneof![Just(LONG), 0..3_u64, any::<u64>()]
+}
+
+fn texts() -> impl Strategy<Value = String> {
+    let words = prop::sample::select(&["NaN", "Infinity", "true", "1.5", "-0", "ada", "\"1\\"][..]);
+    prop_oneof![ids().prop_map(|id| id.to_string()), words.prop_map(String::from)]
+}
+
+fn orders() -> impl Strategy<Value = Order> {
+    let floats = prop::sample::select(&[f64::NAN, f64::INFINITY, 0.1, 1e20][..]);
+    prop_oneof![
+        (ids(), texts()).prop_map(|(item, to)| Order::Give { item, to }),
+        (texts(), ids()).prop_map(|(item, to)| Order::Swap { item, to: to.cast_signed() }),
+        (floats, texts()).prop_map(|(range, note)| Order::Aim { range, note: note.into() }),
+        (btree_map(0..4_u32, texts(), 0..4), btree_map(texts(), ids(), 0..4))
+            .prop_map(|(slots, names)| Order::Pack { slots, names }),
+        vec((ids(), texts()), 0..4).prop_map(|pairs| Order::Pairs { pairs }),
+        (texts(), ids()).prop_map(|(id, count)| Order::Loose { inner: Loose::Named { id, count } }),
+        (ids(), texts()).prop_map(|(id, label)| Order::Loose { inner: Loose::Numbered { id, label } }),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn every_buffered_value_comes_back(orders in vec(orders(), 1..12)) {
+        comes_back(&orders);
+        comes_back(&Flat { price: 1, rest: Order::All { orders } });
+    }
+
+    #[test]
+    fn quoting_gives_what_a_typed_sender_writes(orders in vec(orders(), 0..4), wide: i128, real: f64) {
+        let [stored, sent] = [Form::Stored, Form::Sent].map(|form| write(&(&orders, wide, real), form).unwrap());
+        prop_assert_eq!(quote_long_integers(&stored), &*sent);
+        prop_assert_eq!(quote_long_integers(&sent), &*sent);
+    }
+}
+
+#[test]
+fn quoting_begins_at_2_to_the_53_wherever_the_number_stands() {
+    for pad in (0..9).map(|count| " ".repeat(count)) {
+        assert_eq!(
+            quote_long_integers(&format!("{pad}9007199254740992")),
+            format!("{pad}\"9007199254740992\"")
+        );
+    }
+    for same in ["-9007199254740991", "9007199254740993.5", "[\"\\\"9007199254740993é\\", "00000000000000000"]
+    {
+        assert_eq!(quote_long_integers(same), same);
+    }
+}
+
+#[test]
+fn long_lists_and_maps_come_back() {
+    let ids = || (LONG..LONG + 300).map(|id| (id, id.to_string()));
+    let swap = |(to, item): (u64, _)| Order::Swap { item, to: to.cast_signed() };
+    let gives = || ids().map(|(item, to)| Order::Give { item, to });
+    comes_back(&Order::All { orders: gives().zip(ids().map(swap)).flat_map(<[_; 2]>::from).collect() });
+    comes_back(&Order::Pairs { pairs: ids().collect() });
+    comes_back(&BTreeMap::from_iter(ids().map(|(_, id)| format!("user{id}")).zip(gives())));
+    comes_back(&Vec::from_iter(ids().map(|(id, label)| Loose::Numbered { id, label })));
+    comes_back(&Flat { price: 1, rest: BTreeMap::from_iter(ids()) });
+    comes_back(&Order::Pack {
+        slots: (0..).zip(ids().map(|(_, text)| text)).collect(),
+        names: ids().map(|(id, _)| (format!("user{id}"), id)).collect(),
+    });
+}
+
+#[test]
+fn a_small_number_as_text_is_taken_and_errors_name_the_real_fault() {
+    let read = |members| argument::<Flat<Order>>(&format!(r#"{{"price":"1","type":"Give",{members}}}"#));
+    assert!(matches!(read(r#""item":"5","to":"5""#).unwrap().rest, Order::Give { item: 5, to } if to == "5"));
+    for (members, told) in [
+        (r#""item":"5""#, "value.to is missing"),
+        (r#""item":"-5","to":"""#, "found -5"),
+        (r#""item":"five","to":"5""#, "found text \"five\""),
+        (r#""item":"5","to":6"#, "expected text, found 6"),
+    ] {
+        let error = read(members).unwrap_err();
+        assert!(error.contains(told), "{error}");
+    }
+}
+
+#[test]
+fn a_sender_cannot_cause_a_read_for_each_text() {
+    thread_local!(static READS: Cell<usize> = const { Cell::new(0) });
+    #[derive(Debug)]
+    struct Counted;
+    impl<'de> Deserialize<'de> for Counted {
+        fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            READS.set(READS.get() + 1);
+            Vec::<Order>::deserialize(from).map(|_| Self)
+        }
+    }
+    let pair = r#"{"item":"1","to":"1","type":"Give"},{"item":"1","to":"1","type":"Swap"}"#;
+    let error = parse::<Counted>(&format!("[{}]", [pair; 100].join(","))).unwrap_err();
+    assert!(error.to_string().contains("send fewer at once"), "{error}");
+    assert_eq!(READS.get(), 130);
+}
