@@ -20,6 +20,11 @@ impl DatabaseUrl {
         self.0.is_empty()
     }
 
+    /// Whether it has libpq's other form, `host=db user=me`.
+    pub(super) fn has_keywords(&self) -> bool {
+        self.0.match_indices('=').any(|(at, _)| self.0[..at].split_whitespace().next_back() == Some("host"))
+    }
+
     pub(super) fn scheme(&self) -> Option<&'static str> {
         SCHEMES.into_iter().find(|scheme| self.0.starts_with(scheme))
     }
@@ -35,6 +40,7 @@ impl fmt::Display for DatabaseUrl {
     /// It also hides a password whose `@`, `/`, `?` or `&` is not percent-encoded, and so may hide more than that.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(scheme) = self.scheme() else {
+            f.write_str(if self.has_keywords() { "host=" } else { "" })?;
             return f.write_str(if self.is_empty() { "" } else { HIDDEN });
         };
         let rest = &self.0[scheme.len()..];
@@ -76,7 +82,8 @@ mod tests {
             ("postgres://db/game?user=me&Password=hush&hush", "postgres://db/game?user=me&Password=***"),
             ("postgres://me:hush@db?%70assword=hush", "postgres://me:***@db?%70assword=***"),
             ("postgres://db:1/game?password=hush@hush", "postgres://db:***"),
-            ("host=db password=hush", "***"),
+            ("password=hush host = db", "host=***"),
+            ("mysql://me:hush@db?host=db", "***"),
         ] {
             let mut config = Config::default();
             config.node.state_store = url.into();

@@ -59,7 +59,7 @@ pub(super) fn check(config: &Config) -> Checked {
 /// The store checks the rest of the URL when the node starts.
 fn database(node: &NodeSettings) -> Checked {
     let url = &node.state_store;
-    if !url.is_empty() && url.scheme().is_none() {
+    if !url.is_empty() && url.scheme().is_none() && !url.has_keywords() {
         let why = "is not a PostgreSQL URL; write postgres://USER@HOST/DATABASE, or leave it empty".into();
         return Err(InvalidValue { key: "node.state_store", why });
     }

@@ -4,19 +4,22 @@
 -- order, before any row: 0 for the owner and the types' floors, 1 to 32 for shards, 100 for the move.
 -- The sweep has 101, for which nobody waits.
 
-create function @.timeline() returns bigint language plpgsql as $$ begin
+-- Null on a replica. 0 on a server that does not show its log, such as Aurora.
+create or replace function @.timeline() returns bigint language plpgsql as $$ begin
     if pg_is_in_recovery() then return null; end if;
     return ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
+exception when object_not_in_prerequisite_state or feature_not_supported then
+    return 0;
 end $$;
 
 -- Changes with anything that a node must know of before it goes on.
-create function @.stamp(o @.owner) returns text language plpgsql as $$ begin
+create or replace function @.stamp(o @.owner) returns text language plpgsql as $$ begin
     return concat_ws(' ', o.id, o.version, o.era, o.phase, o.is_spread, @.timeline(),
         extract(epoch from pg_postmaster_start_time()));
 end $$;
 
 -- Refuses a node that knows another owner, timeline or phase (P5, P6). Returns the oldest living session.
-create function @.verify(_stamp text) returns bigint language plpgsql as $$
+create or replace function @.verify(_stamp text) returns bigint language plpgsql as $$
 declare o @.owner;
 begin
     select * into o from @.owner where is_only;
@@ -26,22 +29,30 @@ begin
     return o.oldest_session;
 end $$;
 
+-- Null if the server does not show it. Replicas and base backups share it; pg_upgrade makes a new one.
+create or replace function @.system_id(_stamp text) returns bigint language plpgsql as $$ begin
+    perform @.verify(_stamp);
+    return (select system_identifier from pg_control_system());
+exception when object_not_in_prerequisite_state or feature_not_supported or insufficient_privilege then
+    return null;
+end $$;
+
 -- A plan that was made for an empty table must still be an index lookup when the table is large.
-create function @.use_indexes() returns text language plpgsql as $$ begin
+create or replace function @.use_indexes() returns text language plpgsql as $$ begin
     return set_config('enable_seqscan', 'off', true) || set_config('enable_bitmapscan', 'off', true)
         || set_config('enable_sort', 'off', true) || set_config('jit', 'off', true);
 end $$;
 
 -- Else a statement with a limit or a series is planned anew each time. A distributed engine needs that to route it.
-create function @.keep_plans() returns void language plpgsql as $$ begin
+create or replace function @.keep_plans() returns void language plpgsql as $$ begin
     perform set_config('plan_cache_mode', 'force_generic_plan', true) from @.owner where is_only and not is_spread;
 end $$;
 
-create function @.set_for_write() returns text language plpgsql as $$ begin
+create or replace function @.set_for_write() returns text language plpgsql as $$ begin
     return @.use_indexes() || set_config('lock_timeout', '2s', true) || set_config('client_min_messages', 'warning', true);
 end $$;
 
-create procedure @.begin_write() language plpgsql as $$
+create or replace procedure @.begin_write() language plpgsql as $$
 declare unused text;
 begin
     -- What is read after a lock must be current.
@@ -53,7 +64,7 @@ begin
     unused := @.set_for_write();
 end $$;
 
-create function @.take_locks(_locks int[], _is_exclusive boolean) returns void language plpgsql as $$ begin
+create or replace function @.take_locks(_locks int[], _is_exclusive boolean) returns void language plpgsql as $$ begin
     if _is_exclusive then
         perform pg_advisory_xact_lock('@.owner'::regclass::oid::int, n) from unnest(_locks) n;
     else
@@ -62,7 +73,7 @@ create function @.take_locks(_locks int[], _is_exclusive boolean) returns void l
 end $$;
 
 -- Takes the locks, records new names of states, and raises the types' generations. Returns the oldest living session.
-create function @.enter(_stamp text, _locks int[], _is_exclusive boolean, _types text[], _slots text[], _tokens bytea[])
+create or replace function @.enter(_stamp text, _locks int[], _is_exclusive boolean, _types text[], _slots text[], _tokens bytea[])
 returns bigint language plpgsql as $$
 declare news int[] := '{}'; n int; oldest bigint;
 begin
@@ -89,7 +100,7 @@ begin
 end $$;
 
 -- For each operation, the higher of its type's and its shard's floor. Null if its session has ended.
-create function @.floors_of(_oldest bigint, _types text[], _shards bigint[], _sessions bigint[])
+create or replace function @.floors_of(_oldest bigint, _types text[], _shards bigint[], _sessions bigint[])
 returns bytea[] language plpgsql as $$
 declare floors bytea[] := '{}'; of_type bytea; of_shard bytea;
 begin
@@ -107,7 +118,7 @@ begin
 end $$;
 
 -- Because of this write, a transaction that has only found its work done waits for the replica too (P10).
-create function @.mark(_id bigint) returns bigint language plpgsql as $$
+create or replace function @.mark(_id bigint) returns bigint language plpgsql as $$
 declare n bigint;
 begin
     insert into @.marks as m values (_id, 1, now())

@@ -69,6 +69,8 @@ create table @.messages (
 create index messages_due on @.messages ((hash >> 56), substr(id, 1, 8));
 -- Starts above the numbers of messages that come from the built-in store.
 create sequence @.message_numbers start 4611686018427387904;
+-- An unused sequence is the sign of a copy: see `numbers.rs`.
+select nextval('@.message_numbers');
 
 -- The size of an inbox is the sum of its rows here. It has one for each of the last writers that ran at the same time.
 create table @.inbox_sizes (

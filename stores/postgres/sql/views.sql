@@ -1,14 +1,14 @@
 -- What people query. No stored value or key makes these fail (P3).
 
 -- Null for what is not JSON, or is more than `jsonb` can hold. U+0000 becomes U+FFFD.
-create function @.json_of(value bytea) returns jsonb language plpgsql immutable strict as $$ begin
+create or replace function @.json_of(value bytea) returns jsonb language plpgsql immutable strict as $$ begin
     return replace(replace(convert_from(value, 'UTF8'), E'\\\\', E'\\u005c'), E'\\u0000', E'\\ufffd')::jsonb;
 exception when data_exception or program_limit_exceeded or internal_error then
     return null;
 end $$;
 
 -- Null for what is not a number, such as "NaN".
-create function @.number(value jsonb) returns numeric language plpgsql immutable strict parallel safe as $$ begin
+create or replace function @.number(value jsonb) returns numeric language plpgsql immutable strict parallel safe as $$ begin
     if jsonb_typeof(value) = 'number' or value in ('"Infinity"', '"-Infinity"') then
         return (value #>> '{}')::numeric;
     end if;
@@ -16,7 +16,7 @@ create function @.number(value jsonb) returns numeric language plpgsql immutable
 end $$;
 
 -- The numbers and texts of a key, as an array. Null for bytes that are no key.
-create function @.key_parts(key bytea) returns jsonb language plpgsql immutable strict as $$
+create or replace function @.key_parts(key bytea) returns jsonb language plpgsql immutable strict as $$
 declare
     parts jsonb := '[]'; tag int; n numeric; letters bytea; zero int;
 begin
@@ -48,12 +48,13 @@ exception when data_exception then
     return null;
 end $$;
 
-create view @.states as
+-- In both views, `key` is the expression of the index `heads_by_key`.
+create or replace view @.states as
     select type, @.key_parts(key) ->> 0 as key, slot as name, version, @.json_of(value) as value, value as bytes
     from @.heads where not is_empty and value <> '{"millet.rows":null}';
 
-create view @.table_rows as
-    select e.type, @.key_parts(e.key) ->> 0 as key, e.slot as name, @.key_parts(e.row_key) as row_key,
+create or replace view @.table_rows as
+    select e.type, @.key_parts(h.key) ->> 0 as key, e.slot as name, @.key_parts(e.row_key) as row_key,
         @.json_of(e.value) as value, e.value as bytes
     from @.entries e join @.heads h on h.hash = e.hash and h.type = e.type and h.slot = e.slot and h.key = e.key
     where h.value <> '{"millet.rows":null}';

@@ -1,19 +1,24 @@
 //! What operators ask of the database: its status, its adoption, and the move into it.
 
+use std::time::Duration;
+
 use millet_core::{
     BoxFuture, GrainType,
-    store::{Database, DatabaseStatus, MovePhase, MoveProgress, Severity, StoreError},
+    store::{Database, DatabaseStatus, Finding, MovePhase, MoveProgress, Severity, StoreError},
 };
 
 use crate::{
     connection::{Connection, column, only},
-    error::Error,
+    error::{Error, Failure},
     findings::{self, finding},
     moving::{copy, source, walk},
     schema::Facts,
     store::PostgresStore,
     watch::{Watch, both_in_use},
 };
+
+/// How long a status waits for a new connection. Operators wait 8 s for the whole of it.
+const LOGIN_TIME: Duration = Duration::from_secs(2);
 
 impl Database for PostgresStore {
     fn status(&self) -> BoxFuture<'_, DatabaseStatus> {
@@ -34,14 +39,16 @@ impl Database for PostgresStore {
 
 async fn status(watch: &Watch) -> DatabaseStatus {
     let mut status = DatabaseStatus { name: watch.settings.name(), ..DatabaseStatus::default() };
-    let mut trouble = watch.look().await.err();
+    let link = watch.look().await;
+    let write_error = link.as_ref().ok().and_then(|link| link.pool.write_error());
+    let mut trouble = link.err();
     let (facts, losses) = {
         let history = watch.history.lock();
         (history.facts.clone(), history.stats.losses)
     };
     status.progress = facts.as_ref().map(|facts| facts.progress).unwrap_or_default();
     if let Some((connection, facts)) = watch.connection.lock().await.as_mut().zip(facts) {
-        match findings::read(connection).await {
+        match judge(connection).await {
             Ok(findings) => {
                 (status.id, status.owner) = (facts.id, facts.cluster.unwrap_or_default());
                 status.findings = findings;
@@ -57,12 +64,30 @@ async fn status(watch: &Watch) -> DatabaseStatus {
         let subject = if matches!(error, Error::OtherCluster(_)) { "owner" } else { "connection" };
         status.findings.insert(0, finding(subject, Severity::Error, error.to_string()));
     }
+    if let Some(error) = write_error {
+        status.findings.insert(0, finding("writes", Severity::Error, format!("writes are refused: {error}")));
+    }
+    for text in watch.warnings.lock().recent(watch.deps.clock.boottime()) {
+        status.findings.push(finding("warning", Severity::Warning, format!("the server warns: {text}")));
+    }
     if losses > 0 {
         let text =
             "the database has lost acknowledged writes since this node started; use a synchronous replica";
         status.findings.push(finding("loss", Severity::Error, text));
     }
     status
+}
+
+/// Asks over a new connection, because the watching one keeps the settings of its login (P7).
+async fn judge(watching: &mut Connection) -> Result<Vec<Finding>, Failure> {
+    let why = match tokio::time::timeout(LOGIN_TIME, Connection::open(watching.endpoint.clone())).await {
+        Ok(Ok(mut new)) => return findings::read(&mut new).await,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("no answer within {LOGIN_TIME:?}"),
+    };
+    let mut findings = findings::read(watching).await?;
+    findings.push(finding("login", Severity::Warning, format!("a new connection fails: {why}")));
+    Ok(findings)
 }
 
 async fn adopt(watch: &Watch, named: &str) -> Result<(), StoreError> {

@@ -111,6 +111,11 @@ impl Failure {
         }
     }
 
+    /// Whether the server has a function, but does not run it. Aurora answers so for those of the log.
+    pub(crate) fn is_unsupported(&self) -> bool {
+        matches!(self.code(), "55000" | "0A000")
+    }
+
     /// The error of a statement that writes nothing.
     pub(crate) fn of_read(self) -> StoreError {
         if self.verdict() == Verdict::Outdated { outdated() } else { Error::from(self).into() }

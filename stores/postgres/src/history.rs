@@ -16,6 +16,8 @@ use crate::{error::Error, schema::Facts, stats::Stats};
 const MARKS: usize = 256;
 /// The sweep removes a mark after seven days.
 const MARK_LIFE: Duration = Duration::from_secs(6 * 24 * 3600);
+/// Each major upgrade or move to a new server adds a system. The oldest are forgotten.
+const SYSTEMS: usize = 16;
 
 #[derive(Default)]
 pub(crate) struct History {
@@ -33,6 +35,8 @@ pub(crate) struct History {
     /// `served` at the last reset.
     ended: BTreeMap<GrainType, u32>,
     marks: VecDeque<Mark>,
+    /// The last timeline of each system that the data has left, newest first.
+    former_systems: VecDeque<(Option<i64>, Option<i64>)>,
 }
 
 /// The server has acknowledged so many write transactions of a connection.
@@ -53,15 +57,24 @@ impl History {
                 is_sealed_empty && now.cluster == last.cluster && self.served != self.ended
             }
             Some(last) if last.id != now.id => return Err(Error::OtherDatabase(last.target())),
-            Some(last) if now.timeline < last.timeline => {
-                return Err(Error::Down(format!(
-                    "the server is on timeline {}, which {} has replaced; stop it, or, if it is the right one, restart the nodes",
-                    now.timeline, last.timeline
-                )));
-            }
             Some(last) => {
+                let is_new_system = last.system_id.zip(now.system_id).is_some_and(|(last, now)| last != now);
+                let former = self.former_systems.iter().find(|(id, _)| *id == now.system_id);
+                let highest = if is_new_system { former.and_then(|it| it.1) } else { last.timeline };
+                if let Some((own, highest)) = now.timeline.zip(highest).filter(|(own, highest)| own < highest)
+                {
+                    return Err(Error::Down(format!(
+                        "the server is on timeline {own}, which {highest} has replaced; stop it, or, if it is the right one, restart the nodes"
+                    )));
+                }
                 let last = std::mem::replace(last, now.clone());
-                (last.timeline, last.era) != (now.timeline, now.era)
+                if is_new_system {
+                    self.former_systems.push_front((last.system_id, last.timeline));
+                    self.former_systems.truncate(SYSTEMS);
+                }
+                // Without a timeline, a restart cannot be told from a failover.
+                let may_be_failover = now.timeline.is_none() && last.started != now.started;
+                is_new_system || may_be_failover || (last.timeline, last.era) != (now.timeline, now.era)
             }
         };
         self.stats.phase = now.progress.phase;

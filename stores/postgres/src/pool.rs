@@ -10,12 +10,15 @@ use tokio_postgres::Row;
 use crate::{
     connection::{Argument, Connection, Endpoint, column, only},
     error::{Error, Failure, Verdict},
+    health::Health,
     history::{History, Mark},
     schema::Facts,
 };
 
 /// A connection that was idle for longer is replaced: a firewall may have forgotten it.
 const IDLE_TIME: Duration = Duration::from_secs(120);
+/// So is an older one: it keeps the settings that its role and database had at its login.
+const LIFE_TIME: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Pool {
     pub(crate) endpoint: Arc<Endpoint>,
@@ -23,6 +26,7 @@ pub(crate) struct Pool {
     pub(crate) history: Arc<Mutex<History>>,
     /// The count of resets when it was made. It is of no use after the next.
     pub(crate) resets: u64,
+    pub(crate) health: Mutex<Health>,
     connections: managed::Pool<Opener>,
 }
 
@@ -33,7 +37,7 @@ impl Pool {
         let builder = managed::Pool::builder(Opener(endpoint.clone())).queue_mode(QueueMode::Lifo);
         let connections = builder.max_size(endpoint.settings.pool_size).build().expect("it has no timeouts");
         let resets = history.lock().stats.resets;
-        Self { endpoint, facts, history, resets, connections }
+        Self { endpoint, facts, history, resets, health: Mutex::default(), connections }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -42,6 +46,11 @@ impl Pool {
 
     pub(crate) fn now(&self) -> BootTime {
         self.endpoint.deps.clock.boottime()
+    }
+
+    /// Why writes fail now.
+    pub(crate) fn write_error(&self) -> Option<Error> {
+        self.health.lock().error(self.now())
     }
 
     /// Runs a statement that writes nothing, or that can be repeated whatever became of it.
@@ -53,19 +62,21 @@ impl Pool {
     pub(crate) async fn read(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Vec<Row>, Failure> {
         let stamp = self.facts.stamp.as_str();
         let all = [&[&stamp as &dyn Argument], arguments].concat();
-        let answer = async { self.take().await?.query(sql, &all).await };
+        let answer = async { self.send(self.take().await?, sql, &all).await };
         self.counted(answer.await)
     }
 
     /// Calls a procedure that takes the connection's id, and returns its count if it writes.
     pub(crate) async fn call(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Row, Failure> {
         let answer = async {
-            let mut connection = self.take().await?;
+            let connection = self.take().await?;
             let (stamp, id) = (self.facts.stamp.as_str(), connection.id);
             let all = [&[&stamp as &dyn Argument, &id], arguments].concat();
-            let row = only(connection.query(sql, &all).await?)?;
+            let row = only(self.send(connection, sql, &all).await?)?;
+            let marked: Option<i64> = column(&row, "marked")?;
+            self.health.lock().note_good_connection(marked.is_some());
             let mut history = self.history.lock();
-            if let Some(count) = column(&row, "marked")?
+            if let Some(count) = marked
                 && history.stats.resets == self.resets
             {
                 history.note_mark(Mark { connection: id, count, at: self.now() });
@@ -78,15 +89,50 @@ impl Pool {
         self.counted(answer.await)
     }
 
+    /// Closes a connection that is read-only or leads to another server, and the idle ones, which may be like it.
+    async fn send(
+        &self,
+        mut connection: Object<Opener>,
+        sql: &str,
+        arguments: &[&dyn Argument],
+    ) -> Result<Vec<Row>, Failure> {
+        let answer = connection.query(sql, arguments).await;
+        let (host, mut health) = (&self.endpoint.host, self.health.lock());
+        let error = match &answer {
+            Ok(_) => {
+                health.note_good_connection(false);
+                return answer;
+            }
+            Err(failure) if failure.code() == "25006" => Error::Replica(host.to_string()),
+            Err(failure) if failure.verdict() == Verdict::Outdated => {
+                health.stray_count += 1;
+                Error::Down(format!("{host} leads to another server than before"))
+            }
+            Err(failure) => {
+                health.note_refusal(failure.clone().into(), self.now());
+                return answer;
+            }
+        };
+        health.note_bad_connection(error);
+        drop(health);
+        drop((Object::take(connection), self.connections.retain(|_, _| false)));
+        answer
+    }
+
     async fn take(&self) -> Result<Object<Opener>, Failure> {
         let limit = self.endpoint.settings.connect_timeout;
         let taken = tokio::time::timeout(limit, self.connections.get()).await;
-        Err(Failure::Unsent(match taken {
+        let error = match taken {
             _ if self.is_outdated() => Error::Down("the server has changed".into()),
             Ok(Ok(connection)) => return Ok(connection),
             Ok(Err(PoolError::Backend(error))) => error,
             Ok(Err(_)) | Err(_) => Error::Down(format!("no connection was free within {limit:?}")),
-        }))
+        };
+        // Under a limit of connections, those that exist go on serving.
+        if self.size() == 0 {
+            self.health.lock().note_bad_connection(error.clone());
+        }
+        Err(Failure::Unsent(error))
     }
 
     pub(crate) fn is_outdated(&self) -> bool {
@@ -113,7 +159,7 @@ impl managed::Manager for Opener {
     }
 
     async fn recycle(&self, connection: &mut Connection, metrics: &Metrics) -> RecycleResult<Error> {
-        let is_usable = metrics.last_used() < IDLE_TIME && connection.is_open();
+        let is_usable = metrics.last_used() < IDLE_TIME && metrics.age() < LIFE_TIME && connection.is_open();
         is_usable.then_some(()).ok_or(RecycleError::message("closed"))
     }
 }

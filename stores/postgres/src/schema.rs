@@ -1,19 +1,24 @@
 //! Finds the primary among the URL's servers, makes the schema there, and reads what it says of itself.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use millet_core::{
     SessionId,
     store::{MovePhase, MoveProgress},
 };
+use parking_lot::Mutex;
 
 use crate::{
     codec::Era,
     connection::{Connection, Endpoint, column, only},
     deps::Deps,
     error::{Error, Failure},
-    settings::{Host, Settings},
+    health::Warnings,
+    settings::Settings,
 };
 
 /// The version that `sql/tables.sql` writes. Nodes refuse any other, so a change that released nodes can work with
@@ -35,12 +40,19 @@ const CREATE: &str = concat!(
     include_str!("../sql/views.sql"),
 );
 
-/// Brings the routines of a released schema up to date. They keep their arguments, and no table is changed or locked,
-/// so released nodes go on meanwhile and afterwards. A schema needs it if it lacks the newest routine, `is_full`.
+/// What follows `create index`, for the index that finds a grain in the views. It costs a new state 20 µs. A hash
+/// depends on no collation. The lift leaves it to the operator, because it takes long to build on a large table.
+pub(crate) const KEY_INDEX: &str = "heads_by_key on @.heads using hash ((@.key_parts(key) ->> 0))";
+
+/// Brings the routines and views of a released schema up to date. They keep their arguments and columns, and no table
+/// is changed, so released nodes go on meanwhile and afterwards. Somebody's long query can hold a view.
 const LIFT: &str = concat!(
     "select pg_advisory_xact_lock(hashtext('millet @'));",
+    "select set_config('lock_timeout', '1s', true);",
+    include_str!("../sql/guards.sql"),
     include_str!("../sql/writes.sql"),
     include_str!("../sql/saves.sql"),
+    include_str!("../sql/views.sql"),
 );
 
 /// Logs in to the primary, and checks the schema or the right to make it. It writes nothing.
@@ -50,7 +62,7 @@ const LIFT: &str = concat!(
 pub async fn check(settings: &Settings, deps: &Deps) -> Result<(), Error> {
     const ASK: &str = "select coalesce(has_schema_privilege(to_regnamespace('@')::oid, 'create'), \
         has_database_privilege(current_database(), 'create')) as may_create";
-    let connection = &mut find_primary(settings, deps).await?;
+    let connection = &mut find_primary(settings, deps, &Arc::default()).await?;
     if Facts::find(connection).await?.is_some() {
         return Ok(());
     }
@@ -63,25 +75,37 @@ pub async fn check(settings: &Settings, deps: &Deps) -> Result<(), Error> {
 /// # Errors
 /// [`Error::Schema`] if it is not a schema of Millet.
 pub async fn drop_schema(settings: &Settings, deps: &Deps) -> Result<(), Error> {
-    let mut connection = find_primary(settings, deps).await?;
+    let mut connection = find_primary(settings, deps, &Arc::default()).await?;
     Facts::read(&mut connection).await?;
     Ok(connection.script("drop schema @ cascade").await?)
 }
 
-/// Applies [`LIFT`] if the schema needs it. A user who does not own the routines works with the released ones.
-pub(crate) async fn lift(connection: &mut Connection) -> Result<(), Error> {
-    const ASK: &str = "select to_regproc('@.is_full') is not null as is_lifted";
-    if column(&only(connection.query(ASK, &[]).await?)?, "is_lifted")? {
-        return Ok(());
+/// Whether the schema has the newest routine.
+pub(crate) async fn is_lifted(connection: &mut Connection) -> Result<bool, Failure> {
+    const ASK: &str = "select to_regproc('@.system_id') is not null as is_lifted";
+    column(&only(connection.query(ASK, &[]).await?)?, "is_lifted")
+}
+
+/// Applies [`LIFT`] if the schema needs it, and returns whether it has. Without the right or the locks, the node works
+/// with the released routines, and a finding says so.
+pub(crate) async fn lift(connection: &mut Connection) -> Result<bool, Failure> {
+    if is_lifted(connection).await? {
+        return Ok(false);
     }
     match connection.script(LIFT).await {
         Ok(()) => tracing::info!("the routines of the PostgreSQL schema are now those of this build"),
-        Err(failure) if failure.code() == "42501" => tracing::warn!(
-            "this user may not replace the routines of the PostgreSQL schema, so timed messages still take the room of others; start one node as the schema's owner"
-        ),
-        Err(failure) => return Err(failure.into()),
+        Err(failure) if matches!(failure.code(), "42501" | "55P03") => return Ok(false),
+        Err(failure) => return Err(failure),
     }
-    Ok(())
+    Ok(true)
+}
+
+/// The system identifier of the server that has this stamp. `None` if the server or a released schema does not show it.
+pub(crate) async fn system_id(connection: &mut Connection, stamp: &str) -> Result<Option<i64>, Failure> {
+    if !is_lifted(connection).await? {
+        return Ok(None);
+    }
+    column(&only(connection.query("select @.system_id(..)", &[&stamp]).await?)?, "system_id")
 }
 
 /// What a schema and its server say of themselves.
@@ -90,7 +114,14 @@ pub(crate) struct Facts {
     pub(crate) id: String,
     pub(crate) cluster: Option<String>,
     pub(crate) era: Era,
-    pub(crate) timeline: i64,
+    /// Timelines compare only within one system. It takes a statement of its own: see [`system_id`].
+    pub(crate) system_id: Option<i64>,
+    /// `None` if the server does not show it.
+    pub(crate) timeline: Option<i64>,
+    /// When the server has started.
+    pub(crate) started: SystemTime,
+    /// Of the connection that has asked.
+    pub(crate) is_read_only: bool,
     pub(crate) oldest_session: SessionId,
     pub(crate) is_spread: bool,
     /// Whether a move has ever begun.
@@ -108,14 +139,19 @@ impl Facts {
 
     /// Makes the schema, unless another node is first.
     pub(crate) async fn create(connection: &mut Connection) -> Result<Self, Error> {
-        let spread = if connection.endpoint.settings.is_spread { "select @.spread()" } else { "" };
-        let made = connection.script(&[CREATE, spread].concat()).await;
+        let script = match connection.endpoint.settings.is_spread {
+            true => format!("{CREATE} select @.spread()"),
+            false => format!("{CREATE} create index {KEY_INDEX}"),
+        };
+        let made = connection.script(&script).await;
         Self::read(connection).await.map_err(|error| made.err().map_or(error, Error::from))
     }
 
     /// `None` if the schema is not made.
-    pub(crate) async fn find(connection: &mut Connection) -> Result<Option<Self>, Error> {
-        let answer = connection.query("select o.*, @.stamp(o), @.timeline() from @.owner o", &[]).await;
+    pub(crate) async fn find(connection: &mut Connection) -> Result<Option<Self>, Failure> {
+        const ASK: &str = "select o.*, @.stamp(o), @.timeline(), pg_postmaster_start_time() as started, \
+            current_setting('transaction_read_only')::bool as is_read_only from @.owner o";
+        let answer = connection.query(ASK, &[]).await;
         if answer.as_ref().is_err_and(|failure| failure.code() == "42P01") {
             return Ok(None);
         }
@@ -125,9 +161,10 @@ impl Facts {
             let why = format!(
                 "it has version {version}, and this build knows {VERSION}; run the Millet that wrote it"
             );
-            return Err(Error::Schema(why));
+            return Err(Error::Schema(why).into());
         }
         let timeline: Option<i64> = column(row, "timeline")?;
+        let timeline = timeline.ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?;
         let count = |name| column(row, name).map(i64::cast_unsigned);
         let phase = match column(row, "phase")? {
             "waiting" => MovePhase::Waiting,
@@ -139,7 +176,10 @@ impl Facts {
             id: column(row, "id")?,
             cluster: column(row, "cluster")?,
             era: Era(column(row, "era")?),
-            timeline: timeline.ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?,
+            system_id: None,
+            timeline: (timeline > 0).then_some(timeline),
+            started: column(row, "started")?,
+            is_read_only: column(row, "is_read_only")?,
             oldest_session: SessionId(count("oldest_session")?),
             is_spread: column(row, "is_spread")?,
             has_moved: column(row, "has_moved")?,
@@ -155,9 +195,14 @@ impl Facts {
 }
 
 /// Asks all servers at once. Of several primaries, the one with the highest timeline wins.
-pub(crate) async fn find_primary(settings: &Settings, deps: &Deps) -> Result<Connection, Error> {
-    let mut probes: FuturesUnordered<_> =
-        settings.hosts.iter().map(|host| probe(settings, deps, host)).collect();
+pub(crate) async fn find_primary(
+    settings: &Settings,
+    deps: &Deps,
+    warnings: &Arc<Mutex<Warnings>>,
+) -> Result<Connection, Error> {
+    let endpoint =
+        |host| Endpoint { settings: settings.clone(), deps: deps.clone(), host, warnings: warnings.clone() };
+    let mut probes: FuturesUnordered<_> = settings.hosts.iter().cloned().map(endpoint).map(probe).collect();
     let mut errors = Vec::new();
     while let Some(answer) = probes.next().await {
         let Ok(mut best) = answer.map_err(|error| errors.push(error)) else { continue };
@@ -172,15 +217,16 @@ pub(crate) async fn find_primary(settings: &Settings, deps: &Deps) -> Result<Con
     Err(worst.expect("a URL has a host"))
 }
 
-/// Returns a primary's timeline, in hexadecimal digits.
-async fn probe(settings: &Settings, deps: &Deps, host: &Host) -> Result<(String, Connection), Error> {
+/// Returns a primary's timeline, in hexadecimal digits. It is empty if there is no choice, or the server does not show it.
+async fn probe(endpoint: Endpoint) -> Result<(String, Connection), Error> {
     const ASK: &str = "select current_setting('server_version_num')::int >= 140000 \
             and current_setting('server_encoding') = 'UTF8' as fits, \
         exists (select from pg_extension where extname = 'citus') as has_citus, \
-        case when not current_setting('transaction_read_only')::bool \
-            then left(pg_walfile_name(pg_current_wal_lsn()), 8) end as timeline";
-    let endpoint = Endpoint { settings: settings.clone(), deps: deps.clone(), host: host.clone() };
-    let mut connection = Connection::open(Arc::new(endpoint)).await?;
+        current_setting('transaction_read_only')::bool as is_read_only";
+    const TIMELINE: &str = "select left(pg_walfile_name(pg_current_wal_lsn()), 8) as timeline";
+    let endpoint = Arc::new(endpoint);
+    let Endpoint { settings, host, .. } = &*endpoint;
+    let mut connection = Connection::open(endpoint.clone()).await?;
     let row = &only(connection.query(ASK, &[]).await?)?;
     if !column::<bool>(row, "fits")? {
         return Err(Error::Schema(
@@ -190,6 +236,15 @@ async fn probe(settings: &Settings, deps: &Deps, host: &Host) -> Result<(String,
     if settings.is_spread && !column::<bool>(row, "has_citus")? {
         return Err(Error::Url("`spread=citus` needs `create extension citus` in the database".into()));
     }
-    let timeline: Result<Option<String>, Failure> = column(row, "timeline");
-    Ok((timeline?.ok_or_else(|| Error::Replica(host.to_string()))?, connection))
+    if column(row, "is_read_only")? {
+        return Err(Error::Replica(host.to_string()));
+    }
+    if settings.hosts.len() == 1 {
+        return Ok((String::new(), connection));
+    }
+    let timeline = match connection.query(TIMELINE, &[]).await {
+        Err(failure) if failure.is_unsupported() => String::new(),
+        rows => column(&only(rows?)?, "timeline")?,
+    };
+    Ok((timeline, connection))
 }

@@ -6,7 +6,7 @@ use millet_core::store::MovePhase;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Stats {
-    /// Whether the database can be used now.
+    /// Whether the database can be used now, for writes too.
     pub is_up: bool,
     /// The phase that was seen last.
     pub phase: MovePhase,

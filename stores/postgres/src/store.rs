@@ -112,7 +112,8 @@ impl PostgresStore {
     pub fn stats(&self) -> Stats {
         let link = self.watch.route.lock().link.clone().and_then(Result::ok);
         let connections = link.as_ref().map_or(0, |link| link.pool.size() as u64);
-        Stats { is_up: link.is_some(), connections, ..self.watch.history.lock().stats }
+        let is_up = link.is_some_and(|link| link.pool.write_error().is_none());
+        Stats { is_up, connections, ..self.watch.history.lock().stats }
     }
 
     /// Runs an operation on the store that serves.

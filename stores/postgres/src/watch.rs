@@ -19,20 +19,24 @@ use crate::{
     error::{Error, Failure, Verdict},
     findings,
     groups::Raise,
+    health::Warnings,
     history::History,
     link::Link,
     moving::source,
+    numbers,
     pool::Pool,
     schema::{self, Facts},
     settings::Settings,
 };
 
-/// A new schema takes three steps: the claim, the phase, the link. Other nodes may get in between.
+/// A new schema takes three steps: the claim, the phase, the link. A lift and the sequence take one each.
+/// Other nodes may get in between.
 const STEPS: usize = 8;
 
 pub(crate) struct Watch {
     pub(crate) settings: Settings,
-    deps: Deps,
+    pub(crate) deps: Deps,
+    pub(crate) warnings: Arc<Mutex<Warnings>>,
     pub(crate) source: Arc<dyn MoveSource>,
     pub(crate) cluster: OnceLock<String>,
     pub(crate) generation: OnceLock<Box<dyn Fn() -> Option<u32> + Send + Sync>>,
@@ -62,6 +66,7 @@ impl Watch {
         Self {
             settings,
             deps,
+            warnings: Arc::default(),
             source,
             cluster,
             generation,
@@ -121,13 +126,28 @@ impl Watch {
     ) -> Result<&'a mut Connection, Error> {
         let connection = match place.take_if(Connection::is_open) {
             Some(open) => open,
-            None => schema::find_primary(&self.settings, &self.deps).await?,
+            None => schema::find_primary(&self.settings, &self.deps, &self.warnings).await?,
         };
         Ok(place.insert(connection))
     }
 
     async fn find_link(&self, place: &mut Option<Connection>) -> Result<Arc<Link>, Error> {
         let connection = self.connected(place).await?;
+        let link = self.settle(connection).await?;
+        let stray_count = std::mem::take(&mut link.pool.health.lock().stray_count);
+        self.history.lock().stats.failures += stray_count;
+        if !link.pool.health.lock().needs_probe() {
+            return Ok(link);
+        }
+        // This connection may be the one that is left on a former primary (P7). If there is no better one, reads go on.
+        let Ok(new) = schema::find_primary(&self.settings, &self.deps, &self.warnings).await else {
+            return Ok(link);
+        };
+        link.pool.health.lock().note_good_connection(true);
+        self.settle(place.insert(new)).await
+    }
+
+    async fn settle(&self, connection: &mut Connection) -> Result<Arc<Link>, Error> {
         for _ in 0..STEPS {
             match self.step(connection).await {
                 Ok(Some(link)) => return Ok(link),
@@ -140,7 +160,16 @@ impl Watch {
 
     /// Returns `None` if the facts have changed.
     async fn step(&self, connection: &mut Connection) -> Result<Option<Arc<Link>>, Failure> {
-        let facts = self.find_or_create(connection).await?;
+        let mut facts = self.find_or_create(connection).await?;
+        let known = self
+            .history
+            .lock()
+            .facts
+            .as_ref()
+            .filter(|it| it.stamp == facts.stamp)
+            .and_then(|it| it.system_id);
+        facts.system_id =
+            if known.is_some() { known } else { schema::system_id(connection, &facts.stamp).await? };
         self.compare(connection, &facts).await?;
         let (stamp, cluster, owner) = (facts.stamp.as_str(), self.cluster()?, facts.cluster.as_deref());
         sabotage!(P5, let owner = owner.and(Some(cluster)));
@@ -152,11 +181,18 @@ impl Watch {
             Some(owner) if owner != cluster => return Err(Error::OtherCluster(owner.into()).into()),
             Some(_) => {}
         }
-        if let Some(Ok(link)) = &self.route.lock().link
+        let last = self.route.lock().link.clone();
+        if let Some(Ok(link)) = last
             && link.pool.facts.stamp == stamp
             && link.pool.endpoint.host == connection.endpoint.host
         {
-            return Ok(Some(link.clone()));
+            if facts.is_read_only {
+                link.pool
+                    .health
+                    .lock()
+                    .note_bad_connection(Error::Replica(connection.endpoint.host.to_string()));
+            }
+            return Ok(Some(link));
         }
         match (self.seal(&facts, true).await?, facts.progress.phase) {
             (true, MovePhase::Waiting) => {
@@ -168,7 +204,9 @@ impl Watch {
             }
             (false, MovePhase::Moving | MovePhase::Done) => Err(both_in_use().into()),
             _ => {
-                schema::lift(connection).await?;
+                if schema::lift(connection).await? || numbers::catch_up(connection).await? {
+                    return Ok(None);
+                }
                 self.start_link(connection, facts).await
             }
         }
@@ -176,7 +214,13 @@ impl Watch {
 
     /// A schema that has vanished with the cluster's state in it is not made again: somebody may be restoring it.
     async fn find_or_create(&self, connection: &mut Connection) -> Result<Facts, Error> {
-        if let Some(facts) = Facts::find(connection).await? {
+        let mut found = Facts::find(connection).await;
+        // A released schema cannot even make its stamp on a server that does not show its log.
+        if found.as_ref().is_err_and(Failure::is_unsupported) {
+            schema::lift(connection).await?;
+            found = Facts::find(connection).await;
+        }
+        if let Some(facts) = found? {
             return Ok(facts);
         }
         match source::check_unsealed(&*self.source).await {
@@ -217,7 +261,7 @@ impl Watch {
         if has_changed {
             tracing::warn!(
                 timeline = facts.timeline,
-                "the database has a new timeline or owner; its activations end"
+                "the database has a new server, timeline or owner; its activations end"
             );
             self.reset();
         }

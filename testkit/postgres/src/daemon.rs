@@ -15,11 +15,20 @@ use rustix::process::{Pid, Signal, geteuid, kill_process};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 const NOBODY: u32 = 65_534;
 
-/// Where a program such as `pgbench` is: in the newest of Debian's packages, or on the `PATH`.
+/// Where a program such as `pgbench` is: in the folder `MILLET_TEST_POSTGRES_BIN`, in the newest of Debian's packages, or
+/// on the `PATH`.
 pub fn program(name: &str) -> Option<PathBuf> {
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let mut folders: Vec<_> = versions.map(|version| version.path().join("bin")).collect();
     folders.sort_by(|a, b| b.cmp(a));
+    if let Some(chosen) = env::var_os("MILLET_TEST_POSTGRES_BIN").map(PathBuf::from) {
+        let is_usable = chosen.is_absolute() && chosen.join("initdb").is_file();
+        assert!(
+            is_usable,
+            "MILLET_TEST_POSTGRES_BIN is no absolute path of a folder with initdb: {chosen:?}"
+        );
+        folders = vec![chosen];
+    }
     folders.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()).chain(["/usr/sbin".into()]));
     folders.into_iter().map(|folder| folder.join(name)).find(|path| path.is_file())
 }

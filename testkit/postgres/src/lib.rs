@@ -174,6 +174,18 @@ impl Server {
         assert_eq!(self.admin("select pg_promote()"), "t");
     }
 
+    /// Runs `pg_dump` with these options, and returns its script.
+    pub fn dump(&self, options: &[&str]) -> String {
+        said(self.home.command("pg_dump").args(options).arg(self.url())).expect("the server runs")
+    }
+
+    /// Offers TLS with this certificate and key, both in PEM form.
+    pub fn enable_tls_with(&self, certificate: &str, key: &str) {
+        self.home.write("data/server.crt", certificate);
+        self.home.write("data/server.key", key);
+        self.set("ssl", "on");
+    }
+
     /// Offers TLS, with a certificate for its IP address. Returns the file of a new authority that has signed it.
     pub fn enable_tls(&self) -> PathBuf {
         let [authority_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
@@ -183,9 +195,7 @@ impl Server {
         let root = authority.self_signed(&authority_key).expect("signed").pem();
         let own = CertificateParams::new([split(&self.address).0.to_owned()]).expect("an address");
         let own = own.signed_by(&key, &Issuer::new(authority, authority_key)).expect("signed");
-        self.home.write("data/server.crt", &own.pem());
-        self.home.write("data/server.key", &key.serialize_pem());
-        self.set("ssl", "on");
+        self.enable_tls_with(&own.pem(), &key.serialize_pem());
         self.home.write("ca.pem", &root)
     }
 

@@ -155,6 +155,10 @@ const LONG: &[Step] = &[
         "MILLET_STORAGE_FULL=1 cargo test --package millet-raft-meta --test storage -- --nocapture",
     ),
     step("all-postgres", "cargo test --package realm --test postgres -- --test-threads 1"),
+    step(
+        "postgres-18",
+        r#"MILLET_TEST_POSTGRES_BIN="$PWD/target/clients/postgres18/bin" cargo test --package millet-postgres"#,
+    ),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
     step("kubernetes", "cargo xtask kubernetes --quick"),
     step("bench", "cargo xtask bench --smoke"),

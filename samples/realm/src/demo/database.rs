@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use millet::{
     config::{Config, DatabaseUrl},
     world::World,
@@ -17,16 +17,19 @@ pub struct Schema {
 
 impl Schema {
     /// The schema that the URL names, or else a new one.
-    pub fn choose(url: &DatabaseUrl) -> Self {
+    pub fn choose(url: &DatabaseUrl) -> Result<Self> {
         let text = url.expose();
+        // In the form `host=db user=me`, the schema would become a part of the last value.
+        let is_url = ["postgres://", "postgresql://"].iter().any(|scheme| text.starts_with(scheme));
+        ensure!(is_url, "--store is not a PostgreSQL URL; write postgres://USER:PASSWORD@HOST/DATABASE");
         if text.contains("?schema=") || text.contains("&schema=") {
-            return Self { url: url.clone(), own: None };
+            return Ok(Self { url: url.clone(), own: None });
         }
         let now_ns = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let name = format!("realm_demo_{now_ns:x}_{}", std::process::id());
         println!("state is in the new schema {name} of {url}");
         let separator = if text.contains('?') { '&' } else { '?' };
-        Self { url: format!("{text}{separator}schema={name}").into(), own: Some(name) }
+        Ok(Self { url: format!("{text}{separator}schema={name}").into(), own: Some(name) })
     }
 
     /// Removes the demo's own schema, or says that it is left.

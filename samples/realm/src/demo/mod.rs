@@ -97,7 +97,7 @@ const SETTLE: Duration = Duration::from_secs(12);
 /// Runs the demo. The process's exit code: 0 if nothing was lost, doubled or a survivor's fault.
 pub(crate) async fn run(o: Options) -> Result<i32> {
     let dir = tempfile::Builder::new().prefix("realm-").tempdir().context("making a temporary folder")?;
-    let schema = o.store.as_ref().map(Schema::choose);
+    let schema = o.store.as_ref().map(Schema::choose).transpose()?;
     let mut cluster = Cluster::start(dir.path(), &o, schema.as_ref().map(|schema| schema.url.clone()))?;
     let result = play(&o, &mut cluster).await;
     cluster.stop().await;

@@ -34,9 +34,8 @@ type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 /// Makes a schema with a new name, whatever schema the URL names.
 pub(super) async fn new_schema(url: &str) -> Result<Backing, StartError> {
     let world = World::here();
-    let separator = if url.contains('?') { '&' } else { '?' };
-    let url = format!("{}{separator}schema=millet_test_{:016x}", url.trim(), world.entropy.next_u64());
-    let settings = Settings::parse(&url).map_err(refused)?;
+    let schema = format!("millet_test_{:016x}", world.entropy.next_u64());
+    let settings = Settings::parse(url).and_then(|settings| settings.with_schema(&schema)).map_err(refused)?;
     let brake = ClockBrake { tasks: world.io.clone(), held: Mutex::default() };
     let _held = brake.hold();
 

@@ -1,5 +1,7 @@
 //! One connection. It has no task: the caller of a statement drives it, and so sees the warnings of that statement.
 
+mod channel;
+mod login;
 mod tls;
 mod values;
 
@@ -11,17 +13,21 @@ use std::{
     time::Duration,
 };
 
-use millet_core::{limits, sabotage, text};
+use millet_core::sabotage;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_postgres::{
-    AsyncMessage, Client, Config, NoTls, Row, config::SslMode, error::Severity, tls::NoTlsStream,
+    AsyncMessage, Client, Row,
+    error::{DbError, Severity},
     types::ToSql,
 };
 
+use self::channel::{Driver, Established};
 pub(crate) use self::values::{Argument, column, only};
 use crate::{
-    deps::{Deps, Socket},
+    deps::Deps,
     error::{Error, Failure},
+    health::Warnings,
     settings::{Host, Settings},
 };
 
@@ -31,13 +37,13 @@ const STATEMENT_TIME: Duration = Duration::from_secs(10);
 const SCRIPT_TIME: Duration = Duration::from_secs(60);
 const CANCEL_TIME: Duration = Duration::from_secs(1);
 
-type Driver = tokio_postgres::Connection<Box<dyn Socket>, NoTlsStream>;
-
 /// A server, and how to reach it.
 pub(crate) struct Endpoint {
     pub(crate) settings: Settings,
     pub(crate) deps: Deps,
     pub(crate) host: Host,
+    /// Shared by all connections of a store.
+    pub(crate) warnings: Arc<Mutex<Warnings>>,
 }
 
 /// Cancel safety: dropping a statement's future closes the connection.
@@ -54,7 +60,8 @@ impl Connection {
     pub(crate) async fn open(endpoint: Arc<Endpoint>) -> Result<Self, Error> {
         let limit = endpoint.settings.connect_timeout;
         let late = |_| Error::Down(format!("{} has not answered within {limit:?}", endpoint.host));
-        let (client, driver) = timeout(limit, Box::pin(endpoint.log_in())).await.map_err(late)??;
+        let login = login::log_in(&endpoint.settings, &endpoint.deps, &endpoint.host);
+        let (client, driver) = timeout(limit, Box::pin(login)).await.map_err(late)??;
         let id = endpoint.deps.entropy.next_u64().cast_signed();
         let mut connection = Self { endpoint, id, client, driver: Some(Box::new(driver)) };
         // Warnings of the login belong to no statement.
@@ -65,7 +72,7 @@ impl Connection {
     /// Reads what the server has sent unasked, such as its goodbye.
     pub(crate) fn is_open(&mut self) -> bool {
         let cx = &mut Context::from_waker(Waker::noop());
-        self.driver.take_if(|driver| drive(driver, cx, &mut None).is_ready());
+        self.driver.take_if(|driver| self.endpoint.drive(driver, cx, &mut None).is_ready());
         self.driver.is_some()
     }
 
@@ -93,40 +100,13 @@ impl Connection {
         self.endpoint.run(&self.client, &mut self.driver, SCRIPT_TIME, request).await.map(drop)
     }
 
-    fn in_schema(&self, sql: &str) -> String {
+    pub(crate) fn in_schema(&self, sql: &str) -> String {
         sql.replace('@', &format!("\"{}\"", self.endpoint.settings.schema))
     }
 }
 
 impl Endpoint {
-    async fn log_in(&self) -> Result<(Client, Driver), Error> {
-        let Self { settings, deps, host } = self;
-        let mut config = Config::new();
-        config.user(&settings.user).dbname(&settings.database).application_name(&settings.application);
-        // The socket has TLS already. Without a password, it is for the server to refuse.
-        config.ssl_mode(SslMode::Disable).password(self.password()?);
-        let socket = tls::dial(settings, deps, host).await?;
-        let mut answer = config.connect_raw(socket, NoTls).await.map_err(Failure::from);
-        // pg_hba.conf may let the user in only without TLS.
-        if settings.may_fall_back() && answer.as_ref().is_err_and(|failure| failure.code() == "28000") {
-            let socket = tls::dial_plain(deps, host).await?;
-            answer = config.connect_raw(socket, NoTls).await.map_err(Failure::from);
-        }
-        Ok(answer?)
-    }
-
-    fn password(&self) -> Result<String, Error> {
-        let Some(path) = &self.settings.password_file else {
-            return Ok(self.settings.password.clone().unwrap_or_default());
-        };
-        let bytes = self.deps.disk.read_at_most(path, limits::TEXT_FILE_BYTES);
-        let bytes = bytes.map_err(|e| Error::Login(format!("the password file {path:?}: {e}")))?;
-        let text =
-            text::read(&bytes).map_err(|_| Error::Login(format!("the password file {path:?} is no text")))?;
-        Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
-    }
-
-    /// Returns the answer and a warning that came with it. Puts the driver back only if the server has answered.
+    /// Returns the answer and a warning about its commit. Puts the driver back only if the server has answered.
     async fn run<T>(
         &self,
         client: &Client,
@@ -139,7 +119,7 @@ impl Endpoint {
             let answer = request.as_mut().poll(cx);
             if answer.is_pending() {
                 // Dropping the driver fails the request.
-                driver.take_if(|driver| drive(driver, cx, &mut warning).is_ready());
+                driver.take_if(|driver| self.drive(driver, cx, &mut warning).is_ready());
             }
             answer
         });
@@ -147,7 +127,7 @@ impl Endpoint {
             // A server process that waits for a replica would outlive its connection.
             let cancel = async {
                 let socket = tls::dial(&self.settings, &self.deps, &self.host).await.ok()?;
-                client.cancel_token().cancel_query_raw(socket, NoTls).await.ok()
+                client.cancel_token().cancel_query_raw(socket, Established).await.ok()
             };
             let _may_be_down = timeout(CANCEL_TIME, Box::pin(cancel)).await;
             return Err(Failure::Broken(format!("{} has not answered within {limit:?}", self.host)));
@@ -158,16 +138,30 @@ impl Endpoint {
         }
         Ok((answer?, warning))
     }
+
+    /// Sends and receives. Ready when the connection has ended.
+    fn drive(&self, driver: &mut Driver, cx: &mut Context<'_>, warning: &mut Option<String>) -> Poll<()> {
+        while let Some(Ok(message)) = std::task::ready!(driver.poll_message(cx)) {
+            if let AsyncMessage::Notice(notice) = message
+                && notice.parsed_severity() == Some(Severity::Warning)
+            {
+                let (code, text) = (notice.code().code(), notice.message());
+                if concerns_commit(&notice) {
+                    *warning = Some(text.to_owned());
+                } else if self.warnings.lock().note(text, self.deps.clock.boottime()) {
+                    tracing::warn!(code, hint = notice.hint(), "PostgreSQL warns: {text}");
+                }
+            }
+        }
+        Poll::Ready(())
+    }
 }
 
-/// Sends and receives. Ready when the connection has ended.
-fn drive(driver: &mut Driver, cx: &mut Context<'_>, warning: &mut Option<String>) -> Poll<()> {
-    while let Some(Ok(message)) = std::task::ready!(driver.poll_message(cx)) {
-        if let AsyncMessage::Notice(notice) = message
-            && notice.parsed_severity() == Some(Severity::Warning)
-        {
-            *warning = Some(notice.message().to_owned());
-        }
-    }
-    Poll::Ready(())
+/// Whether a warning may mean that the commit is not safe (P10).
+///
+/// A cancelled wait for a replica has only the general SQLSTATE 01000, like most warnings. Its source file tells it
+/// apart, in every language. Class 57 is a terminated wait, and class 08 a coordinator that has lost a worker.
+fn concerns_commit(warning: &DbError) -> bool {
+    warning.file().is_none_or(|file| file.contains("syncrep"))
+        || matches!(warning.code().code().get(..2), Some("57" | "08"))
 }

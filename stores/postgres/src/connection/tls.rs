@@ -15,6 +15,7 @@ use rustls::{
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use super::channel::{Channel, Security, certificate_hash};
 use crate::{
     deps::{Deps, Socket},
     error::Error,
@@ -26,33 +27,41 @@ const SYSTEM_ROOTS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
 /// Connects, and begins TLS if the settings and the server agree on it.
-pub(super) async fn dial(settings: &Settings, deps: &Deps, host: &Host) -> Result<Box<dyn Socket>, Error> {
+pub(super) async fn dial(settings: &Settings, deps: &Deps, host: &Host) -> Result<Channel, Error> {
     let failed = |error: io::Error| match error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()) {
         true => Error::Certificate(format!("{host}: {error}")),
         false => Error::Down(format!("{host}: {error}")),
     };
     let mut socket = dial_plain(deps, host).await?;
     if settings.ssl_mode == SslMode::Disable {
-        return Ok(socket);
+        return Ok(Channel { socket, security: Security::Plain });
     }
     socket.write_all(&SSL_REQUEST).await.map_err(failed)?;
     socket.flush().await.map_err(failed)?;
     match socket.read_u8().await.map_err(failed)? {
         b'S' => {}
-        b'N' if settings.ssl_mode == SslMode::Prefer => return Ok(socket),
+        b'N' if settings.ssl_mode == SslMode::Prefer => {
+            return Ok(Channel { socket, security: Security::Plain });
+        }
         b'N' => return Err(Error::Certificate(format!("{host} does not offer it"))),
         b'E' => return Err(Error::Down(format!("{host} takes no connection"))),
         _ => return Err(Error::Url(format!("{host} is no PostgreSQL server; check the port"))),
     }
-    let config = config(settings, &*deps.disk).map_err(Error::Certificate)?;
+    let mut config = config(settings, &*deps.disk).map_err(Error::Certificate)?;
+    config.enable_sni = settings.sends_sni;
     let name = ServerName::try_from(host.name.clone()).map_err(|e| Error::Url(format!("{host}: {e}")))?;
     let socket = tokio_rustls::TlsConnector::from(Arc::new(config)).connect(name, socket).await;
     match socket.map_err(failed) {
-        Err(error @ Error::Certificate(_)) if settings.may_fall_back() => {
-            tracing::warn!(%error, "connecting in plain text, as `sslmode=prefer` allows");
-            dial_plain(deps, host).await
+        Ok(socket) => {
+            let own = socket.get_ref().1.peer_certificates().and_then(<[_]>::first);
+            let certificate_hash = own.and_then(|own| certificate_hash(own));
+            Ok(Channel { socket: Box::new(socket), security: Security::Tls { certificate_hash } })
         }
-        socket => Ok(Box::new(socket?)),
+        Err(Error::Certificate(why)) if settings.may_fall_back() => {
+            tracing::warn!(why, "TLS has failed; connecting in plain text, as `sslmode=prefer` allows");
+            Ok(Channel { socket: dial_plain(deps, host).await?, security: Security::Fallback { why } })
+        }
+        Err(error) => Err(error),
     }
 }
 

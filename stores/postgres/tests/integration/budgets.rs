@@ -1,6 +1,6 @@
 //! The budget of timed messages, and the lift of a released schema that brings it.
 
-use std::{process::Command, sync::Arc};
+use std::sync::Arc;
 
 use millet_core::{
     limits::{INBOX_MESSAGES, INBOX_TIMED_MESSAGES},
@@ -8,9 +8,8 @@ use millet_core::{
 };
 use millet_postgres::PostgresStore;
 use millet_test_postgres::Server;
-use millet_testkit::{process::said, skip};
 
-use crate::{inboxes::messages_read, rig::*};
+use crate::{inboxes::messages_read, locks::hold, rig::*};
 
 /// A grain's first commit takes the long path, and its later ones the short path.
 async fn send(
@@ -43,17 +42,8 @@ async fn the_timed_budget_ends_and_a_send_reads_few_timed_messages() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_released_schema_is_lifted_under_a_running_node_once_its_owner_connects() {
-    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testkit/released/6bfb1ff8-kit.tar.xz");
     const STAMP: &str = "select millet.stamp(o) from millet.owner o";
-    let Some(server) = Server::start() else { return };
-    let Ok(dump) = said(Command::new("tar").args(["-xJOf", ARCHIVE, "kit/postgres.sql"])) else {
-        return skip(
-            "a_released_schema_is_lifted_under_a_running_node_once_its_owner_connects",
-            "tar and xz",
-        );
-    };
-    server.sql(&dump);
-    server.sql("update millet.owner set cluster = 'one', oldest_session = 0");
+    let Some(server) = released_server() else { return };
     server.admin("alter procedure millet.commit_all owner to current_user");
     let (stamp, running) = (server.sql(STAMP), store(&server.url()));
     for version in 0..4 {
@@ -62,6 +52,10 @@ async fn a_released_schema_is_lifted_under_a_running_node_once_its_owner_connect
     assert_eq!(send(&running, (1, 4), 0, 1).await, Err(StoreError::full_inbox(&grain(9))));
 
     server.admin("alter procedure millet.commit_all owner to millet");
+    let report = hold(&server, "select count(*) from millet.states");
+    assert!(told(&store(&server.url()), "schema").await.contains("earlier release"));
+    drop(report);
+    server.until("select count(*) = 0 from pg_locks where relation = 'millet.states'::regclass");
     let (one, other) = (store(&server.url()), store(&server.url()));
     tokio::try_join!(one.connect(), other.connect()).unwrap();
     send(&running, (1, 4), 0, 1).await.unwrap();
@@ -75,4 +69,8 @@ async fn a_released_schema_is_lifted_under_a_running_node_once_its_owner_connect
         ))
     };
     assert_eq!(routines("millet"), routines("fresh"), "a changed routine is missing in the lift");
+    let views = "select definition from pg_views where schemaname = current_schema order by viewname";
+    let views = |schema| server.sql(&format!("set search_path = {schema}; {views}"));
+    assert_eq!(views("millet"), views("fresh"));
+    assert_eq!(told(&running, "schema").await, "");
 }

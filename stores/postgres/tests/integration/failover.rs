@@ -1,21 +1,11 @@
 //! Servers that crash, and replicas that take over.
 
-use millet_core::store::{Database as _, Severity, StateStore as _, StoreError};
-use millet_postgres::{PostgresStore, check};
+use millet_core::store::{Severity, StateStore as _, StoreError};
+use millet_postgres::check;
 use millet_test_postgres::{Replication, Server, url_of};
-use millet_testkit::{until, until_ok};
+use millet_testkit::until;
 
 use crate::rig::*;
-
-async fn verdict(store: &PostgresStore, subject: &str) -> Option<Severity> {
-    store.status().await.findings.iter().find(|it| it.subject == subject).map(|it| it.severity)
-}
-
-/// Waits until the store serves. Returns its counts of resets and losses.
-async fn recovered(store: &PostgresStore) -> (u64, u64) {
-    until_ok("the store serves", async || store.connect().await, PATIENCE).await;
-    (*store.resets().borrow(), store.stats().losses)
-}
 
 /// Shows G2d.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -24,7 +24,7 @@ pub fn hold(server: &Server, query: &str) -> Process {
 }
 
 /// Runs `body` in the server before each change of a value.
-fn before_save(server: &Server, body: &str) {
+pub fn before_save(server: &Server, body: &str) {
     server.sql(&format!(
         "create function hook() returns trigger language plpgsql set lock_timeout = 0 as $$ begin {body}; return new; end $$;
          create trigger hook before update of value on millet.heads for each row execute function hook()"

@@ -3,11 +3,14 @@
 mod budgets;
 mod conformance;
 mod failover;
+mod health;
 mod inboxes;
 mod locks;
+mod logins;
 mod mistakes;
 mod moving;
 mod rig;
+mod servers;
 mod tables;
 mod tap;
 

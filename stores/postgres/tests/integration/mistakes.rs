@@ -1,9 +1,6 @@
 //! What a wrong URL, password, certificate, schema or cluster gets.
 
-use std::{
-    path::Path,
-    sync::{Arc, Mutex},
-};
+use std::{path::Path, sync::Arc};
 
 use millet_core::{
     MemoryStore, SessionId,
@@ -26,8 +23,17 @@ fn a_url_is_read_as_libpq_does_and_no_error_shows_its_password() {
         "\u{feff}postgresql://a%20b:sec@ret@one,[::1]:6432?schema=game&target_session_attrs=primary\n",
     );
     assert_eq!(format!("{good:?}"), "postgres://a b@one:5432,[::1]:6432/a b?schema=game");
+    let good = settings(r"host = one,::1 port=7 user='a \'b' password='' dbname=c\ d");
+    assert_eq!(good.name(), "postgres://a 'b@one:7,[::1]:7/c d?schema=millet");
     for (url, reason) in [
-        ("host=h password=secret", "scheme"),
+        ("mysql://u:secret@h/d?a=b", "scheme"),
+        ("host=h user=u password='secret", "quote"),
+        ("host=h user=u password=a secret", "without `=`"),
+        ("host=h user=u password=a secret=", "parameter 4"),
+        ("host=a,b,c port=1,2 user=u", "one for each host"),
+        ("postgres://u@h/d?sslcrl=secret", "`sslcrl` must be left out"),
+        ("postgres://u@h/d?gssencmode=require", "`gssencmode` must be left out"),
+        ("postgres://u@h/d?channel_binding=require&sslmode=disable", "needs TLS"),
         ("postgres://u:1/secret@h/d", "percent-encoded"),
         ("postgres://u:secret?x@h/d", "port"),
         ("postgres://u:secret@/d", "host"),
@@ -124,12 +130,9 @@ async fn each_mistake_has_its_own_error() {
 async fn a_node_follows_a_corrected_name_and_falls_back_to_plain_text_only_under_prefer() {
     let Some((wrong, right)) = Server::start().zip(Server::start()) else { return };
     node(&wrong.url(), "two", &Arc::default(), deps()).connect().await.unwrap();
-    let address = Arc::new(Mutex::new(wrong.address().to_owned()));
-    let (dial, named) = (deps().dial, address.clone());
-    let by_name = Deps { dial: Arc::new(move |_| dial(named.lock().unwrap().clone())), ..deps() };
-    let misled = node(&right.url(), "one", &Arc::default(), by_name);
+    let (misled, lead_to) = store_by_name(&wrong);
     refused(misled.connect().await, "OtherCluster");
-    *address.lock().unwrap() = right.address().into();
+    lead_to(&right);
     misled.connect().await.unwrap();
 
     let tried = async |mode| check(&settings(&format!("{}?sslmode={mode}", right.url())), &deps()).await;

@@ -3,17 +3,18 @@
 use std::{
     fmt::Debug,
     hash::{BuildHasher as _, RandomState},
+    process::Command,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
 use millet_core::{
     BootTime, Clock, Epoch, GrainId, GrainType, Grant, MemoryStore, SessionId, ShardId,
-    store::{Change, Commit, Part, StateStore, StoreError, Token, Version, Write},
+    store::{Change, Commit, Database as _, Part, Severity, StateStore, StoreError, Token, Version, Write},
 };
 use millet_postgres::{Deps, PostgresStore, Settings, Socket, drop_schema};
 use millet_test_postgres::Server;
-use millet_testkit::{SeededEntropy, SimDisk, TokioSpawner};
+use millet_testkit::{SeededEntropy, SimDisk, TokioSpawner, process::said, skip, until_ok};
 
 pub const PATIENCE: Duration = Duration::from_secs(90);
 pub const SHARD: ShardId = ShardId(3);
@@ -143,4 +144,48 @@ pub async fn value(store: &Arc<impl StateStore>, key: u64) -> String {
 #[track_caller]
 pub fn refused(answer: Result<impl Debug, impl Debug>, text: &str) {
     assert!(answer.is_err() && format!("{answer:?}").contains(text), "expected {text}, got {answer:?}");
+}
+
+pub async fn verdict(store: &PostgresStore, subject: &str) -> Option<Severity> {
+    store.status().await.findings.iter().find(|it| it.subject == subject).map(|it| it.severity)
+}
+
+/// The texts of all findings on a subject, a line for each.
+pub async fn told(store: &PostgresStore, subject: &str) -> String {
+    store
+        .status()
+        .await
+        .findings
+        .into_iter()
+        .filter(|it| it.subject == subject)
+        .map(|it| it.text + "\n")
+        .collect()
+}
+
+/// Waits until the store serves. Returns its counts of resets and losses.
+pub async fn recovered(store: &PostgresStore) -> (u64, u64) {
+    until_ok("the store serves", async || store.connect().await, PATIENCE).await;
+    (*store.resets().borrow(), store.stats().losses)
+}
+
+/// A node behind a name, and a function that leads the name's new connections to another server.
+pub fn store_by_name(server: &Server) -> (Arc<PostgresStore>, impl Fn(&Server) + use<>) {
+    let address = Arc::new(Mutex::new(server.address().to_owned()));
+    let (dial, named) = (deps().dial, address.clone());
+    let deps = Deps { dial: Arc::new(move |_| dial(named.lock().expect("no panic").clone())), ..deps() };
+    let lead_to = move |server: &Server| *address.lock().expect("no panic") = server.address().into();
+    (node(&server.url(), "one", &Arc::default(), deps), lead_to)
+}
+
+/// A server with the schema that the release 6bfb1ff8 has written, as that of the cluster "one".
+pub fn released_server() -> Option<Server> {
+    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testkit/released/6bfb1ff8-kit.tar.xz");
+    let server = Server::start()?;
+    let Ok(dump) = said(Command::new("tar").args(["-xJOf", ARCHIVE, "kit/postgres.sql"])) else {
+        skip("a test of the released schema", "tar and xz");
+        return None;
+    };
+    server.sql(&dump);
+    server.sql("update millet.owner set cluster = 'one', oldest_session = 0");
+    Some(server)
 }

@@ -54,6 +54,27 @@ async fn p3_bytes_are_kept_and_the_manuals_query_survives_every_value() {
     assert_eq!(seen, "20|[-2, \"ä\u{fffd}b\", 18446744073709551615]|1\n20||2");
 }
 
+#[tokio::test]
+async fn a_query_for_one_player_reads_no_other_keys() {
+    let Some(server) = Server::start_with(&["autovacuum=off"]) else { return };
+    let store = store(&server.url());
+    store.connect().await.unwrap();
+    server.sql(
+        r"insert into millet.heads select n, 1, false, 't', 's', '\x02' || int8send(n), '', '', '1' from generate_series(1, 10000) n;
+        insert into millet.entries select hash, type, slot, key, '', '1' from millet.heads; analyze millet.heads, millet.entries",
+    );
+    for view in ["states", "table_rows"] {
+        let plan = server.sql(&format!(
+            "explain select * from millet.{view} where type = 't' and name = 's' and key = '42'"
+        ));
+        assert!(plan.contains("heads_by_key") && !plan.contains("Seq Scan"), "{plan}");
+    }
+    // A lifted schema lacks the index.
+    server.sql("drop index millet.heads_by_key");
+    server.sql(told(&store, "index").await.rsplit('`').nth(1).unwrap());
+    assert_eq!(told(&store, "index").await, "");
+}
+
 /// The plans are made while the statistics say that the tables are tiny.
 #[tokio::test]
 async fn a_save_reads_no_other_rows_and_changes_no_index() {

@@ -1,0 +1,73 @@
+//! What the pool's connections have met, which the watching connection may not see (P7), and the server's warnings.
+//! Pure.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use millet_core::BootTime;
+
+use crate::error::Error;
+
+/// A full disk or a missing right stops only some writes. So it counts for this long, whatever succeeds meanwhile.
+const PARTIAL_TIME: Duration = Duration::from_secs(30);
+/// How long a warning is shown, and not logged again.
+const WARNING_TIME: Duration = Duration::from_secs(600);
+/// Further kinds of warnings within that time are only in the server's log.
+const WARNING_KINDS: usize = 8;
+
+/// Why a link's writes fail.
+#[derive(Default)]
+pub(crate) struct Health {
+    /// A connection was read-only, led to another server, or could not be made.
+    bad_connection: Option<Error>,
+    partial: Option<(Error, BootTime)>,
+    /// Statements that were refused for their stamp. They count as failures if the stamp turns out unchanged.
+    pub(crate) stray_count: u64,
+}
+
+impl Health {
+    pub(crate) fn note_bad_connection(&mut self, error: Error) {
+        self.bad_connection = Some(error);
+    }
+
+    /// A connection works. One that has only read says nothing about a read-only server.
+    pub(crate) fn note_good_connection(&mut self, is_writable: bool) {
+        self.bad_connection.take_if(|error| is_writable || !matches!(error, Error::Replica(_)));
+    }
+
+    pub(crate) fn note_refusal(&mut self, error: Error, now: BootTime) {
+        if matches!(error, Error::DiskFull(_) | Error::Rights(_) | Error::Schema(_)) {
+            self.partial = Some((error, now));
+        }
+    }
+
+    /// Whether a new connection should show where the URL leads now.
+    pub(crate) fn needs_probe(&self) -> bool {
+        self.bad_connection.is_some()
+    }
+
+    pub(crate) fn error(&self, now: BootTime) -> Option<Error> {
+        let partial = self.partial.as_ref().filter(|(_, at)| now.since(*at) < PARTIAL_TIME);
+        self.bad_connection.as_ref().or(partial.map(|(error, _)| error)).cloned()
+    }
+}
+
+/// Recent warnings that say nothing about a commit (P10). Those that differ only in digits are one kind.
+#[derive(Default)]
+pub(crate) struct Warnings(BTreeMap<String, (String, BootTime)>);
+
+impl Warnings {
+    /// Returns whether to log it.
+    pub(crate) fn note(&mut self, text: &str, now: BootTime) -> bool {
+        self.0.retain(|_, (_, at)| now.since(*at) < WARNING_TIME);
+        let kind = text.replace(|c: char| c.is_ascii_digit(), "");
+        let is_new = self.0.len() < WARNING_KINDS && !self.0.contains_key(&kind);
+        if is_new {
+            self.0.insert(kind, (text.into(), now));
+        }
+        is_new
+    }
+
+    pub(crate) fn recent(&self, now: BootTime) -> impl Iterator<Item = &str> {
+        self.0.values().filter(move |(_, at)| now.since(*at) < WARNING_TIME).map(|(text, _)| text.as_str())
+    }
+}
