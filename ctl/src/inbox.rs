@@ -5,13 +5,11 @@ use millet_proto::admin::{
     DropMessagesRequest, GrainName, InboxMessage, InboxState, ListInboxesRequest, ListInboxesResponse,
     MessageFilter, RetryMessagesRequest, ShowInboxRequest, SkipTopicMessageRequest,
 };
-use tonic::Code;
 
 use crate::{
     exit::Trouble,
     input::{name, shown},
     output::{Answer, Column, col, wide},
-    progress::patiently,
     session::Session,
     text::{count, some, span, time},
     write::{Confirmation, Write},
@@ -174,24 +172,6 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let ask = DropMessagesRequest { filter: Some(which.filter()), options: Some(options) };
             let answer = write.send(session, &id, inboxes.drop_messages(ask)).await?;
             Ok(write.answer(&answer, answer.result.as_ref(), &which.of))
-        }
-    }
-}
-
-/// The number of messages of a grain, of a type, or with an empty text of all. A cluster without inboxes has none.
-pub(crate) async fn message_count(session: &Session, of: &str) -> Result<u64, Trouble> {
-    let (mut inboxes, mut ask, mut sum) = (session.inboxes().await?, list_request(of), 0);
-    loop {
-        let page = match patiently(async || inboxes.list_inboxes(ask.clone()).await).await {
-            Err(status) if matches!(status.code(), Code::Unimplemented | Code::FailedPrecondition) => {
-                return Ok(sum);
-            }
-            page => page.map_err(|status| Trouble::of_read(&status, &session.admin))?,
-        };
-        sum += page.inboxes.iter().map(|inbox| inbox.due + inbox.timed + inbox.parked).sum::<u64>();
-        ask.token = page.next_token;
-        if ask.token.is_empty() {
-            return Ok(sum);
         }
     }
 }

@@ -5090,6 +5090,114 @@ impl ::prost::Name for ImportDataResponse {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportWorkRequest {
+    /// Empty: of all types.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// Only of this grain.
+    #[prost(string, optional, tag = "2")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+    /// The same for all requests of one export, which have one record in the audit.
+    #[prost(string, tag = "4")]
+    pub operation_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ExportWorkRequest {
+    const NAME: &'static str = "ExportWorkRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ExportWorkRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ExportWorkRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportWorkResponse {
+    /// Whole lines. May be empty although more follow.
+    #[prost(string, tag = "1")]
+    pub lines: ::prost::alloc::string::String,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub reminders: u64,
+    #[prost(uint64, tag = "4")]
+    pub messages: u64,
+}
+impl ::prost::Name for ExportWorkResponse {
+    const NAME: &'static str = "ExportWorkResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ExportWorkResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ExportWorkResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportWorkRequest {
+    /// Whole lines.
+    #[prost(string, tag = "1")]
+    pub lines: ::prost::alloc::string::String,
+    /// The `next_token` of the answer before, in this pass.
+    #[prost(string, tag = "2")]
+    pub token: ::prost::alloc::string::String,
+    #[prost(enumeration = "ImportPass", tag = "3")]
+    pub pass: i32,
+    /// Also replaces reminders of the same name.
+    #[prost(bool, tag = "4")]
+    pub overwrite: bool,
+    /// Also stores work that this cluster has had before.
+    #[prost(bool, tag = "5")]
+    pub rerun: bool,
+    /// The same for all requests of one pass, which have one record in the audit.
+    #[prost(string, tag = "6")]
+    pub operation_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ImportWorkRequest {
+    const NAME: &'static str = "ImportWorkRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ImportWorkRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ImportWorkRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportWorkResponse {
+    /// So many bytes of the lines are done, perhaps none. The next request begins with the others.
+    #[prost(uint64, tag = "1")]
+    pub taken_bytes: u64,
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// Reminders and messages that were stored.
+    #[prost(uint64, tag = "3")]
+    pub written: u64,
+    /// Those that were stored already.
+    #[prost(uint64, tag = "4")]
+    pub unchanged: u64,
+    /// Those that an earlier import has stored, and that have run or were removed since.
+    #[prost(uint64, tag = "5")]
+    pub finished: u64,
+    /// Those that were exported from this cluster, and have run or were removed since.
+    #[prost(uint64, tag = "6")]
+    pub skipped: u64,
+}
+impl ::prost::Name for ImportWorkResponse {
+    const NAME: &'static str = "ImportWorkResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ImportWorkResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ImportWorkResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EraseGrainRequest {
     #[prost(message, optional, tag = "1")]
     pub name: ::core::option::Option<GrainName>,
@@ -5119,6 +5227,42 @@ impl ::prost::Name for EraseGrainResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.EraseGrainResponse".into()
+    }
+}
+/// All lines go through one pass before the next pass begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ImportPass {
+    Unspecified = 0,
+    /// Only checks and counts.
+    Check = 1,
+    /// Stores the work. What is due soon is paused.
+    Store = 2,
+    /// Lets the paused work run.
+    Start = 3,
+}
+impl ImportPass {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "IMPORT_PASS_UNSPECIFIED",
+            Self::Check => "IMPORT_PASS_CHECK",
+            Self::Store => "IMPORT_PASS_STORE",
+            Self::Start => "IMPORT_PASS_START",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "IMPORT_PASS_UNSPECIFIED" => Some(Self::Unspecified),
+            "IMPORT_PASS_CHECK" => Some(Self::Check),
+            "IMPORT_PASS_STORE" => Some(Self::Store),
+            "IMPORT_PASS_START" => Some(Self::Start),
+            _ => None,
+        }
     }
 }
 /// Generated client implementations.
@@ -5288,6 +5432,56 @@ pub mod data_service_client {
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportData"));
             self.inner.unary(req, path, codec).await
         }
+        /// The next lines of stored work: reminders and messages. No grain is activated.
+        pub async fn export_work(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportWorkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ExportWork",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ExportWork"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks, stores or starts the next lines of stored work. Import the states first.
+        pub async fn import_work(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportWorkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ImportWork",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportWork"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
         pub async fn erase_grain(
             &mut self,
@@ -5350,6 +5544,22 @@ pub mod data_service_server {
             request: tonic::Request<super::ImportDataRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ImportDataResponse>,
+            tonic::Status,
+        >;
+        /// The next lines of stored work: reminders and messages. No grain is activated.
+        async fn export_work(
+            &self,
+            request: tonic::Request<super::ExportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExportWorkResponse>,
+            tonic::Status,
+        >;
+        /// Checks, stores or starts the next lines of stored work. Import the states first.
+        async fn import_work(
+            &self,
+            request: tonic::Request<super::ImportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ImportWorkResponse>,
             tonic::Status,
         >;
         /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
@@ -5558,6 +5768,96 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportDataSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/ExportWork" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportWorkSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ExportWorkRequest>
+                    for ExportWorkSvc<T> {
+                        type Response = super::ExportWorkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportWorkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::export_work(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportWorkSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/ImportWork" => {
+                    #[allow(non_camel_case_types)]
+                    struct ImportWorkSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ImportWorkRequest>
+                    for ImportWorkSvc<T> {
+                        type Response = super::ImportWorkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportWorkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::import_work(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportWorkSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8421,6 +8421,23 @@ impl ::prost::Name for InspectExportRequest {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectExportWorkRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::ExportWorkRequest>,
+}
+impl ::prost::Name for InspectExportWorkRequest {
+    const NAME: &'static str = "InspectExportWorkRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectExportWorkRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectExportWorkRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InspectInboxRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
@@ -9616,6 +9633,30 @@ pub mod inspect_data_client {
                 .insert(GrpcMethod::new("millet.v1.InspectData", "Export"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn export_work(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectExportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ExportWorkResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/ExportWork",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "ExportWork"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn inbox(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectInboxRequest>,
@@ -9674,6 +9715,13 @@ pub mod inspect_data_server {
             request: tonic::Request<super::InspectExportRequest>,
         ) -> std::result::Result<
             tonic::Response<super::super::admin::v1::ExportDataResponse>,
+            tonic::Status,
+        >;
+        async fn export_work(
+            &self,
+            request: tonic::Request<super::InspectExportWorkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ExportWorkResponse>,
             tonic::Status,
         >;
         async fn inbox(
@@ -9881,6 +9929,51 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectData/ExportWork" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportWorkSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectExportWorkRequest>
+                    for ExportWorkSvc<T> {
+                        type Response = super::super::admin::v1::ExportWorkResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectExportWorkRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::export_work(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportWorkSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -38,6 +38,8 @@ const DECLARED: &[(&str, i32)] = &[
 ("/millet.admin.v1.DataService/ListStored", 1),
 ("/millet.admin.v1.DataService/ExportData", 2),
 ("/millet.admin.v1.DataService/ImportData", 3),
+("/millet.admin.v1.DataService/ExportWork", 2),
+("/millet.admin.v1.DataService/ImportWork", 3),
 ("/millet.admin.v1.DataService/EraseGrain", 3),
 ("/millet.admin.v1.InboxService/ListInboxes", 1),
 ("/millet.admin.v1.InboxService/ShowInbox", 2),

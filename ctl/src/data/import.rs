@@ -1,25 +1,27 @@
-//! `milletctl data import`: sends a file's lines to a node twice, first to be checked and then to be stored.
+//! `milletctl data import`: has a node check a file's lines, store its states, store its work, and then start that.
 
 use std::{
     fs::File,
-    io::{self, BufReader, Seek as _},
+    io::{self, Seek as _},
     path::PathBuf,
-    time::UNIX_EPOCH,
 };
 
 use clap::Args;
-use millet_proto::admin::ImportDataRequest;
+use millet_proto::admin::{ImportDataRequest, ImportPass, ImportWorkRequest};
 use serde_json::json;
 use tonic::{Code, Status};
 
-use super::lines::Lines;
+use super::{
+    lines::{Grains, Lines, Part, consume},
+    work,
+};
 use crate::{
     exit::{Exit, Trouble},
     input::shown,
     output::{Answer, tell},
     progress::{self, Progress},
     session::Session,
-    text::{clean, count, millis, size},
+    text::{clean, count},
     write::{Confirmation, Once},
 };
 
@@ -27,6 +29,10 @@ use crate::{
 const NAMED: usize = 10;
 const UNTOUCHED: &str = "nothing was written: correct the file, and import it again";
 const PARTLY: &str = "a part may be stored: the same command again stores the rest";
+const SKIPPED: &str = "skipped reminders and messages may have run here: they are of kept grains, or were exported \
+                       from this cluster; --rerun stores them";
+const PAUSED: &str =
+    "a part may be stored, and its reminders and messages may be paused: run the same command again";
 
 /// What to import, and how.
 #[derive(Args)]
@@ -34,9 +40,12 @@ pub struct Import {
     /// JSON Lines, as `data export` writes them.
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Also replaces states and tables that are stored with other values.
+    /// Also replaces states, tables and reminders that are stored with other values.
     #[arg(long)]
     overwrite: bool,
+    /// Also stores reminders and messages that may have run in this cluster, so that they run again.
+    #[arg(long)]
+    rerun: bool,
     /// Also stores what a grain does not declare or cannot load.
     #[arg(long)]
     unread: bool,
@@ -55,12 +64,26 @@ struct Sum {
     kept: u64,
     overdue: u64,
     first_kept: Vec<String>,
+    /// The kept grains, unless their work is stored all the same. Their other values may be its effect.
+    without_work: Grains,
+    /// `None` if the file has none.
+    work: Option<work::Imported>,
 }
 
 impl Import {
     pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
-        let file = File::open(&self.file).map_err(|e| self.unreadable(&e))?;
-        let mut sum = self.pass(session, &file, true).await?;
+        let file = File::open(&self.file)
+            .and_then(|mut file| file.rewind().map(|()| file))
+            .map_err(|e| self.unreadable(&e))?;
+        let mut sum = self.states(session, &file, true).await?;
+        if let Some(work) = &mut sum.work {
+            *work = self.work(session, &file, ImportPass::Check, &sum.without_work).await?;
+            if self.overwrite && sum.written > 0 && work.finished > 0 {
+                let what = "reminders or messages of this file have run since an earlier import, and --overwrite would undo their effects";
+                let next = "leave --overwrite out to finish that import, or add --rerun to run them again";
+                return Err(Trouble::new(Exit::Conflict, what, next));
+            }
+        }
         if sum.overdue > 0 {
             tell(&format!(
                 "the expiry of {} in the file has passed: erased an hour after being written",
@@ -69,58 +92,87 @@ impl Import {
         }
         if !self.dry_run {
             let how = if self.overwrite { ", replacing what is stored" } else { "" };
-            self.confirmation
-                .ask(&Once::default(), &format!("Write {}{how}", count(sum.written, "grain")))?;
-            sum = self.pass(session, &file, false).await?;
+            let work = sum
+                .work
+                .map(|work| format!(" and {} of reminders and messages", count(work.written, "line")));
+            let question = format!("Write {}{}{how}", count(sum.written, "grain"), work.unwrap_or_default());
+            self.confirmation.ask(&Once::default(), &question)?;
+            sum = self.states(session, &file, false).await?;
+            if let Some(work) = &mut sum.work {
+                *work = self.work(session, &file, ImportPass::Store, &sum.without_work).await?;
+                // An interrupted import may have paused the work of a grain that is kept now.
+                self.work(session, &file, ImportPass::Start, &Grains::new()).await?;
+            }
         }
         Ok(self.answer(sum))
     }
 
-    async fn pass(&self, session: &Session, mut file: &File, dry_run: bool) -> Result<Sum, Trouble> {
-        let total = file.rewind().and_then(|()| file.metadata()).map_err(|e| self.unreadable(&e))?.len();
+    async fn work(
+        &self,
+        session: &Session,
+        file: &File,
+        pass: ImportPass,
+        kept: &Grains,
+    ) -> Result<work::Imported, Trouble> {
+        let (overwrite, rerun) = (self.overwrite, self.rerun);
+        let ask = ImportWorkRequest { pass: pass.into(), overwrite, rerun, ..Default::default() };
+        let trouble = |status| self.trouble(session, &status, (pass != ImportPass::Check).then_some(PAUSED));
+        work::import(session, file, ask, kept, &trouble).await
+    }
+
+    async fn states(&self, session: &Session, file: &File, dry_run: bool) -> Result<Sum, Trouble> {
         let (overwrite, unread, operation_id) = (self.overwrite, self.unread, Once::default().id(session)?);
         let mut ask = ImportDataRequest { overwrite, unread, operation_id, dry_run, ..Default::default() };
         let (mut data, mut progress) = (session.data().await?, Progress::begin());
-        let (mut source, mut lines, mut done_bytes, mut sum) =
-            (BufReader::new(file), Lines::default(), 0, Sum::default());
-        let trouble = |status| self.trouble(session, &status, dry_run);
+        let trouble = |status| self.trouble(session, &status, (!dry_run).then_some(PARTLY));
+        let (mut lines, mut sum) = (Lines::new(file, Part::States).map_err(trouble)?, Sum::default());
         while !(ask.last && ask.lines.is_empty()) {
-            ask.last = lines
-                .fill(&mut ask.lines, &mut source, UNIX_EPOCH.elapsed().map_or(0, millis))
-                .map_err(Status::invalid_argument)
-                .map_err(trouble)?;
+            ask.last = lines.fill(&mut ask.lines).map_err(trouble)?;
             // A repeated write could undo what a grain has saved since the first one.
             let done = match dry_run {
                 true => progress::patiently(async || data.import_data(ask.clone()).await).await,
                 false => progress::once(data.import_data(ask.clone())).await,
             };
             let done = done.map_err(trouble)?;
-            let rest = usize::try_from(done.taken_bytes).ok().and_then(|taken| ask.lines.get(taken..));
-            ask.lines = rest
-                .ok_or_else(|| trouble(Status::internal("the node has taken more than was sent")))?
-                .into();
+            consume(&mut ask.lines, done.taken_bytes).map_err(trouble)?;
             ask.token = done.next_token;
             (sum.written, sum.unchanged) = (sum.written + done.written, sum.unchanged + done.unchanged);
             sum.kept += done.kept.len() as u64;
             sum.first_kept
                 .extend(done.kept.iter().take(NAMED - sum.first_kept.len()).map(|name| shown(Some(name))));
-            done_bytes += done.taken_bytes;
+            sum.without_work
+                .extend(done.kept.into_iter().filter(|_| !self.rerun).map(|name| (name.r#type, name.key)));
             let verb = if dry_run { "checked" } else { "stored" };
-            progress.show(&format!("{verb} {} of {}", size(done_bytes), size(total)));
+            progress.show(&format!("{verb} {}", lines.progress()));
         }
-        Ok(Sum { overdue: lines.overdue_count, ..sum })
+        Ok(Sum {
+            overdue: lines.overdue_count,
+            work: (lines.omitted_count > 0).then(Default::default),
+            ..sum
+        })
     }
 
-    fn answer(&self, Sum { written, unchanged, kept, first_kept, .. }: Sum) -> Answer {
+    fn answer(&self, Sum { written, unchanged, kept, first_kept, work, .. }: Sum) -> Answer {
         let file = self.file.display().to_string();
-        let value = json!({ "dryRun": self.dry_run, "file": file, "kept": kept, "unchanged": unchanged, "written": written });
+        let mut value = json!({ "dryRun": self.dry_run, "file": file, "kept": kept, "unchanged": unchanged, "written": written });
         let verb = if self.dry_run { "would be written" } else { "written" };
-        let text = format!(
+        let mut text = format!(
             "{}: {} {verb}, {unchanged} unchanged, {kept} kept\n",
             clean(&file),
             count(written, "grain")
         );
-        let mut answer = Answer::value(value, text, vec![file]);
+        if let Some(work @ work::Imported { written, unchanged, finished, skipped }) = &work {
+            text += &format!(
+                "reminders and messages: {written} {verb}, {unchanged} unchanged, {finished} finished, {skipped} skipped\n"
+            );
+            value["work"] = json!(work);
+        }
+        let (mut answer, work) = (Answer::value(value, text, vec![file]), work.unwrap_or_default());
+        let incomplete =
+            if written + work.written == 0 || self.dry_run { Exit::Conflict } else { Exit::Unknown };
+        if work.skipped > 0 {
+            answer = answer.note(SKIPPED).exit(incomplete);
+        }
         if self.overwrite {
             answer = answer.note("states that the file does not name stay, and so does a grain's expiry");
         }
@@ -131,21 +183,29 @@ impl Import {
             "kept grains have other values stored, which --overwrite replaces; the first: {}",
             first_kept.join(", ")
         );
-        answer.note(note).exit(if written == 0 || self.dry_run { Exit::Conflict } else { Exit::Unknown })
+        answer.note(note).exit(incomplete)
     }
 
-    fn trouble(&self, session: &Session, status: &Status, dry_run: bool) -> Trouble {
+    /// `after_writes` is the advice in a pass that writes.
+    fn trouble(&self, session: &Session, status: &Status, after_writes: Option<&str>) -> Trouble {
         let trouble = match status.code() {
             Code::InvalidArgument => {
                 Trouble::usage(status.message(), UNTOUCHED).at(self.file.display().to_string())
             }
+            Code::Unimplemented => Trouble {
+                next: "upgrade all nodes, and name the admin listener of one".into(),
+                ..Trouble::of_read(status, &session.admin)
+            },
             _ => Trouble::of_read(status, &session.admin),
         };
-        if dry_run { trouble } else { Trouble { exit: Exit::Unknown, next: PARTLY.into(), ..trouble } }
+        match after_writes {
+            Some(next) => Trouble { exit: Exit::Unknown, next: next.into(), ..trouble },
+            None => trouble,
+        }
     }
 
     fn unreadable(&self, error: &io::Error) -> Trouble {
-        let next = "name a file that can be read; not a pipe, because it is read twice";
+        let next = "name a file that can be read; not a pipe, because it is read more than once";
         Trouble::usage(error.to_string(), next).at(self.file.display().to_string())
     }
 }

@@ -1,12 +1,21 @@
 //! Reads the file of an import as people save it, and notices an export that was cut off. Nodes parse its data.
 
-use std::io::{BufRead, Read as _};
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::{BufRead as _, BufReader, Read as _, Seek as _},
+    time::UNIX_EPOCH,
+};
 
 use millet_core::{
     limits,
     text::{self, NotText},
 };
+use serde::{Deserialize, de::IgnoredAny};
 use serde_json::Value;
+use tonic::Status;
+
+use crate::text::{millis, size};
 
 /// The first and the last line of an export. Other files need neither.
 pub(super) const BEGIN: &str = r#"{"export":"begin"}"#;
@@ -17,26 +26,64 @@ const BATCH_BYTES: usize = 1024 * 1024;
 /// The largest value in base64, with the rest of its line.
 const LINE_BYTES: usize = limits::STATE_BYTES * 3 / 2;
 
-/// What has been seen of a file.
-#[derive(Default)]
-pub(super) struct Lines {
+/// Types and keys.
+pub(super) type Grains = BTreeSet<(String, String)>;
+
+/// The lines that a pass sends.
+pub(super) enum Part<'a> {
+    States,
+    /// Reminders and messages.
+    Work {
+        except: &'a Grains,
+    },
+}
+
+/// One pass over a file.
+pub(super) struct Lines<'a> {
+    source: BufReader<&'a File>,
+    part: Part<'a>,
     count: u64,
+    read_bytes: u64,
+    total_bytes: u64,
     is_in_export: bool,
     /// Expiries whose time has passed.
     pub(super) overdue_count: u64,
+    /// Lines of work that are not in its part.
+    pub(super) omitted_count: u64,
 }
 
-impl Lines {
+/// Only a line of work has an origin.
+#[derive(Deserialize)]
+struct WorkLine {
+    r#type: String,
+    key: Value,
+    #[serde(rename = "origin")]
+    _origin: IgnoredAny,
+}
+
+impl<'a> Lines<'a> {
+    pub(super) fn new(mut file: &'a File, part: Part<'a>) -> Result<Self, Status> {
+        let total_bytes = file.rewind().and_then(|()| file.metadata()).map_err(unreadable)?.len();
+        let (count, read_bytes, is_in_export, overdue_count, omitted_count) = Default::default();
+        Ok(Self {
+            source: BufReader::new(file),
+            part,
+            count,
+            read_bytes,
+            total_bytes,
+            is_in_export,
+            overdue_count,
+            omitted_count,
+        })
+    }
+
     /// Adds whole lines until they make a batch. True at the end of the file.
-    pub(super) fn fill(
-        &mut self,
-        batch: &mut String,
-        source: &mut impl BufRead,
-        now_ms: u64,
-    ) -> Result<bool, String> {
+    pub(super) fn fill(&mut self, batch: &mut String) -> Result<bool, Status> {
+        let now_ms = UNIX_EPOCH.elapsed().map_or(0, millis);
         while batch.len() < BATCH_BYTES {
             let mut line = Vec::new();
-            source.take(LINE_BYTES as u64).read_until(b'\n', &mut line).map_err(|e| e.to_string())?;
+            self.source.by_ref().take(LINE_BYTES as u64).read_until(b'\n', &mut line).map_err(unreadable)?;
+            self.read_bytes += line.len() as u64;
             let added = match (line.len(), text::read(&line)) {
                 (0, _) if self.count == 0 => Err("the file is empty; export it again"),
                 (0, _) if self.is_in_export => Err(CUT_OFF),
@@ -46,17 +93,28 @@ impl Lines {
                 (_, Err(_)) => Err("it is not UTF-8; unpack the file, or save it as UTF-8"),
                 (_, Ok(text)) => text.lines().try_for_each(|line| self.add(batch, line, now_ms)),
             };
-            added.map_err(|why| format!("line {}: {why}", self.count + 1))?;
+            added.map_err(|why| Status::invalid_argument(format!("line {}: {why}", self.count + 1)))?;
         }
         Ok(false)
     }
 
-    /// A mark becomes a blank line, so that the node counts the lines as the file does.
+    pub(super) fn progress(&self) -> String {
+        format!("{} of {}", size(self.read_bytes), size(self.total_bytes))
+    }
+
+    fn is_in_part(&mut self, line: &str) -> bool {
+        let Some(grain) = grain_of_work(line) else { return matches!(self.part, Part::States) };
+        let is_in_part = matches!(self.part, Part::Work { except } if !except.contains(&grain));
+        self.omitted_count += u64::from(!is_in_part);
+        is_in_part
+    }
+
+    /// A mark or a line of another part becomes blank, so that the node counts the lines as the file does.
     fn add(&mut self, batch: &mut String, line: &str, now_ms: u64) -> Result<(), &'static str> {
         let is = |mark: &str| line.bytes().filter(|byte| !byte.is_ascii_whitespace()).eq(mark.bytes());
         match (is(BEGIN), is(END)) {
             (true, _) if self.is_in_export => return Err(CUT_OFF),
-            (false, false) => batch.push_str(line),
+            (false, false) => batch.extend(self.is_in_part(line).then_some(line)),
             (begins, _) => self.is_in_export = begins,
         }
         batch.push('\n');
@@ -64,6 +122,23 @@ impl Lines {
         self.overdue_count += u64::from(expiry_ms(line).is_some_and(|at_ms| at_ms <= now_ms));
         Ok(())
     }
+}
+
+/// Removes from a batch what the node has taken.
+pub(super) fn consume(batch: &mut String, taken_bytes: u64) -> Result<(), Status> {
+    let rest = usize::try_from(taken_bytes).ok().and_then(|taken| batch.get(taken..));
+    *batch = rest.ok_or_else(|| Status::internal("the node has taken more than was sent"))?.into();
+    Ok(())
+}
+
+fn unreadable(error: std::io::Error) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn grain_of_work(line: &str) -> Option<(String, String)> {
+    let WorkLine { r#type, key, .. } =
+        line.contains(r#""origin""#).then(|| serde_json::from_str(line))?.ok()?;
+    Some((r#type, key.as_str().map_or_else(|| key.to_string(), String::from)))
 }
 
 fn expiry_ms(line: &str) -> Option<u64> {

@@ -3,6 +3,7 @@
 mod export;
 mod import;
 mod lines;
+mod work;
 
 use clap::Subcommand;
 use millet_proto::admin::{
@@ -32,7 +33,7 @@ pub enum Command {
         #[arg(long, value_name = "TOKEN", default_value = "", hide_default_value = true)]
         token: String,
     },
-    /// Writes states and tables as JSON Lines. No grain is activated.
+    /// Writes states, tables, reminders and messages as JSON Lines. No grain is activated.
     Export(export::Export),
     /// Checks a file of JSON Lines, and then stores it. It may be repeated.
     Import(import::Import),

@@ -16,11 +16,13 @@ const LAST: u64 = u64::MAX;
 pub(super) struct Realm {
     pub(super) nodes: Vec<Node>,
     pub(super) dir: tempfile::TempDir,
+    /// Its workers also host users and rooms.
+    pub(super) has_clients: bool,
 }
 
 impl Realm {
     pub(super) fn new() -> Self {
-        Self { nodes: Vec::new(), dir: tempfile::tempdir().expect("a folder") }
+        Self { nodes: Vec::new(), dir: tempfile::tempdir().expect("a folder"), has_clients: false }
     }
 
     pub(super) async fn add(&mut self, database: &str) {
@@ -35,6 +37,7 @@ impl Realm {
             node.members = vec![member.addresses().peer.expect("listens").to_string()];
             node.roles = vec!["worker".into()];
             builder = builder.grain::<Hero>().reminders();
+            builder = if self.has_clients { builder.clients() } else { builder };
         }
         self.nodes.push(builder.config(config).start().await.expect("starts"));
         let are_known = async || self.nodes[0].directory().view().sessions().count() == self.nodes.len();
@@ -108,7 +111,8 @@ impl Realm {
         self.run(&format!("data erase game.Hero/{LAST}"), 0, "24 h").await;
         self.run("reminder list game.Hero", 0, "nothing found").await;
         assert_eq!(self.run("data list game.Hero -o name", 0, "").await, "game.Hero/2\ngame.Hero/3\n");
-        self.run("data import all.jsonl", 0, "2 grains written, 2 unchanged, 0 kept").await;
+        self.run("data import all.jsonl", 7, "2 grains written, 2 unchanged, 0 kept").await;
+        self.run("data import all.jsonl --rerun", 0, "reminders and messages: 1 written").await;
         self.run("reminder list game.Hero/1", 0, "millet.expiry").await;
         assert!(self.run("data export game.Hero", 0, "of one instant").await == exported);
         assert!(
@@ -118,6 +122,14 @@ impl Realm {
         assert_eq!((self.earn(1, 0, 0).await, self.earn(LAST, 0, 0).await), ((5, 4200), (5, 1)));
         exported
     }
+}
+
+/// The lines of an export by grain, without what names its cluster.
+pub(super) fn content(export: &str) -> Vec<&str> {
+    let lines = export.lines().filter(|line| !line.contains(r#""era":"#));
+    let mut lines = Vec::from_iter(lines.filter_map(|line| line.split(r#","origin":"#).next()));
+    lines.sort_by_cached_key(|line| Vec::from_iter(line.split(',').take(2)));
+    lines
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,7 +152,8 @@ async fn data_is_listed_exported_erased_and_imported_and_bad_input_changes_nothi
         save(&[new.as_bytes(), &broken].concat());
         realm.run("data import in.jsonl --overwrite", 2, says).await;
     }
-    assert_eq!(realm.run("data export game.Hero/9", 0, "").await.lines().count(), 2);
+    realm.run("data export game.Hero/9 --to typo", 3, "nothing is stored of game.Hero/9").await;
+    realm.run("data export game.Hero/2 game.Hero/9 --to typo", 7, "nothing is stored of game.Hero/9").await;
 
     save(format!("\u{feff}{}", two.replace('\n', "\r\n\r\n")).as_bytes());
     realm.earn(2, 1, 1).await;
@@ -173,7 +186,7 @@ async fn data_is_listed_exported_erased_and_imported_and_bad_input_changes_nothi
     realm.run("reminder list game.Hero/9", 0, " in ").await;
 
     let audit = realm.run("audit -o wide", 0, "EraseGrain").await;
-    assert!(audit.matches(" ImportData ").count() == 5 && !audit.contains("item"), "{audit}");
+    assert!(audit.matches(" ImportData ").count() == 6 && !audit.contains("item"), "{audit}");
     realm.run("store status", 0, "built-in").await;
     realm.run("store move", 1, "set node.state_store").await;
     realm.stop(0).await;
@@ -223,7 +236,7 @@ async fn a_cluster_moves_to_postgres_under_calls_and_another_one_adopts_its_data
     let refuses = async || heir.attempt("store adopt nobody").await.0 == 2;
     until_async("the member knows the types, and refuses a wrong owner", refuses, LIMIT).await;
     heir.run(&format!("store adopt {}", owner.lines().next().unwrap()), 0, "done").await;
-    assert!(heir.run("data export game.Hero", 0, "").await == exported);
-    heir.run("data erase game.Hero/1", 0, "rows 4200, messages 0, reminders 1").await;
+    assert!(content(&heir.run("data export game.Hero", 0, "").await) == content(&exported));
+    heir.run("data erase game.Hero/1", 0, "rows 4200, messages 0, reminders 2").await;
     heir.stop(0).await;
 }

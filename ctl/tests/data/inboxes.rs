@@ -2,31 +2,36 @@
 
 use std::{fs, time::Duration};
 
-use millet::world::World;
+use millet::{clients::RoomOptions, world::World};
 use millet_raft_meta::backup::{NewMember, restore};
 use millet_test_postgres::Server;
 use millet_testkit::{until_async, until_ok};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{
-    commands::{LIMIT, Realm},
-    hero::HeroService,
+    commands::{LIMIT, Realm, content},
+    hero::{DAY, HeroService},
 };
 
 const REDEEM: &str = r#"game.Hero/1 redeem {"gold":5} --request-id 123e4567-e89b-12d3-a456-426614174000"#;
 
 impl Realm {
     /// Hero 1 has answered a request. Hero 2 has a timed message and three parked ones, and 70 more heroes have one.
-    async fn in_debt() -> Self {
-        let mut realm = Self::new();
-        realm.restart("").await;
-        let erase = async || realm.nodes[1].stored::<HeroService>().erase(1).await;
-        until_ok("the store has tables", erase, LIMIT).await;
+    async fn in_debt(has_clients: bool) -> Self {
+        let realm = Self::started("", has_clients).await;
         realm.call(REDEEM, 0, "5").await;
         let hero = realm.nodes[1].get::<HeroService>(1);
         hero.bill([2, 2, 2].into_iter().chain(100..170).collect(), 7, 0).await.expect("an answer");
         hero.bill(vec![2], 1, 86_400).await.expect("an answer");
         realm.until_metric("millet_messages_parked_total 73").await;
+        realm
+    }
+
+    async fn started(database: &str, has_clients: bool) -> Self {
+        let mut realm = Self { has_clients, ..Self::new() };
+        realm.restart(database).await;
+        let erase = async || realm.nodes[1].stored::<HeroService>().erase(1).await;
+        until_ok("the store has tables", erase, LIMIT).await;
         realm
     }
 
@@ -95,10 +100,10 @@ impl Realm {
         self.run("inbox list --parked", 0, "nothing found").await;
         self.run("audit", 0, "DropMessages").await;
 
-        self.run("data export --to all.jsonl", 0, "without 1 waiting message,").await;
+        self.run("data export --to all.jsonl", 0, "0 reminders, 2 messages").await;
         self.run("data erase game.Hero/2", 0, "messages 1").await;
         self.run("data erase game.Hero/1", 0, "states 3, rows 2, messages 1").await;
-        self.run("data import all.jsonl", 0, "2 grains written").await;
+        self.run("data import all.jsonl --rerun", 0, "2 grains written").await;
         self.run("data list game.Hero --limit 1", 0, "born,gold,millet.requests\n").await;
         self.call(REDEEM, 0, "5").await;
         self.until_metric("millet_requests_replayed_total 1").await;
@@ -107,7 +112,7 @@ impl Realm {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn t12_parked_messages_outlive_a_restore_and_are_shown_retried_and_dropped() {
-    let mut realm = Realm::in_debt().await;
+    let mut realm = Realm::in_debt(false).await;
     realm.call("game.Hero/1 vanish", 6, "ctx.erase()").await;
     realm.call("game.Hero/1 redeem --request-id 7", 2, "write a UUID").await;
     realm.until_metric(r#"millet_transactions_total{outcome="aborted"} 1"#).await;
@@ -139,13 +144,45 @@ async fn t12_parked_messages_outlive_a_restore_and_are_shown_retried_and_dropped
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_and_answered_requests_move_to_postgres() {
     let Some(server) = Server::start_with(&["fsync=on"]) else { return };
-    let mut realm = Realm::in_debt().await;
+    let mut realm = Realm::in_debt(false).await;
     realm.restart(&server.url()).await;
     realm.run("store move", 0, "has all state").await;
     realm.settle().await;
     let names = server.sql(
         "select string_agg(distinct name, ',' order by name) from millet.states where type = 'game.Hero'",
     );
-    assert_eq!(names.trim(), "born,gold,millet.requests");
+    assert_eq!(names.trim(), "born,gold,millet.imported,millet.requests");
+    realm.stop(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_carries_all_that_lasts_to_postgres_and_back() {
+    let Some(server) = Server::start_with(&["fsync=on"]) else { return };
+    let (mut realm, options) = (Realm::in_debt(true).await, RoomOptions::default().history(3));
+    realm.nodes[1].user("ann").ban(DAY, "cheating").await.unwrap();
+    realm.nodes[1].room("hall").configure(options).await.unwrap();
+    realm.nodes[1].get::<HeroService>(1).invest().await.unwrap();
+    realm.stop(1).await;
+    let mut exported = realm.run("data export", 0, "").await;
+    for database in [&server.url(), ""] {
+        realm.stop(0).await;
+        realm = Realm::started(database, true).await;
+        fs::write(realm.dir.path().join("all"), &exported).unwrap();
+        realm.run("data import all", 0, "reminders and messages: 76 written").await;
+        realm.run("data import all --overwrite", 0, "0 written, 76 unchanged").await;
+        let again = realm.run("data export", 0, "").await;
+        assert_eq!(content(&again), content(&exported));
+        exported = again;
+    }
+    assert_eq!(realm.nodes[1].user("ann").status().await.unwrap().ban.unwrap().reason, "cheating");
+    assert_eq!(realm.nodes[1].room("hall").status().await.unwrap().options, options);
+    realm.run("reminder list game.Hero/1", 0, "interest").await;
+    realm.call(REDEEM, 0, "5").await;
+    realm.earn(2, 100, 0).await;
+    realm.run("inbox retry game.Hero/2 --parked", 0, "run again: 3").await;
+    until_async("hero 2 has paid", async || realm.earn(2, 0, 0).await.0 == 79, LIMIT).await;
+    realm.run("data import all", 0, "0 written, 73 unchanged, 3 finished").await;
+    realm.earn(1, 1, 0).await;
+    realm.run("data import all --overwrite", 6, "would undo their effects").await;
     realm.stop(0).await;
 }

@@ -1,6 +1,7 @@
 //! Stored data: `milletctl data`, `store` and `inbox` on real nodes, and what programs do with the same grain.
 
 mod commands;
+mod copies;
 mod hero;
 mod inboxes;
 mod programs;

@@ -57,6 +57,24 @@ impl DataService for Fake {
         })
     }
 
+    async fn export_work(&self, ask: Request<ExportWorkRequest>) -> Answer<ExportWorkResponse> {
+        let ExportWorkRequest { r#type, operation_id, .. } = ask.into_inner();
+        let lines = match r#type.as_str() {
+            "old" => return Err(Status::unimplemented("")),
+            // Each read finds something else.
+            "odd" => format!("{operation_id}\n"),
+            _ => "{\"type\":\"inn\",\"key\":\"7\",\"reminder\":\"rent\",\"value\":{},\"origin\":\"c\"}\n"
+                .into(),
+        };
+        ok(ExportWorkResponse { lines, reminders: 1, ..Default::default() })
+    }
+
+    async fn import_work(&self, ask: Request<ImportWorkRequest>) -> Answer<ImportWorkResponse> {
+        let lines = ask.into_inner().lines;
+        let (taken_bytes, written) = (lines.len() as u64, lines.split_whitespace().count() as u64);
+        ok(ImportWorkResponse { taken_bytes, written, ..Default::default() })
+    }
+
     async fn erase_grain(&self, ask: Request<EraseGrainRequest>) -> Answer<EraseGrainResponse> {
         let EraseGrainRequest { name, options } = ask.into_inner();
         ok(EraseGrainResponse { result: write(&name.unwrap_or_default().key, options)? })

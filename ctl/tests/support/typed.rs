@@ -94,6 +94,7 @@ pub const VERBS: &[(&str, &[&str])] = &[
             "data export inn inn/3",
             "data export inn --to {dir}/inns",
             "data export inn --to {dir}/inns",
+            "data export old --to {dir}/old",
             "data export odd --to {dir}/odd -o json",
         ],
     ),

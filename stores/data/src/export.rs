@@ -10,6 +10,7 @@ use crate::{
     line::{self, Item},
     list,
     stores::{Place, Stores},
+    system,
     table::TableReader,
     token,
 };
@@ -17,7 +18,7 @@ use crate::{
 /// The grains of one step. Each of their tables takes a read of its own.
 const GRAINS: usize = 256;
 /// A step reads no further state or page of rows after so many bytes of text.
-const TEXT_BYTES: usize = 2 * limits::PAGE_BYTES;
+pub(crate) const TEXT_BYTES: usize = 2 * limits::PAGE_BYTES;
 
 /// One step of an export.
 #[derive(Default, Debug)]
@@ -85,7 +86,10 @@ impl Step<'_> {
                 }
                 let position = match TableReader::new(&stored) {
                     Some(reader) => self.table(key.clone(), place, reader).await?,
-                    None => self.end(key.clone(), place, &Item::State(stored.value.unwrap_or_default())),
+                    None => match system::exported(self.ty, &place, stored.value.unwrap_or_default()) {
+                        Some(value) => self.end(key.clone(), place, &Item::State(value)),
+                        None => continue,
+                    },
                 };
                 if self.is_full() {
                     return Ok(Some(position));

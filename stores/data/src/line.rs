@@ -75,9 +75,10 @@ fn row_field(key: &[u8]) -> String {
 
 /// Reads a line. An error says what to change.
 pub(crate) fn decode(line: &str, kinds: KeyKinds<'_>) -> Result<(GrainId, Place, Item), String> {
-    let mut fields = Fields(millet_json::members(line).map_err(|e| {
-        format!("{}; write one whole JSON object in each line", e.to_string().replacen("line 1 ", "", 1))
-    })?);
+    let mut fields = Fields::of(line)?;
+    if fields.take("origin").is_some() {
+        return Err("this milletctl cannot import reminders and messages; use one of 0.1.2 or later".into());
+    }
     let grain = fields.grain(kinds)?;
     let store = fields.text("store")?.unwrap_or_else(|| DEFAULT.into());
     let (name, item) = match (fields.text("state")?, fields.text("table")?) {
@@ -85,9 +86,7 @@ pub(crate) fn decode(line: &str, kinds: KeyKinds<'_>) -> Result<(GrainId, Place,
         (None, Some(name)) => (name, fields.row_or_end()?),
         _ => return Err(r#"name either a "state" or a "table""#.into()),
     };
-    if let Some((field, _)) = fields.0.first() {
-        return Err(format!("the field {:?} does not belong here; remove it", beginning(field, 64)));
-    }
+    fields.end()?;
     if name.len().max(store.len()) > limits::SLOT_BYTES {
         return Err(format!("a name may have {} bytes; shorten it", limits::SLOT_BYTES));
     }
@@ -103,10 +102,22 @@ pub(crate) fn decode(line: &str, kinds: KeyKinds<'_>) -> Result<(GrainId, Place,
 }
 
 /// The fields of a line that were not read yet, each with its JSON.
-struct Fields<'a>(Vec<(String, &'a str)>);
+pub(crate) struct Fields<'a>(Vec<(String, &'a str)>);
 
 impl<'a> Fields<'a> {
-    fn grain(&mut self, kinds: KeyKinds<'_>) -> Result<GrainId, String> {
+    pub(crate) fn of(line: &'a str) -> Result<Self, String> {
+        millet_json::members(line).map(Self).map_err(|e| {
+            format!("{}; write one whole JSON object in each line", e.to_string().replacen("line 1 ", "", 1))
+        })
+    }
+
+    /// Refuses a field that was not read.
+    pub(crate) fn end(self) -> Result<(), String> {
+        let Some((field, _)) = self.0.first() else { return Ok(()) };
+        Err(format!("the field {:?} does not belong here; remove it", beginning(field, 64)))
+    }
+
+    pub(crate) fn grain(&mut self, kinds: KeyKinds<'_>) -> Result<GrainId, String> {
         let name = self.text("type")?.ok_or_else(|| missing("type"))?;
         let known = GrainType::new(&name).ok().and_then(|ty| Some((kinds(&ty)?, ty)));
         let (kind, ty) = known.ok_or_else(|| {
@@ -141,7 +152,7 @@ impl<'a> Fields<'a> {
         self.take("value").map_or_else(|| self.base64("value"), |json| Ok(json.to_owned().into()))
     }
 
-    fn base64(&mut self, name: &str) -> Result<Bytes, String> {
+    pub(crate) fn base64(&mut self, name: &str) -> Result<Bytes, String> {
         let text = self.text(&format!("{name}_base64"))?.ok_or_else(|| missing(name))?;
         BASE64_STANDARD
             .decode(text)
@@ -149,11 +160,11 @@ impl<'a> Fields<'a> {
             .map_err(|e| format!(r#"write "{name}_base64" in base64: {e}"#))
     }
 
-    fn text(&mut self, name: &str) -> Result<Option<String>, String> {
+    pub(crate) fn text(&mut self, name: &str) -> Result<Option<String>, String> {
         self.typed(name, "a text")
     }
 
-    fn typed<T: DeserializeOwned>(&mut self, name: &str, form: &str) -> Result<Option<T>, String> {
+    pub(crate) fn typed<T: DeserializeOwned>(&mut self, name: &str, form: &str) -> Result<Option<T>, String> {
         self.take(name).map(serde_json::from_str).transpose().map_err(|_| format!("write {name:?} as {form}"))
     }
 
@@ -172,6 +183,6 @@ fn key_part(part: &Value) -> Option<KeyPart> {
     digits.parse::<u64>().map(KeyPart::from).or_else(|_| digits.parse::<i64>().map(KeyPart::from)).ok()
 }
 
-fn missing(name: &str) -> String {
+pub(crate) fn missing(name: &str) -> String {
     format!("the field {name:?} is missing; add it")
 }

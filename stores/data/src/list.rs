@@ -9,7 +9,7 @@ use millet_core::{
 
 use crate::{
     error::DataError,
-    stores::{Place, Stores},
+    stores::{Place, RECEIPTS, Stores},
     token,
 };
 
@@ -46,8 +46,10 @@ pub(crate) async fn grains(stores: &Stores, scan: Scan) -> Result<GrainPage, Dat
     let mut page = GrainPage::default();
     let searched: Vec<_> = stores.distinct().filter(|(_, store)| store.has_tables()).collect();
     for (store_name, store) in searched {
-        // The counts of an inbox are no data of its grain.
-        for name in store.slots(&scan.ty).await?.into_iter().filter(|name| name != INBOX_SLOT) {
+        // The counts of an inbox and the receipts of imports are no data of their grain.
+        for name in
+            store.slots(&scan.ty).await?.into_iter().filter(|name| name != INBOX_SLOT && name != RECEIPTS)
+        {
             let found = store.scan(Scan { slot: name.clone(), ..scan.clone() }).await?;
             let end = found.items.last().filter(|_| found.has_more).map(|last| last.key.clone());
             let place = Place { store: store_name.clone(), name };

@@ -12,6 +12,9 @@ use crate::error::DataError;
 
 pub(crate) const DEFAULT: &str = "default";
 
+/// The table in which a grain remembers the reminders and messages that imports have given it.
+pub(crate) const RECEIPTS: &str = "millet.imported";
+
 pub(crate) type Store = Arc<dyn StateStore>;
 
 /// The stores of a node by name, the default one first.

@@ -7,10 +7,13 @@
 //! - `reminder`, `reminded`, `schedule`: what grains use. `repeat`, `cron`: when a reminder is due next.
 //! - `table`: what a page stores, with `suspects` and `nested`. `agenda`: what it does next. All are pure.
 //! - `page`: the grain. `calls`: what the pages of a node share. `search`: what operators use.
+//! - `export`: what `millet-data` needs to carry reminders to another cluster.
 
 mod agenda;
 mod calls;
 mod cron;
+#[doc(hidden)]
+pub mod export;
 mod nested;
 mod page;
 mod reminded;

@@ -25,8 +25,8 @@ use crate::{
 };
 
 /// Bytes of a reminder's name, and of its encoded arguments: each save of a page writes all of its reminders.
-const NAME_BYTES: usize = 128;
-const ARGUMENT_BYTES: usize = 1024;
+pub(crate) const NAME_BYTES: usize = 128;
+pub(crate) const ARGUMENT_BYTES: usize = 1024;
 
 /// Gives [`Ctx`] its reminders. The futures borrow nothing, so they may be spawned.
 pub trait RemindCtx<G: Grain> {

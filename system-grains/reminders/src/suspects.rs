@@ -115,6 +115,12 @@ impl<I: Clone + PartialEq> Suspects<I> {
         }
     }
 
+    /// Parks a reminder that is imported.
+    pub fn park(&mut self, id: &I, series: u64) {
+        self.clear(id);
+        self.0.push((id.clone(), Suspect { parked_series: Some(series), ..Suspect::default() }));
+    }
+
     pub fn clear(&mut self, id: &I) {
         self.0.retain(|(own, _)| own != id);
     }

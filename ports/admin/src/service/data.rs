@@ -1,5 +1,7 @@
 //! `DataService`: lists, exports, imports and erases stored grains. The crate `millet_data` does the work.
 
+pub(super) mod work;
+
 use std::{mem::take, sync::Arc};
 
 use millet_core::{GrainId, GrainType, limits, model::SessionInfo};
@@ -70,6 +72,36 @@ impl DataService for Service {
         let dry_run = request.dry_run;
         let act = Box::pin(import(&self.0, admin::ImportDataRequest { lines, token, ..request }));
         if dry_run { act.await } else { self.0.step(asking, act).await }
+    }
+
+    async fn export_work(
+        &self,
+        request: Request<admin::ExportWorkRequest>,
+    ) -> Answer<admin::ExportWorkResponse> {
+        let (request, token, asking) = WriteRequest::private(
+            "ExportWork",
+            request,
+            |r| named(&mut r.operation_id),
+            |r| take(&mut r.token),
+        );
+        self.0
+            .step(
+                asking,
+                Box::pin(work::export_at_host(&self.0, admin::ExportWorkRequest { token, ..request })),
+            )
+            .await
+    }
+
+    async fn import_work(
+        &self,
+        request: Request<admin::ImportWorkRequest>,
+    ) -> Answer<admin::ImportWorkResponse> {
+        let data = |r: &mut admin::ImportWorkRequest| (take(&mut r.lines), take(&mut r.token));
+        let (request, (lines, token), asking) =
+            WriteRequest::private("ImportWork", request, |r| named(&mut r.operation_id), data);
+        let only_checks = request.pass() == admin::ImportPass::Check;
+        let act = Box::pin(work::import(&self.0, admin::ImportWorkRequest { lines, token, ..request }));
+        if only_checks { act.await } else { self.0.step(asking, act).await }
     }
 
     async fn erase_grain(

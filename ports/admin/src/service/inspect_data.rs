@@ -25,6 +25,14 @@ impl InspectData for Service {
         inbox::show(&self.0, request.into_inner().request.unwrap_or_default()).await
     }
 
+    async fn export_work(
+        &self,
+        request: Request<wire::InspectExportWorkRequest>,
+    ) -> Answer<admin::ExportWorkResponse> {
+        self.check(&request.get_ref().cluster)?;
+        data::work::export(&self.0, request.into_inner().request.unwrap_or_default()).await
+    }
+
     async fn export(
         &self,
         request: Request<wire::InspectExportRequest>,

@@ -3,6 +3,8 @@
 //! Each is a [`Session`] with that type's contract, so C1 and C4 hold for each. This file decides which session a login
 //! belongs to, and keeps what they share. A session is named by its index; 0 is the one without a class.
 
+mod export;
+
 use std::{collections::BTreeMap, iter::once, mem, sync::Arc};
 
 use serde::{Deserialize, Serialize};

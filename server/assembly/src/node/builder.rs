@@ -12,7 +12,7 @@ use millet_world::{
 };
 
 use super::{
-    DataFile, Departure, Node, StartError, assemble, blocked,
+    DataFile, Departure, Node, StartError, assemble, blocked, json_file,
     plan::{Plan, PortPools},
     stores::Memory,
 };
@@ -154,13 +154,14 @@ impl NodeBuilder {
     }
 
     /// Gives grains the resource [`DataFile<T>`]: a JSON file of up to 16 MiB that is read again when it changes. A bad
-    /// file stops the start. A bad change is logged, and the old value stays.
+    /// file stops the start. A bad change is logged, and the old value stays. An object with a key twice is bad.
+    /// An integer may be written as `1200.0` or `1.2e3`.
     #[must_use]
     pub fn data_file<T: serde::de::DeserializeOwned + Send + Sync + 'static>(
         self,
         path: impl AsRef<Path>,
     ) -> Self {
-        self.data_file_with(path, |text| serde_json::from_str::<T>(text).map_err(|e| e.to_string()))
+        self.data_file_with(path, json_file::parse::<T>)
     }
 
     /// As [`data_file`](Self::data_file), for another format or with checks of your own.

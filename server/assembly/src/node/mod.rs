@@ -21,6 +21,7 @@ mod error;
 mod files;
 mod health;
 mod hosting;
+mod json_file;
 mod leave;
 mod listeners;
 mod named_stores;

@@ -13,7 +13,7 @@ pub use piece::ImportOptions;
 use piece::{Outcome, Piece, Verdict};
 
 /// The grains that are written at a time, so that stores can group their commits. A node takes 256 orders for a type.
-const AT_ONCE: usize = 64;
+pub(crate) const AT_ONCE: usize = 64;
 
 /// Brings a piece to its grain's holder.
 pub(crate) type Deliver<'a> =

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use millet_core::{
     GrainId, limits,
@@ -15,6 +16,7 @@ use super::{
 use crate::{
     error::DataError,
     stores::{Held, Store, Stores},
+    system,
 };
 
 /// The old rows whose removal fits into the commit of any piece. Larger tables are emptied before it.
@@ -70,7 +72,10 @@ impl<'a> Plan<'a> {
         for step in &self.steps {
             if let (Content::State(value), false) = (&step.entry.content, step.store.has_tables()) {
                 step.store
-                    .save(held.write(&step.entry.place.name, step.stored.version), value.clone())
+                    .save(
+                        held.write(&step.entry.place.name, step.stored.version),
+                        step.value(held.grain, value),
+                    )
                     .await?;
                 continue;
             }
@@ -101,6 +106,11 @@ impl<'a> Step<'a> {
             None => store.look(grain, &entry.place.name).await?,
         };
         Ok(Self { entry, store, stored })
+    }
+
+    /// What to store for a state's value in the file.
+    fn value(&self, grain: &GrainId, value: &Bytes) -> Bytes {
+        system::imported(&grain.ty, &self.entry.place, value, self.stored.value.as_ref())
     }
 
     fn header(&self) -> Option<TableHeader> {
@@ -134,7 +144,7 @@ impl<'a> Step<'a> {
         let is_empty = is_void || self.stored.value.is_none();
         let may_write = !self.is_continued() && (is_empty || options.overwrite);
         let is_same = match &self.entry.content {
-            Content::State(value) => self.stored.value.as_ref() == Some(value),
+            Content::State(value) => self.stored.value == Some(self.value(grain, value)),
             // A later piece may differ, when it is too late to begin.
             Content::Table(rows) if may_write && !rows.is_last => false,
             Content::Table(rows) => self.has_rows(grain, rows).await?,
@@ -181,7 +191,7 @@ impl<'a> Step<'a> {
             }
         }
         let value = match &self.entry.content {
-            Content::State(value) => value.clone(),
+            Content::State(value) => self.value(held.grain, value),
             Content::Table(rows) => {
                 changes.extend(rows.items.iter().map(|(_, key, value)| (key.clone(), Some(value.clone()))));
                 if rows.is_last { TableHeader::Rows(rows.count()) } else { TableHeader::Void }.encode()

@@ -9,7 +9,7 @@ use crate::{
     error::DataError,
     expiry::{self, Expiry},
     import::piece::{Content, Entry, Piece},
-    stores::{DEFAULT, Place, Stores},
+    stores::{DEFAULT, Place, RECEIPTS, Stores},
 };
 
 /// The table in which `millet-commit` keeps the answers of `#[once]` methods. No grain declares it.
@@ -68,9 +68,10 @@ fn check_own(entry: &Entry) -> Result<bool, DataError> {
     match (entry.place.name.as_str(), &entry.content) {
         _ if entry.place.store != DEFAULT => Ok(false),
         (expiry::NAME, _) => expiry_of(entry).map(|_| true),
-        (INBOX_SLOT, _) => {
-            Err(DataError::in_line(entry.line, "an inbox cannot be imported; remove the line"))
-        }
+        (INBOX_SLOT | RECEIPTS, _) => Err(DataError::in_line(
+            entry.line,
+            format!("{} cannot be imported; remove the line", entry.place),
+        )),
         (REQUESTS, Content::State(_)) => Err(changed(entry.line)),
         (REQUESTS, Content::Table(rows)) => {
             let wrong = rows.items.iter().find(|(_, key, value)| {

@@ -23,6 +23,11 @@ use crate::{
         plan::Plan,
     },
     stores::{DEFAULT, Held, Stores},
+    work::{
+        self,
+        grain::Entry,
+        verdict::{WorkCounts, WorkOptions},
+    },
 };
 
 /// How long a job waits for the grain's running turn and its last save.
@@ -97,6 +102,15 @@ impl HeldGrain {
             self.remind(expiry.at_ms.max(self.now_ms() + IMPORT_GRACE_MS)).await?;
         }
         plan.write(self.held()).await
+    }
+
+    pub(super) async fn import_work(
+        self,
+        entries: Vec<Entry>,
+        options: WorkOptions,
+    ) -> Result<WorkCounts, DataError> {
+        let (out, store, grain) = (&self.holder.out, &**self.stores.named(DEFAULT)?, &self.grain.id);
+        work::grain::Piece { out, store, grain, entries: &entries }.store(self.held(), options).await
     }
 
     pub(super) async fn erase(self) -> Result<ErasedGrain, DataError> {

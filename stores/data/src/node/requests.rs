@@ -12,6 +12,11 @@ use crate::{
     error::DataError,
     import::{self, ImportOptions, Imported, piece::Piece},
     line::KeyKinds,
+    work::{
+        grain::Entry,
+        import::{Batch, ImportedWork},
+        verdict::WorkOptions,
+    },
 };
 
 /// Less than the admin port gives a request. A job that has begun goes on after it.
@@ -22,6 +27,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(50);
 pub(super) enum Request {
     Erase,
     Import(Piece, ImportOptions),
+    ImportWork(Vec<Entry>, WorkOptions),
 }
 
 /// Ends a grain's activation, and removes its states, rows, messages and reminders.
@@ -45,6 +51,22 @@ pub async fn import(
     let deliver =
         |grain, piece| -> BoxFuture<'_, _> { Box::pin(ask(node, grain, Request::Import(piece, options))) };
     import::step(lines, is_last, token, kinds, &deliver).await
+}
+
+/// As [`import()`], for one pass over lines of stored work. `cluster` is this cluster's id.
+///
+/// Cancel safety: some of the lines may be done.
+pub async fn import_work(
+    node: &Detached,
+    (lines, token): (&str, &str),
+    cluster: &str,
+    kinds: KeyKinds<'_>,
+    options: WorkOptions,
+) -> Result<ImportedWork, DataError> {
+    let deliver = |grain, entries| -> BoxFuture<'_, _> {
+        Box::pin(ask(node, grain, Request::ImportWork(entries, options)))
+    };
+    Batch::cut(lines, token, cluster, kinds)?.run(node, options.pass, &deliver).await
 }
 
 /// Makes the call of an expiry's reminder now. If it fails, the reminder makes it again.

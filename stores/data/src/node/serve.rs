@@ -18,6 +18,11 @@ use crate::{
         plan::Plan,
     },
     stores::{DEFAULT, Stores},
+    work::{
+        self,
+        grain::Entry,
+        verdict::{Pass, WorkCounts, WorkOptions},
+    },
 };
 
 pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, ErrorKind> {
@@ -27,6 +32,13 @@ pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, 
     }
     Ok(match NodeCall::decode(&request)? {
         Request::Erase => NodeCall::encode(&order(&grain, HeldGrain::erase).await?),
+        Request::ImportWork(entries, options) => {
+            let looked = work_without_token(&grain, &stores, &entries, options).await;
+            NodeCall::encode(&match looked.transpose() {
+                Some(counts) => counts,
+                None => order(&grain, move |held| held.import_work(entries, options)).await?,
+            })
+        }
         Request::Import(piece, options) => {
             let looked = outcome_without_writing(&grain, &stores, &piece, options).await;
             NodeCall::encode(&match looked.transpose() {
@@ -59,4 +71,21 @@ async fn outcome_without_writing(
     }
     let plan = Plan::new(stores, &grain.id, None, piece, options).await?;
     Ok((options.dry_run || plan.entries().count() == 0).then_some(plan.outcome))
+}
+
+/// `None` if the lines need the grain's token.
+async fn work_without_token(
+    grain: &HostedGrain,
+    stores: &Stores,
+    entries: &[Entry],
+    options: WorkOptions,
+) -> Result<Option<WorkCounts>, DataError> {
+    let piece =
+        work::grain::Piece { out: &grain.node, store: &**stores.named(DEFAULT)?, grain: &grain.id, entries };
+    if options.pass == Pass::Start {
+        return piece.start().await.map(|()| Some(WorkCounts::default()));
+    }
+    piece.check()?;
+    let plan = piece.plan(None, options).await?;
+    Ok((options.pass == Pass::Check || plan.is_empty()).then_some(plan.counts))
 }

@@ -138,7 +138,8 @@ impl Page {
 
     fn prepare(&self, row: &Row, timing: &Timing) -> Result<Try, String> {
         let (job, terms) = (Job::Remind(row.id.clone()), self.table.terms(row.series));
-        let request = reminded::request(&row.id, row.series, timing.count);
+        let series = self.table.original_series(row).unwrap_or(row.series);
+        let request = reminded::request(&row.id, series, timing.count);
         let retry = Retry::of_reminder(request)
             .by_position(!self.table.by_callee.contains(row.time()))
             .after_panic(self.agenda.failures(&job) > 0)
@@ -154,7 +155,7 @@ impl Page {
             },
             method: MethodId::of(&row.call.method),
             args: BASE64_STANDARD.decode(&row.call.args).map_err(|e| e.to_string())?.into(),
-            context: Arc::new(vec![reminded::entry(&row.id, row.series, timing), retry.entry()]),
+            context: Arc::new(vec![reminded::entry(&row.id, series, timing), retry.entry()]),
             place: Place::default(),
         })
     }

@@ -7,7 +7,8 @@ mod calling;
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 use millet_core::{
-    Epoch, GrainId, GrainType, Key, Method as _, Outcome, Service as _, envelope::no_context, limits,
+    CallError, Epoch, ErrorKind, GrainId, GrainType, Key, Method as _, Outcome, Service as _,
+    envelope::no_context, limits,
 };
 use millet_runtime::{Create, Ctx, EndReason, Grain, GrainOptions, Persistent, TimerHandle};
 use serde::{Deserialize, Serialize};
@@ -17,11 +18,13 @@ use crate::{
     calls::Calls,
     millis,
     suspects::{self, Ending},
-    table::{self, Change, Changed, Id, NEVER, Row, Table, Terms, Wanted},
+    table::{self, Change, Changed, Id, NEVER, Portable, Row, Table, Terms, Wanted},
 };
 
 /// Shards of the type.
 pub const SHARDS: u32 = 16;
+/// The name of a page's state.
+pub const STATE: &str = "page";
 /// Answered calls are stored after this time; a crash repeats them.
 const FLUSH: Duration = Duration::from_secs(1);
 /// A page that nobody has called for this long leaves memory. Longer than the longest wait after a failure, which it
@@ -70,7 +73,7 @@ impl Grain for Page {
         let key = if let Key::Int(key) = c.key() { *key } else { 0 };
         Self {
             key,
-            table: c.state::<Table>("page").write_behind(FLUSH),
+            table: c.state::<Table>(STATE).write_behind(FLUSH),
             agenda: Agenda::default(),
             timer: None,
             calls: c.resource(),
@@ -174,6 +177,44 @@ impl Page {
         Ok(true)
     }
 
+    /// A reminder of this page with its series here, and whether to ask the next page of its path.
+    async fn export(&self, _ctx: &Ctx<Self>, id: Id) -> (Option<(Portable, u64)>, bool) {
+        (
+            self.table.row(&id).map(|row| (self.table.export(row), row.series)),
+            self.table.sends_on(self.key, &id),
+        )
+    }
+
+    /// Sets or replaces a reminder as an export has it, and stores that.
+    #[idempotent]
+    async fn import(&mut self, ctx: &Ctx<Self>, id: Id, reminder: Portable) -> Result<Changed, String> {
+        if self.table.sends_on(self.key, &id) {
+            return Ok(Changed::Below);
+        }
+        self.inherit_era(ctx).await?;
+        self.ask_parent(ctx, reminder.timing.due_ms).await?;
+        let changed = self.table.import(self.key, &id, reminder, now_ms(ctx));
+        self.table.save(ctx).await.map_err(|e| e.to_string())?;
+        self.agenda.renewed(&Job::Remind(id));
+        self.run(ctx);
+        Ok(changed)
+    }
+
+    /// The era of the series that this page begins.
+    async fn era(&self, _ctx: &Ctx<Self>) -> u64 {
+        self.table.era().unwrap_or(0)
+    }
+
+    /// Raises the era to this one. Returns the pages below; those that come later inherit it.
+    #[idempotent]
+    async fn raise_era(&mut self, ctx: &Ctx<Self>, era: u64) -> Result<Vec<u64>, String> {
+        if era > self.era(ctx).await {
+            self.table.begin_era(era);
+            self.table.save(ctx).await.map_err(|e| e.to_string())?;
+        }
+        Ok(self.table.children.iter().map(|child| child.key).collect())
+    }
+
     /// Asks for the cluster's permit to run alone.
     async fn enter_alone(&mut self, ctx: &Ctx<Self>, id: Id) -> bool {
         self.alone.enter(id, ctx.detached().deaths().last_ms, now_ms(ctx))
@@ -218,6 +259,7 @@ impl Page {
     ) -> Result<Changed, String> {
         let mut changed = Changed::Below;
         if !self.table.sends_on(self.key, &id) {
+            self.inherit_era(ctx).await?;
             let (mut table, due_ms) = (self.table.clone(), change.due_ms());
             changed = table.change_on(self.key, id.clone(), by, change, terms, now_ms(ctx));
             if changed == Changed::Done {
@@ -250,6 +292,21 @@ impl Page {
             && self.agenda.under_way().any(|own| own == id)
         {
             table.suspects.begin(id, now_ms(ctx));
+        }
+    }
+
+    /// Comes before a page's first series.
+    async fn inherit_era(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        let Some(parent) = table::parent(self.key).filter(|_| self.table.era().is_none()) else {
+            return Ok(());
+        };
+        match ctx.get::<PageService>(parent).era().await {
+            Ok(era) => self.raise_era(ctx, era).await.map(drop),
+            // Builds up to 0.1.1 have no eras.
+            Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {
+                Ok(())
+            }
+            Err(error) => Err(error.to_string()),
         }
     }
 

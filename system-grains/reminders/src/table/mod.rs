@@ -3,12 +3,15 @@
 //! A page's key is a 1 followed by the first hexadecimal digits of its reminders' hashes. A page that has once been full
 //! takes no new reminders, so none is ever on two pages.
 
+mod portable;
+
 use std::ops::Range;
 
 use millet_core::{Epoch, GrainId, GrainType, Grant, Key, hash::grain_hash};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+pub use self::portable::{LAST_ERA, Portable};
 use crate::{
     nested::{ByCallee, SERIES_BITS},
     repeat::{Missed, Repeat, Timing},
@@ -32,7 +35,9 @@ const SOON_MS: u64 = 600_000;
 /// Names a reminder: its grain, and its name within that grain.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Id {
+    /// The grain that has set it.
     pub grain: GrainId,
+    /// Unique within that grain.
     pub name: String,
 }
 
@@ -229,7 +234,7 @@ pub enum Changed {
 pub struct Table {
     pub rows: Vec<Row>,
     pub children: Vec<Child>,
-    /// Series that this page has begun.
+    /// Series that this page has begun. The highest bits are its [era](Self::era).
     series: u64,
     /// Series, version and `repeats_errors` of the rows that have either. Not in the rows: builds without this skip a
     /// field, but fail on a longer row.
@@ -239,6 +244,9 @@ pub struct Table {
     pub by_callee: ByCallee,
     #[serde(default, skip_serializing_if = "Suspects::is_empty")]
     pub suspects: Suspects<Id>,
+    /// The series of the imported rows, each with the one that it had in the cluster that set it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    imported: Vec<(u64, u64)>,
 }
 
 impl Table {
@@ -259,6 +267,7 @@ impl Table {
 
     /// Forgets what it has beside the rows that are gone.
     fn prune(&mut self) {
+        self.imported.retain(|(series, _)| self.rows.iter().any(|row| row.series == *series));
         self.by_callee.prune(self.rows.iter().map(Row::time));
         self.suspects.prune(|id| self.rows.iter().find(|row| row.id == *id).map(|row| row.series));
     }
