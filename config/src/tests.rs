@@ -13,6 +13,13 @@ fn defaults_hold_together() {
 }
 
 #[test]
+fn the_example_of_read_holds() {
+    let toml = "[cluster]\nid = \"game\"\n[node]\nname = \"a\"\n";
+    let config = Config::read(Some(("millet.toml", toml)), []).unwrap();
+    assert_eq!(config.cluster.id, "game");
+}
+
+#[test]
 fn what_is_printed_reads_back() {
     let mut config = Config::default();
     config.node.members = vec!["127.0.0.1:1".into(), "127.0.0.1:2".into()];

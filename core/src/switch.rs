@@ -304,9 +304,12 @@ pub fn off(rule: Rule) -> bool {
 
 /// Plants a bug that only the proof turns on. Skip these statements when you read: without them the code is the product.
 ///
-/// ```text
-/// sabotage!(E3, record.current = None);  // runs if the rule E3 is off
-/// sabotage!(R1, let given_up = None);    // shadows a variable if R1 is off
+/// ```
+/// # use millet_core::sabotage;
+/// # let (mut current, given_up) = (Some(1), Some(2));
+/// sabotage!(E3, current = None);       // runs if the rule E3 is off
+/// sabotage!(R1, let given_up = None);  // shadows a variable if R1 is off
+/// # assert_eq!((current, given_up), (Some(1), Some(2)));
 /// ```
 #[doc(hidden)]
 #[macro_export]

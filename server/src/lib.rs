@@ -15,6 +15,9 @@
 //! Without default features only `core` and the client remain. This crate only re-exports. The package `millet-lite`
 //! has the same paths, with Raft (feature `cluster`) and TLS (feature `tls`) left out unless they are asked for.
 
+// The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
+#![cfg(not(doctest))]
+
 pub mod prelude;
 pub mod rt;
 
@@ -33,9 +36,16 @@ pub use millet_core::{
 /// Includes what `millet_stub_gen::proto::compile` generated in `build.rs`: all packages, each as a module in the one
 /// that its name says, or one package by its name.
 ///
-/// ```text
-/// pub mod pb { millet::include_grains!(); }               // pb::game::lobby::Ticket
-/// pub mod realm { millet::include_grains!("realm"); }     // realm::Profile
+/// ```
+/// pub mod pb {
+///     millet::include_grains!();
+/// }
+/// ```
+/// That gives `pb::game::lobby::Ticket`. For the package `game` alone, with its types directly in `pb`:
+/// ```
+/// pub mod pb {
+///     millet::include_grains!("game");
+/// }
 /// ```
 /// Packages that import one another need the first form, or modules of yours that are nested in the same way.
 #[macro_export]

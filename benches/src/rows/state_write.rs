@@ -14,7 +14,7 @@ use crate::{
 /// Measures asks that each make one durable write.
 pub const ROW: Row = Row {
     name: "state-write",
-    work: "64 tasks add to 1,000 counters by key, 20,000 adds in all, each task its own one after the other; \
+    work: "64 tasks add to 1,000 counters by key, 100,000 adds in all, each task its own one after the other; \
            then one task alone, 2,000. Three member processes on this machine, each with a disk folder and every \
            write synced; CPU of all processes. Ours: the grains are in the asking process, and every add is a turn, \
            a save in three replicas and then the answer; all counters are read back. Beside it three members of \
@@ -32,8 +32,9 @@ pub const ROW: Row = Row {
 const GRAINS: u64 = 1000;
 const CALLERS: u64 = 64;
 
+/// Enough for about three seconds, which the rows `commit-*` measure too.
 fn asks(size: Size) -> u64 {
-    size.of(20_000, 128)
+    size.of(100_000, 128)
 }
 
 fn asks_of_one(size: Size) -> u64 {

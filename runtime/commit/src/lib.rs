@@ -12,6 +12,9 @@
 //! - `tries`: a turn that may run again.
 //! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
 
+// The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
+#![cfg(not(doctest))]
+
 mod active;
 mod answering;
 mod dormancy;

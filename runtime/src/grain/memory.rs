@@ -33,8 +33,8 @@ impl PackedMemory {
 /// Lets grains of this type migrate with their memory: name the fields that go along, inside `impl Grain`. Their types
 /// implement serde's `Serialize` and `Deserialize`. States and method timers go along without being named.
 ///
-/// ```text
-/// millet::migrates!(board, moves);
+/// ```
+/// millet::migrates!(bids);
 /// ```
 #[macro_export]
 macro_rules! migrates {

@@ -278,11 +278,13 @@ impl Persist<'_> {
 /// Writes [`Grain::persist`](crate::Grain::persist): name every [`Persistent`] and every table of the grain, inside
 /// its `impl Grain`.
 ///
-/// ```ignore
-/// impl Grain for Hero {
-///     type Service = Player;
-///     fn create(c: &mut Create<'_, Self>) -> Self { Hero { profile: c.state("profile") } }
-///     millet::states!(profile);
+/// ```
+/// impl Grain for Greeter {
+///     type Service = GreeterService;
+///     fn create(c: &mut Create<'_, Self>) -> Self {
+///         Self { count: c.state("count") }
+///     }
+///     millet::states!(count);
 /// }
 /// ```
 #[macro_export]

@@ -1,10 +1,13 @@
 //! The attributes `#[grain]` and `#[event]`: thin doors to `millet_stub_gen`.
 
+// The examples here are copies of compiled code, which tidy compares. `cargo test --doc` cannot build them alone.
+#![cfg(not(doctest))]
+
 use proc_macro::TokenStream;
 
 /// Makes the methods of an `impl` block callable from anywhere in the cluster.
 ///
-/// ```text
+/// ```
 #[doc = include_str!("example.rs")]
 /// ```
 ///
@@ -21,7 +24,7 @@ use proc_macro::TokenStream;
 /// re-exported).
 ///
 /// `&mut self` methods have the grain to themselves, and `&self` methods overlap one another. `#[idempotent]` on a
-/// `&mut self` method lets clients repeat it. `#[outside]` lets callers outside the cluster call a method once the
+/// `&mut self` method lets clients retry it. `#[outside]` lets callers outside the cluster call a method once the
 /// cluster is secured; without it only grains may.
 ///
 /// Arguments travel by name. An unknown one is skipped, and a missing one takes its type's default. A call with both
@@ -31,12 +34,12 @@ use proc_macro::TokenStream;
 ///
 /// - `#[transaction]` joins its caller's transaction or begins one, and `#[transaction(join)]` only joins.
 ///   `#[transaction(after_upgrade)]` is a plain method until the cluster has transactions.
-/// - `#[once]` gives a repeated request the first answer. With `#[once(receipt)]`, that argument is the request's id.
+/// - `#[once]` gives a retried request the first answer. With `#[once(receipt)]`, that argument is the request's id.
 /// - `#[stream]` answers with a stream: the method takes `&self` and returns a `millet::stream::Page`.
 ///
 /// Write another crate's attribute of such a name with its path: `#[cached::proc_macro::once]`.
 ///
-/// For the clients of a gateway only methods with one of these marks exist:
+/// For the clients of a gateway only methods with one of these attributes exist:
 ///
 /// - `#[client]`: a logged-in user may call it on the grain whose key is the user's id;
 /// - `#[client(any)]`: a logged-in user may call it with any key;
@@ -54,10 +57,14 @@ pub fn grain(attribute: TokenStream, item: TokenStream) -> TokenStream {
 
 /// Makes a struct or an enum an event: grains can push it to users and publish it in rooms.
 ///
-/// ```text
+/// ```
 /// #[millet::event(name = "said")]
-/// #[derive(Serialize)]
-/// struct Said { who: String, text: String }
+/// #[derive(Clone, Serialize, Deserialize)]
+/// pub struct Said {
+///     number: u64,
+///     user: String,
+///     text: String,
+/// }
 /// ```
 ///
 /// Options: `name` (required: what clients listen for; 1 to 255 bytes, not beginning with `millet.`),

@@ -6,9 +6,14 @@ use serde::Serialize;
 
 use super::rows::Goal;
 
-/// What the runs of one side gave: per figure, the value of every pass.
+/// What the runs of one side gave.
 #[derive(Default, Debug)]
-pub struct Samples(BTreeMap<String, BTreeMap<usize, f64>>);
+pub struct Samples {
+    /// Per figure, the value of every pass.
+    values: BTreeMap<String, BTreeMap<usize, f64>>,
+    passes: usize,
+    failed: usize,
+}
 
 /// Median and extremes.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
@@ -23,19 +28,39 @@ impl Spread {
     pub fn show(&self) -> String {
         format!("{} ({} .. {})", short(self.median), short(self.min), short(self.max))
     }
+
+    /// Reads what [`Self::show`] has written.
+    pub fn parse(text: &str) -> Option<Self> {
+        let number = |text: &str| text.replace(" k", "e3").replace(" M", "e6").parse().ok();
+        let (median, range) = text.strip_suffix(')')?.split_once(" (")?;
+        let (min, max) = range.split_once(" .. ")?;
+        Some(Self { median: number(median)?, min: number(min)?, max: number(max)? })
+    }
 }
 
 impl Samples {
     /// Adds what one pass gave.
     pub fn add(&mut self, pass: usize, figures: BTreeMap<String, f64>) {
+        self.passes += 1;
         for (name, value) in figures {
-            self.0.entry(name).or_default().insert(pass, value);
+            self.values.entry(name).or_default().insert(pass, value);
         }
+    }
+
+    /// Counts a pass that has failed.
+    pub fn add_failure(&mut self) {
+        self.passes += 1;
+        self.failed += 1;
+    }
+
+    /// Says how many passes have failed, if any has.
+    pub fn failure(&self) -> Option<String> {
+        (self.failed > 0).then(|| format!("failed in {} of {} passes", self.failed, self.passes))
     }
 
     /// The figures' names.
     pub fn names(&self) -> impl Iterator<Item = &String> {
-        self.0.keys()
+        self.values.keys()
     }
 
     /// Every figure over all passes.
@@ -45,12 +70,12 @@ impl Samples {
 
     /// One figure over all passes.
     pub fn spread(&self, figure: &str) -> Option<Spread> {
-        spread(self.0.get(figure)?.values().copied().collect())
+        spread(self.values.get(figure)?.values().copied().collect())
     }
 
     /// One figure as a multiple of another side's, pass by pass: what drifts drifts for both.
     pub fn over(&self, other: &Self, figure: &str) -> Option<Spread> {
-        let (ours, theirs) = (self.0.get(figure)?, other.0.get(figure)?);
+        let (ours, theirs) = (self.values.get(figure)?, other.values.get(figure)?);
         let pairs = ours.iter().filter_map(|(pass, value)| Some((value, theirs.get(pass)?)));
         spread(pairs.filter(|(_, theirs)| **theirs != 0.0).map(|(ours, theirs)| ours / theirs).collect())
     }
@@ -94,6 +119,15 @@ pub fn judge(goal: &Goal, ours: Option<&Samples>, other: Option<&Samples>) -> Ju
     let by = goal.by.as_ref().map(|by| format!("{by}, ")).unwrap_or_default();
     let said = format!("{by}{} {sign} {bound}{times}", goal.figure);
     Judged { figure: goal.figure.clone(), goal: said, value, met }
+}
+
+/// A figure for a page, never without the failed passes of its side.
+pub fn with_failure(figure: Option<String>, failure: Option<&str>) -> Option<String> {
+    match (figure, failure) {
+        (Some(figure), Some(failure)) => Some(format!("{figure}, **{failure}**")),
+        (None, Some(failure)) => Some(format!("**{failure}**")),
+        (figure, None) => figure,
+    }
 }
 
 /// A number with its thousands apart.

@@ -9,9 +9,10 @@ use anyhow::Result;
 use serde::Serialize;
 
 use super::{
-    figures::{Spread, grouped, short},
+    figures::{Samples, Spread, grouped, short, with_failure},
     machine::Machine,
     page::{self, Scope},
+    saved,
     sweeps::{Measured, Sweep},
 };
 
@@ -39,6 +40,8 @@ struct PointReport {
     figures: BTreeMap<String, Spread>,
     /// Why there are none.
     missing: Option<String>,
+    /// How many passes have failed, if any has.
+    failure: Option<String>,
 }
 
 impl<'a> Growth<'a> {
@@ -56,6 +59,7 @@ impl<'a> Growth<'a> {
             for line in sweep.lines() {
                 println!("   {}", line.iter().map(|cell| format!("{cell:<30}")).collect::<String>().trim());
             }
+            sweep.failures().for_each(|(at, failure)| println!("   {at}: {failure}"));
         }
         println!("\n{} runs failed", self.failures);
     }
@@ -64,12 +68,9 @@ impl<'a> Growth<'a> {
     pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
         let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
         for sweep in &self.sweeps {
-            results += &format!("\n## {}\n\n{}.\n\n{}", sweep.name, sweep.work, page::table(sweep.lines()));
+            results += &saved::section(sweep.name, sweep.work, &page::table(sweep.lines()), sweep.failures());
         }
         page::save(root, "sweeps.md", &results, scope, "scaling.md", |text| {
-            if scope == Scope::All {
-                page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
-            }
             self.sweeps
                 .iter()
                 .try_for_each(|sweep| page::replace(text, sweep.name, |table| sweep.fill(table)))
@@ -83,10 +84,16 @@ impl<'a> SweepReport<'a> {
             let key = (sweep.name.clone(), *at);
             let figures = measured.samples.get(&key).map(|samples| samples.spreads());
             let missing = measured.missing.get(&key).cloned();
-            PointReport { at: *at, figures: figures.unwrap_or_default(), missing }
+            let failure = measured.samples.get(&key).and_then(Samples::failure);
+            PointReport { at: *at, figures: figures.unwrap_or_default(), missing, failure }
         };
         let points = sweep.points.iter().map(point).collect();
         Self { name: &sweep.name, work: &sweep.work, axis: &sweep.axis, points }
+    }
+
+    /// The points that have failed in a pass.
+    fn failures(&self) -> impl Iterator<Item = (String, &str)> {
+        self.points.iter().filter_map(|point| Some((grouped(point.at), point.failure.as_deref()?)))
     }
 
     /// Every figure that any point has.
@@ -110,6 +117,7 @@ impl<'a> SweepReport<'a> {
             let cell = |(n, name): (usize, &&String)| match (point.figures.get(*name), &point.missing) {
                 (Some(spread), _) => spread.show(),
                 (None, Some(why)) if n == 0 => format!("missing: {why}"),
+                (None, _) if point.figures.is_empty() && point.failure.is_some() => "failed".into(),
                 (None, _) => "–".into(),
             };
             let cells = figures.iter().enumerate().map(cell);
@@ -136,10 +144,10 @@ impl<'a> SweepReport<'a> {
         let head = page::cells(table.lines().next().unwrap_or_default());
         let line = |first: String, prefix: &str, point: &PointReport| {
             let figure = |title: &String| point.figures.get(&format!("{prefix}{}", page::quoted(title)));
-            let cells = head
-                .iter()
-                .skip(1)
-                .map(|title| figure(title).map_or("–".into(), |spread| short(spread.median)));
+            let cells = head.iter().skip(1).map(|title| {
+                let median = figure(title).map(|spread| short(spread.median));
+                with_failure(median, point.failure.as_deref()).unwrap_or_else(|| "–".into())
+            });
             std::iter::once(first).chain(cells).collect()
         };
         let titles: Vec<_> = table.lines().skip(2).map(|line| page::cells(line).remove(0)).collect();
@@ -156,7 +164,7 @@ impl<'a> SweepReport<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::figures::Samples, *};
+    use super::*;
 
     #[test]
     fn thousands_are_set_apart() {
@@ -194,6 +202,7 @@ mod tests {
         let mut samples = Samples::default();
         samples.add(0, BTreeMap::from([("per_s".to_owned(), 5.0), ("us".to_owned(), 1.0)]));
         measured.samples.insert(("grains".into(), 1000), samples);
+        measured.samples.entry(("grains".into(), 2000)).or_default().add_failure();
         measured.missing.insert(("grains".into(), 3000), "too large".into());
         let report = SweepReport::new(&sweep, &measured);
         assert_eq!(
@@ -201,13 +210,13 @@ mod tests {
             [
                 ["grains", "per_s", "us"],
                 ["1,000", "5.00 (5.00 .. 5.00)", "1.00 (1.00 .. 1.00)"],
-                ["2,000", "–", "–"],
+                ["2,000", "failed", "failed"],
                 ["3,000", "missing: too large", "–"],
             ]
         );
         assert_eq!(
             report.fill("| n | time, `us` |\n|---|---|\n| 5 | old |"),
-            "| n | time, `us` |\n|---|---|\n| 1,000 | 1.00 |\n| 2,000 | – |\n| 3,000 | – |\n"
+            "| n | time, `us` |\n|---|---|\n| 1,000 | 1.00 |\n| 2,000 | **failed in 1 of 1 passes** |\n| 3,000 | – |\n"
         );
     }
 }

@@ -10,6 +10,8 @@ use anyhow::Result;
 use millet_process::Process;
 use serde::Serialize;
 
+use super::quiet;
+
 /// Where and of what the figures are.
 #[derive(Serialize)]
 pub struct Machine {
@@ -25,44 +27,34 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Looks; warns where others are at work.
-    pub fn look(root: &Path, profile: &str, allocator: &'static str) -> Result<Self> {
+    /// Describes this machine, and a program that was built at `commit`. Warns if the load is high.
+    pub fn look(root: &Path, commit: &str, profile: &str, allocator: &'static str, load: f64) -> Self {
         let said = |program: &str, args: &[&str]| said(root, program, args);
         let cpuinfo = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
         let cpu = cpuinfo.lines().find_map(|line| line.strip_prefix("model name")?.split_once(": "));
-        let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-        let load = load.split_whitespace().next().and_then(|l| l.parse().ok()).unwrap_or_default();
         let machine = Self {
             cpu: cpu.map_or_else(|| "unknown".into(), |(_, name)| name.to_owned()),
             cores: crate::parallel::cores(),
             kernel: said("uname", &["-sr"]),
             rustc: said("rustc", &["--version"]),
-            commit: commit(root),
+            commit: commit.to_owned(),
             profile: profile.to_owned(),
             allocator,
             load,
         };
-        if machine.load > 0.5 * machine.cores as f64 {
-            eprintln!("the machine is busy (load {load}): ratios may hold, figures do not");
+        if machine.load > quiet::load_limit(machine.cores) {
+            eprintln!("the machine is busy (load {load}): that distorts figures and ratios");
         }
-        Ok(machine)
+        machine
     }
 
-    /// Hardware, build and number of passes, for the manual.
-    pub fn summary(&self, runs: usize) -> String {
-        let Self { cpu, cores, kernel, rustc, profile, allocator, .. } = self;
+    /// Hardware, build, passes, commit and load. `saved` reads this text back.
+    pub fn describe(&self, runs: usize) -> String {
+        let Self { cpu, cores, kernel, rustc, commit, profile, allocator, load } = self;
         let rustc = rustc.split(" (").next().unwrap_or_default();
         format!(
-            "{cpu}, {cores} cores, {kernel}, {rustc}. Profile: `{profile}`. Allocator: {allocator}. Passes: {runs}."
-        )
-    }
-
-    /// The summary, and what else identifies a run.
-    pub fn describe(&self, runs: usize) -> String {
-        let Self { commit, load, .. } = self;
-        format!(
-            "{}\nCommit {commit}, load {load} at the start. Figures: median (min .. max).",
-            self.summary(runs)
+            "{cpu}, {cores} cores, {kernel}, {rustc}. Profile: `{profile}`. Allocator: {allocator}. Passes: {runs}.\n\
+             Commit {commit}, load {load} at the start. Figures: median (min .. max)."
         )
     }
 }
@@ -73,9 +65,10 @@ pub fn said(root: &Path, program: &str, args: &[&str]) -> String {
     out.unwrap_or_default().trim().to_owned()
 }
 
-/// The short hash of HEAD, with " and changes" if the tree has any.
+/// The short hash of HEAD, with " and changes" if the tree has any besides pages and saved results.
 pub fn commit(root: &Path) -> String {
-    let changed = !said(root, "git", &["status", "--porcelain"]).is_empty();
+    let changed =
+        !said(root, "git", &["status", "--porcelain", "--", ":!*.md", ":!benches/results"]).is_empty();
     said(root, "git", &["rev-parse", "--short", "HEAD"]) + if changed { " and changes" } else { "" }
 }
 

@@ -4,7 +4,8 @@
 //! The small form of everything is one: of rows and sweeps, and the counts.
 //!
 //! `rows`: what the program says it has; `passes`: the alternation; `figures`: medians and ratios; `report`: what
-//! is printed and saved; `page`: the manual's tables; `machine`: where figures come from, and how programs are run.
+//! is printed and saved; `page`: the manual's tables; `machine`: where figures come from, and how programs are run;
+//! `quiet`: refuses a busy machine; `saved`: the files of results; `readme`: the tables that are made from those.
 //!
 //! With `--sweeps` it runs those in their place: how cost grows. `sweeps`: their points and runs; `growth`:
 //! what is printed and saved.
@@ -17,8 +18,11 @@ mod growth;
 mod machine;
 mod page;
 mod passes;
+mod quiet;
+mod readme;
 mod report;
 mod rows;
+mod saved;
 mod sweeps;
 
 use std::path::{Path, PathBuf};
@@ -32,18 +36,23 @@ use crate::cargo;
 pub const USAGE: &str =
     "       cargo xtask bench [FILTER]... [--runs N] [--profile P] [--no-peers] [--json] [--save]
        cargo xtask bench --sweeps [FILTER]... [--runs N] [--profile P] [--json] [--save]
+       cargo xtask bench --readme [--runs N] [--profile P] [--save]
+       cargo xtask bench --render
        cargo xtask bench --counts [FILTER]... [--profile P] [--smoke] [--save]
        cargo xtask bench [--sweeps] --smoke [FILTER]...
        cargo xtask bench [--sweeps | --counts] --list [FILTER]...
   FILTER     rows (or sweeps, operations) whose name contains it; all without one
   --sweeps   how cost grows, in place of the rows: every point of every sweep
+  --readme   the rows and sweeps of the README's table
+  --render   measures nothing: writes that table, and the manual's tables of runs, from benches/results
   --counts   instructions of single operations, under valgrind, beside those that were landed last;
              --save lands them, --smoke counts fewer, in the profile that tests share
   --runs     passes over the chosen rows, sides alternating (5); over the points of the sweeps (3)
   --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
   --mimalloc measures with mimalloc in place of the system's allocator, the peers too
   --no-peers neither builds nor runs benches/peers
-  --save     overwrites the results in benches/results and the tables of the manual; with FILTER only those
+  --save     overwrites the results in benches/results and the tables of manual and README; with FILTER only
+             those. It refuses a busy machine
   --binary   runs this build of millet-benches, and builds none
   --callers, --seconds  of the rows commit-* and edge-* and the sweeps rank-*, which run for a time
   --point    runs the chosen sweeps at this size only
@@ -55,6 +64,8 @@ pub const USAGE: &str =
 struct Options {
     filters: Vec<String>,
     sweeps: bool,
+    /// Only what the README's table shows, rows and sweeps alike.
+    readme: bool,
     /// The number of runs, if the command line gives one.
     runs: Option<usize>,
     /// The cargo profile, if the command line gives one.
@@ -92,7 +103,12 @@ const SMOKE_OPS: u64 = 1_000;
 
 /// Runs it; whether every side ended well. Goals that are missed are told, and are no failure.
 pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
+    if words == ["--render"] {
+        return readme::write(root).map(|()| true);
+    }
     let mut options = parse(words)?;
+    check_before_the_build(&options)?;
+    let commit = if options.binary.is_some() { "unknown".into() } else { machine::commit(root) };
     let binary = build(root, &options)?;
     // Filters that name no row mean sweeps.
     let rows: Vec<rows::Row> = rows::read(&binary, "list")?;
@@ -103,13 +119,26 @@ pub fn run(root: &Path, words: &[&str]) -> Result<bool> {
         Ok(true)
     } else if options.smoke {
         chosen.smoke(root, &binary, &options)
-    } else if options.sweeps {
-        grow(root, &options, &binary, &chosen.sweeps)
     } else if options.counts {
         count(root, &options, &binary, &chosen.counts)
     } else {
-        compare(root, &options, &binary, &chosen.rows)
+        let rows = chosen.rows.is_empty() || compare(root, &options, &binary, &commit, &chosen.rows)?;
+        options.sweeps = true;
+        let sweeps = chosen.sweeps.is_empty() || grow(root, &options, &binary, &commit, &chosen.sweeps)?;
+        Ok(rows && sweeps)
     }
+}
+
+/// Refuses at once what could not be saved after a long build.
+fn check_before_the_build(options: &Options) -> Result<()> {
+    if options.readme && options.saves_times() {
+        let absent: Vec<_> = readme::PROGRAMS.into_iter().filter(|it| !rows::is_installed(it)).collect();
+        ensure!(
+            absent.is_empty(),
+            "the README's table needs {absent:?} on the PATH; see docs/performance.md"
+        );
+    }
+    options.check_idle()
 }
 
 /// What there is of what was asked for.
@@ -163,24 +192,28 @@ impl Chosen {
 }
 
 /// The rows: sides beside each other.
-fn compare(root: &Path, options: &Options, binary: &Path, rows: &[rows::Row]) -> Result<bool> {
+fn compare(root: &Path, options: &Options, binary: &Path, commit: &str, rows: &[rows::Row]) -> Result<bool> {
     let has_peers = !options.no_peers && rows.iter().any(|row| !row.peers.is_empty());
     let peers = has_peers.then(|| build_peers(root, options)).transpose()?;
-    let machine = machine::Machine::look(root, options.profile(), options.allocator())?;
-    let runs = options.runs();
-    let measured = passes::measure(binary, rows, peers.as_deref(), runs, &options.size);
-    let result = report::Report::new(machine, rows, &measured, runs);
-    tell(options, &result, || result.print(), || result.save(root, options.scope()))?;
+    let machine = options.machine(root, commit)?;
+    let measured = passes::measure(binary, rows, peers.as_deref(), options)?;
+    let result = report::Report::new(machine, rows, &measured, options.runs());
+    tell(root, options, &result, || result.print(), || result.save(root, options.scope()))?;
     Ok(measured.failures == 0)
 }
 
 /// The sweeps: one side at rising sizes.
-fn grow(root: &Path, options: &Options, binary: &Path, sweeps: &[sweeps::Sweep]) -> Result<bool> {
-    let machine = machine::Machine::look(root, options.profile(), options.allocator())?;
-    let runs = options.runs();
-    let measured = sweeps::measure(binary, sweeps, runs, &options.size);
-    let result = growth::Growth::new(machine, sweeps, &measured, runs);
-    tell(options, &result, || result.print(), || result.save(root, options.scope()))?;
+fn grow(
+    root: &Path,
+    options: &Options,
+    binary: &Path,
+    commit: &str,
+    sweeps: &[sweeps::Sweep],
+) -> Result<bool> {
+    let machine = options.machine(root, commit)?;
+    let measured = sweeps::measure(binary, sweeps, options)?;
+    let result = growth::Growth::new(machine, sweeps, &measured, options.runs());
+    tell(root, options, &result, || result.print(), || result.save(root, options.scope()))?;
     Ok(measured.failures == 0)
 }
 
@@ -192,6 +225,7 @@ fn count(root: &Path, options: &Options, binary: &Path, counts: &[counts::Count]
 
 /// Says what came out in the way that was asked for.
 fn tell<R: Serialize>(
+    root: &Path,
     options: &Options,
     result: &R,
     print: impl FnOnce(),
@@ -204,6 +238,7 @@ fn tell<R: Serialize>(
     }
     if options.save {
         eprintln!("saved: {}", save()?.display());
+        readme::write(root)?;
     }
     Ok(())
 }
@@ -214,9 +249,24 @@ impl Options {
         let all = self.list || self.smoke;
         match kind {
             Kind::Rows => !self.sweeps && !self.counts,
-            Kind::Sweeps => self.sweeps || all && !self.counts,
+            Kind::Sweeps => self.sweeps || self.readme || all && !self.counts,
             Kind::Counts => self.counts || all && !self.sweeps,
         }
+    }
+
+    /// Whether it saves figures that other work would distort. It does not distort counts.
+    fn saves_times(&self) -> bool {
+        self.save && !(self.counts || self.smoke || self.list)
+    }
+
+    /// Fails if times are to be saved, and other programs are at work.
+    fn check_idle(&self) -> Result<()> {
+        if self.saves_times() { quiet::check_idle() } else { Ok(()) }
+    }
+
+    fn machine(&self, root: &Path, commit: &str) -> Result<machine::Machine> {
+        let load = if self.saves_times() { quiet::wait_for_low_load()? } else { quiet::load()? };
+        Ok(machine::Machine::look(root, commit, self.profile(), self.allocator(), load))
     }
 
     fn runs(&self) -> usize {
@@ -234,7 +284,7 @@ impl Options {
     }
 
     fn scope(&self) -> page::Scope {
-        if self.filters.is_empty() { page::Scope::All } else { page::Scope::Chosen }
+        if self.filters.is_empty() && !self.readme { page::Scope::All } else { page::Scope::Chosen }
     }
 
     fn allocator(&self) -> &'static str {
@@ -242,7 +292,9 @@ impl Options {
     }
 
     fn wants(&self, row: &str) -> bool {
-        self.filters.is_empty() || self.filters.iter().any(|filter| row.contains(filter.as_str()))
+        let is_named =
+            self.filters.is_empty() || self.filters.iter().any(|filter| row.contains(filter.as_str()));
+        is_named && (!self.readme || readme::shows(row))
     }
 }
 
@@ -261,6 +313,7 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--callers" | "--seconds" => options.size.extend([word.into(), value()?.into()]),
             "--point" => options.point = Some(value()?.parse().context("--point needs a number")?),
             "--sweeps" => options.sweeps = true,
+            "--readme" => options.readme = true,
             "--mimalloc" => options.mimalloc = true,
             "--system-allocator" => options.mimalloc = false,
             "--no-peers" => options.no_peers = true,
@@ -281,6 +334,14 @@ fn parse(words: &[&str]) -> Result<Options> {
         ensure!(!options.smoke, "--smoke has a profile of its own, the one that tests share");
     }
     ensure!(!(options.sweeps && options.counts), "--sweeps and --counts are built and run apart");
+    ensure!(!(options.readme && options.counts), "the README shows no counts");
+    if options.saves_times() {
+        ensure!(options.binary.is_none(), "--save names the program's commit, so it takes no --binary");
+        ensure!(
+            options.size.is_empty() && options.point.is_none(),
+            "the pages describe the default sizes, so --save takes no --callers, --seconds or --point"
+        );
+    }
     if options.save {
         ensure!(!options.no_peers, "--save overwrites whole rows, so it takes no --no-peers");
         ensure!(
@@ -328,6 +389,14 @@ mod tests {
         let options = parse(&["ask", "--runs", "3", "tell"]).unwrap();
         assert_eq!((options.runs(), options.profile(), options.sweeps), (3, "dist", false));
         assert!(options.wants("ask-key") && options.wants("tell") && !options.wants("activate"));
+    }
+
+    #[test]
+    fn the_readme_takes_its_own_rows_and_sweeps_and_keeps_other_results() {
+        let options = parse(&["--readme", "--save"]).unwrap();
+        assert!(options.takes(Kind::Rows) && options.takes(Kind::Sweeps) && options.saves_times());
+        assert!(options.wants("commit-zipf") && options.wants("data-built-in") && !options.wants("tell"));
+        assert!(options.scope() == page::Scope::Chosen);
     }
 
     /// Counts are compared within a profile; each form has its own.
@@ -378,6 +447,8 @@ mod tests {
             &["--counts", "--save", "ask"],
             &["--callers"],
             &["--save", "--no-peers"],
+            &["--save", "--binary", "older"],
+            &["--save", "--callers", "1"],
             &["--counts", "--sweeps"],
         ] {
             assert!(parse(words).is_err(), "{words:?}");

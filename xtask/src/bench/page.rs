@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 /// Begins the section of a row or sweep in a file of results.
-const HEADING: &str = "\n## ";
+pub const HEADING: &str = "\n## ";
 
 /// What a run has measured.
 #[derive(Clone, Copy, PartialEq)]

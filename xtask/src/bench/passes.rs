@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 
-use super::{figures::Samples, machine::bounded, rows::Row};
+use super::{Options, figures::Samples, machine::bounded, rows::Row};
 
 /// A run that takes longer has hung. The longest ones load ten million rows.
 const LIMIT: Duration = Duration::from_secs(2_400);
@@ -26,9 +26,9 @@ pub struct Measured {
     pub failures: usize,
 }
 
-/// Runs every side `runs` times, and every peer if their program is given. The sides get the options `size`.
-pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, runs: usize, size: &[String]) -> Measured {
-    let mut measured = Measured::default();
+/// Runs every side in each pass, and every peer if their program is given.
+pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, options: &Options) -> Result<Measured> {
+    let (mut measured, runs) = (Measured::default(), options.runs());
     for pass in 0..runs {
         for row in rows {
             eprintln!("pass {} of {runs}: {}", pass + 1, row.name);
@@ -37,28 +37,30 @@ pub fn measure(binary: &Path, rows: &[Row], peers: Option<&Path>, runs: usize, s
                     eprintln!("SKIPPED {}, {}: needs {program}", row.name, side.name);
                     continue;
                 }
-                let figures = one(binary, row, &side.name, size, false);
+                let figures = one(binary, row, &side.name, &options.size, false);
                 measured.keep(pass, row, &side.name, figures);
             }
-            let Some(peers) = peers else { continue };
-            for peer in &row.peers {
-                measured.keep(pass, row, peer, one(peers, row, peer, &[], false));
+            if let Some(peers) = peers {
+                for peer in &row.peers {
+                    measured.keep(pass, row, peer, one(peers, row, peer, &[], false));
+                }
             }
+            options.check_idle()?;
         }
     }
-    measured
+    Ok(measured)
 }
 
 impl Measured {
-    fn keep(&mut self, pass: usize, row: &Row, side: &str, figures: Result<BTreeMap<String, f64>>) {
+    /// Records the outcome of one run.
+    pub fn keep(&mut self, pass: usize, row: &Row, side: &str, figures: Result<BTreeMap<String, f64>>) {
+        let samples = self.samples.entry((row.name.clone(), side.to_owned())).or_default();
         match figures {
-            Ok(figures) => {
-                let samples = self.samples.entry((row.name.clone(), side.to_owned())).or_default();
-                samples.add(pass, figures);
-            }
+            Ok(figures) => samples.add(pass, figures),
             Err(error) => {
+                samples.add_failure();
                 self.failures += 1;
-                eprintln!("{}, {side}: {error:#}", row.name);
+                eprintln!("FAILED {}, {side}: {error:#}", row.name);
             }
         }
     }

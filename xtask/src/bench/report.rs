@@ -10,11 +10,12 @@ use anyhow::Result;
 use serde::Serialize;
 
 use super::{
-    figures::{Judged, Samples, Spread, judge, short},
+    figures::{Judged, Samples, Spread, judge, short, with_failure},
     machine::Machine,
     page::{self, Scope},
     passes::Measured,
     rows::{Goal, Row},
+    saved,
 };
 
 /// The result of all rows, as it is printed and saved.
@@ -42,6 +43,8 @@ struct SideReport<'a> {
     #[serde(skip)]
     kind: SideKind,
     figures: BTreeMap<String, Spread>,
+    /// How many passes have failed, if any has.
+    failure: Option<String>,
     /// Ours as a multiple of this side's, pass by pass.
     ours_over_it: BTreeMap<String, Spread>,
 }
@@ -79,12 +82,10 @@ impl<'a> Report<'a> {
     pub fn save(&self, root: &Path, scope: Scope) -> Result<PathBuf> {
         let mut results = format!("{} Failed runs: {}.\n", self.machine.describe(self.runs), self.failures);
         for row in &self.rows {
-            results += &format!("\n## {}\n\n{}.\n\n{}", row.name, row.work, row.table());
+            let failures = row.sides.iter().filter_map(|side| Some((side.name, side.failure.as_deref()?)));
+            results += &saved::section(row.name, row.work, &row.table(), failures);
         }
         page::save(root, "rows.md", &results, scope, "performance.md", |text| {
-            if scope == Scope::All {
-                page::replace(text, "machine", |_| self.machine.summary(self.runs))?;
-            }
             page::replace(text, "rows", |table| fill(table, &self.rows, scope))
         })
     }
@@ -123,6 +124,7 @@ impl<'a> RowReport<'a> {
                     _ => SideKind::Peer,
                 },
                 figures: theirs.spreads(),
+                failure: theirs.failure(),
                 ours_over_it: theirs.names().filter(|_| n > 0).filter_map(ratio).collect(),
             }
         };
@@ -138,7 +140,11 @@ impl<'a> RowReport<'a> {
         let figures: BTreeSet<_> = self.sides.iter().flat_map(|side| side.figures.keys()).collect();
         let head = once("figure").chain(self.sides.iter().map(|side| side.name)).map(str::to_owned).collect();
         let line = |figure: &String| {
-            let cell = |side: &SideReport<'_>| side.figures.get(figure).map_or("–".into(), Spread::show);
+            let cell = |side: &SideReport<'_>| match side.figures.get(figure) {
+                Some(spread) => spread.show(),
+                None if side.figures.is_empty() && side.failure.is_some() => "failed".into(),
+                None => "–".into(),
+            };
             once(figure.clone()).chain(self.sides.iter().map(cell)).collect()
         };
         page::table(once(head).chain(figures.into_iter().map(line)))
@@ -150,17 +156,16 @@ impl<'a> RowReport<'a> {
         for side in &self.sides {
             let ratio = side.ours_over_it.get(figure).map(|ratio| format!(" (× {})", short(ratio.median)));
             let text = match (side.figures.get(figure), &side.kind) {
-                (Some(spread), SideKind::Ours) => spread.show(),
-                (Some(spread), _) => {
-                    format!("{}: {}{}", side.name, short(spread.median), ratio.unwrap_or_default())
-                }
-                (None, _) if side.figures.is_empty() => format!("{}: not measured", side.name),
+                (Some(spread), SideKind::Ours) => Some(spread.show()),
+                (Some(spread), _) => Some(short(spread.median) + &ratio.unwrap_or_default()),
+                (None, _) if side.figures.is_empty() => None,
                 (None, _) => continue,
             };
+            let text = with_failure(text, side.failure.as_deref()).unwrap_or_else(|| "not measured".into());
             match side.kind {
                 SideKind::Ours => ours.push(text),
-                SideKind::Other => others.push(text),
-                SideKind::Peer => peers.push(text),
+                SideKind::Other => others.push(format!("{}: {text}", side.name)),
+                SideKind::Peer => peers.push(format!("{}: {text}", side.name)),
             }
         }
         [ours, others, peers]
@@ -170,7 +175,9 @@ impl<'a> RowReport<'a> {
         println!("\n== {}", self.name);
         println!("   {}", self.work);
         for side in &self.sides {
-            if side.figures.is_empty() {
+            if let Some(failure) = &side.failure {
+                println!("   {:<24} {failure}", side.name);
+            } else if side.figures.is_empty() {
                 println!("   {:<24} not measured", side.name);
             }
             for (figure, spread) in &side.figures {
@@ -207,6 +214,26 @@ mod tests {
             [14_123_456.0, 706_000.0, 9_999.0, 42.42, 1.234, 0.0815].map(short),
             ["14.1 M", "706 k", "9999", "42.4", "1.23", "0.082"]
         );
+    }
+
+    #[test]
+    fn a_failed_pass_is_shown_as_failed_and_only_a_skipped_side_as_not_measured() {
+        let row: Row = serde_json::from_str(
+            r#"{"name": "ask", "work": "", "sides": [{"name": "millet"}, {"name": "floor"}],
+                "goals": [], "peers": ["peer"], "missing": []}"#,
+        )
+        .unwrap();
+        let mut measured = Measured::default();
+        for (pass, side) in [(0, "millet"), (0, "floor"), (1, "millet")] {
+            measured.keep(pass, &row, side, Err(anyhow::anyhow!("a login was refused")));
+        }
+        measured.keep(1, &row, "floor", Ok(BTreeMap::from([("per_s".into(), 1.0)])));
+        let report = RowReport::new(&row, &measured.samples);
+        assert_eq!(
+            report.cells("per_s").concat(),
+            ["**failed in 2 of 2 passes**", "floor: 1.00, **failed in 1 of 2 passes**", "peer: not measured"]
+        );
+        assert!(report.table().contains("| per_s | failed | 1.00 (1.00 .. 1.00) | – |"));
     }
 
     /// Ours stands beside each floor with a ratio, goals are judged by it or by the side that they name, and a

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, path::Path, time::Instant};
 use anyhow::Result;
 use serde::Deserialize;
 
-use super::{figures::Samples, passes};
+use super::{Options, figures::Samples, passes};
 
 /// One kind of work, measured at rising sizes.
 #[derive(Deserialize)]
@@ -45,21 +45,22 @@ struct Missing {
 /// Points of the small form. It takes the largest only if there is no other.
 const SMALLEST: usize = 2;
 
-/// Runs every point `runs` times; a point that does not fit is asked once.
-pub fn measure(binary: &Path, sweeps: &[Sweep], runs: usize, size: &[String]) -> Measured {
-    let mut measured = Measured::default();
+/// Runs every point in each pass; a point that does not fit is asked once.
+pub fn measure(binary: &Path, sweeps: &[Sweep], options: &Options) -> Result<Measured> {
+    let (mut measured, runs) = (Measured::default(), options.runs());
     for pass in 0..runs {
         for sweep in sweeps {
             eprintln!("pass {} of {runs}: {}", pass + 1, sweep.name);
             for point in &sweep.points {
                 let at = (sweep.name.clone(), *point);
                 if !measured.missing.contains_key(&at) {
-                    measured.keep(pass, at, one(binary, sweep, *point, size, false));
+                    measured.keep(pass, at, one(binary, sweep, *point, &options.size, false));
+                    options.check_idle()?;
                 }
             }
         }
     }
-    measured
+    Ok(measured)
 }
 
 impl Measured {
@@ -73,6 +74,7 @@ impl Measured {
             Err(error) => {
                 self.failures += 1;
                 eprintln!("FAILED {} at {}: {error:#}", at.0, at.1);
+                self.samples.entry(at).or_default().add_failure();
             }
         }
     }
@@ -130,6 +132,7 @@ mod tests {
         measured.keep(0, ("grains".into(), 10), Ok(Said::Missing("too large".into())));
         assert_eq!((measured.failures, measured.missing.len()), (0, 1));
         measured.keep(0, ("grains".into(), 1), Err(anyhow::anyhow!("ended")));
-        assert_eq!((measured.failures, measured.samples.len()), (1, 0));
+        assert_eq!(measured.failures, 1);
+        assert!(measured.samples[&("grains".into(), 1)].failure().is_some());
     }
 }

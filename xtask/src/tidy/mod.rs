@@ -4,6 +4,7 @@
 
 mod circles;
 mod controls;
+mod examples;
 mod hygiene;
 mod imports;
 mod pages;
@@ -79,6 +80,7 @@ fn findings(root: &Path) -> Result<Vec<Finding>> {
         shown::check(&tree),
         circles::check(&tree),
         pages::check(&tree),
+        examples::check(&tree),
         controls::check(&metadata),
         imports::check(&tree, &members),
         programs::check(&tree, &members),

@@ -30,11 +30,11 @@ pub trait RowKey: Send + Sync + 'static {
     }
 }
 
-/// Makes a struct a [`RowKey`]. Named fields sort in the order in which they are listed here.
+/// Makes a struct a [`RowKey`]. List named fields in the order in which they sort: `row_key!(Tile { x, y })`.
 ///
-/// ```text
-/// row_key!(ItemId);           // struct ItemId(u64);
-/// row_key!(Tile { x, y });    // struct Tile { x: i32, y: i32 }
+/// ```
+/// pub struct ItemId(pub u64);
+/// millet::row_key!(ItemId);
 /// ```
 #[macro_export]
 macro_rules! row_key {

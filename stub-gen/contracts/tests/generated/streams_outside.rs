@@ -117,6 +117,7 @@ async fn heard(stream: Result<Streaming<Line>, Status>) -> Vec<Result<u64, Code>
     tokio::time::timeout(LIMIT, lines.collect()).await.expect("it ends")
 }
 
+/// Shows G3c.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_grpc_stream_tells_its_end_a_refusal_its_deadline_a_lost_token_and_a_drain() {
     let stage = Stage::start().await;
