@@ -32,9 +32,9 @@ impl Grain for Safe {
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
             label: c.state("label"),
-            code: c.state("code").secret(),
-            keys: c.table("keys").secret(),
-            old_keys: c.paged_table("old_keys").secret(),
+            code: c.state::<Vec<String>>("code").secret(),
+            keys: c.table::<String, String>("keys").secret(),
+            old_keys: c.paged_table::<String, String>("old_keys").secret(),
         }
     }
     millet::states!(label, code, keys, old_keys);

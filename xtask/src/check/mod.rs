@@ -191,8 +191,10 @@ mod tests {
             [".ci/run", "README.md"].map(|file| std::fs::read_to_string(crate::root().join(file)).unwrap());
         let commands = readme.lines().filter_map(|line| line.split('#').next());
         let test = commands.map(str::trim).find(|command| command.starts_with("cargo test")).unwrap();
-        let parts =
-            PARTS.iter().map(|(name, _)| name).filter(|name| !["quick", "tests", "advisories", "long"].contains(name));
+        let parts = PARTS
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| !["quick", "tests", "advisories", "long"].contains(name));
         let commands: Vec<_> = ci.lines().filter(|line| !line.starts_with('#')).collect();
         assert!(commands.iter().any(|line| line.ends_with(test)), "{test}");
         let named = commands.iter().filter_map(|line| Some(line.split_once("cargo xtask check ")?.1));

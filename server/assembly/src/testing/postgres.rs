@@ -35,7 +35,8 @@ type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 pub(super) async fn new_schema(url: &str) -> Result<Backing, StartError> {
     let world = World::here();
     let schema = format!("millet_test_{:016x}", world.entropy.next_u64());
-    let settings = Settings::parse(url).and_then(|settings| settings.with_schema(&schema)).map_err(refused)?;
+    let settings =
+        Settings::parse(url).and_then(|settings| settings.with_schema(&schema)).map_err(refused)?;
     let brake = ClockBrake { tasks: world.io.clone(), held: Mutex::default() };
     let _held = brake.hold();
 
