@@ -29,7 +29,7 @@ const REMINDERS: &str = "millet.Reminders";
 /// Builds before 0.1.2 export their states with what means nothing in another cluster.
 const CLUSTER_TYPES: [&str; 3] = [REMINDERS, "millet.Room", "millet.User"];
 const SCOPE: &str = "each state is of one instant, the whole export is not";
-const OLD_NODES: &str = "without reminders, messages and users' bans: a node runs a build before 0.1.2";
+const OLD_NODES: &str = "without reminders, messages and users' bans: a node runs 0.1.1 or older";
 const WORK_CHANGED: &str = "reminders or messages changed during the export, so a copy may miss or repeat their \
                             effects; for an exact one, export while no node hosts grains";
 /// The changed tables that are named. The file marks all of them.
