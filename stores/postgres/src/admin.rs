@@ -65,7 +65,7 @@ async fn status(watch: &Watch) -> DatabaseStatus {
         status.findings.insert(0, finding(subject, Severity::Error, error.to_string()));
     }
     if let Some(error) = write_error {
-        status.findings.insert(0, finding("writes", Severity::Error, format!("writes are refused: {error}")));
+        status.findings.insert(0, finding("writes", Severity::Error, format!("writes fail: {error}")));
     }
     for text in watch.warnings.lock().recent(watch.deps.clock.boottime()) {
         status.findings.push(finding("warning", Severity::Warning, format!("the server warns: {text}")));

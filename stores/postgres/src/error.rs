@@ -1,6 +1,7 @@
 //! Why the database cannot be used, and what became of a statement that failed. Both follow from SQLSTATE (P8).
 
 use millet_core::store::StoreError;
+use tokio_postgres::error::DbError;
 
 /// Why the database cannot be used. No text has a password.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -70,12 +71,10 @@ pub(crate) fn outdated() -> StoreError {
 /// A statement that has failed.
 #[derive(Clone, Debug)]
 pub(crate) enum Failure {
+    /// It has not begun to write.
     Unsent(Error),
     /// An error of the server, with its SQLSTATE.
-    Refused {
-        code: String,
-        text: String,
-    },
+    Refused { code: String, text: String },
     /// No answer, or one that cannot be trusted.
     Broken(String),
 }
@@ -111,6 +110,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.code() == "25006"
+    }
+
     /// Whether the server has a function, but does not run it. Aurora answers so for those of the log.
     pub(crate) fn is_unsupported(&self) -> bool {
         matches!(self.code(), "55000" | "0A000")
@@ -129,11 +132,17 @@ impl From<tokio_postgres::Error> for Failure {
             (Some(said), _) if said.parsed_severity() == Some(tokio_postgres::error::Severity::Panic) => {
                 Self::Broken(said.message().into())
             }
+            (Some(said), _) if is_wraparound(said) => Error::Down(said.message().into()).into(),
             (Some(said), _) => Self::Refused { code: said.code().code().into(), text: said.message().into() },
             (None, Some(cause)) => Self::Broken(format!("{error}: {cause}")),
             (None, None) => Self::Broken(error.to_string()),
         }
     }
+}
+
+/// A server that is out of transaction ids refuses with the SQLSTATE of a value that is too large.
+fn is_wraparound(error: &DbError) -> bool {
+    error.code().code() == "54000" && matches!(error.file(), Some("varsup.c" | "multixact.c"))
 }
 
 impl From<Failure> for Error {

@@ -5,10 +5,12 @@ use std::{collections::BTreeMap, time::Duration};
 
 use millet_core::BootTime;
 
-use crate::error::Error;
+use crate::error::{Error, Failure, Verdict};
 
-/// A full disk or a missing right stops only some writes. So it counts for this long, whatever succeeds meanwhile.
-const PARTIAL_TIME: Duration = Duration::from_secs(30);
+/// How long a failed write counts.
+const FAILURE_TIME: Duration = Duration::from_secs(30);
+/// So many writes in a row do not fail because of one broken connection.
+const FAILURES_IN_A_ROW: u32 = 3;
 /// How long a warning is shown, and not logged again.
 const WARNING_TIME: Duration = Duration::from_secs(600);
 /// Further kinds of warnings within that time are only in the server's log.
@@ -19,7 +21,11 @@ const WARNING_KINDS: usize = 8;
 pub(crate) struct Health {
     /// A connection was read-only, led to another server, or could not be made.
     bad_connection: Option<Error>,
+    /// A full disk or a missing right stops only some writes. So it counts whatever succeeds meanwhile.
     partial: Option<(Error, BootTime)>,
+    /// The last of the `failed_count` writes that have failed since one has succeeded.
+    last_failed: Option<(Error, BootTime)>,
+    failed_count: u32,
     /// Statements that were refused for their stamp. They count as failures if the stamp turns out unchanged.
     pub(crate) stray_count: u64,
 }
@@ -34,6 +40,19 @@ impl Health {
         self.bad_connection.take_if(|error| is_writable || !matches!(error, Error::Replica(_)));
     }
 
+    pub(crate) fn note_write(&mut self) {
+        self.note_good_connection(true);
+        self.failed_count = 0;
+    }
+
+    /// Counts it if the server is the cause, and no new connection can show when that has ended.
+    pub(crate) fn note_failed_write(&mut self, failure: &Failure, now: BootTime) {
+        if matches!(failure.verdict(), Verdict::NotDone | Verdict::Unknown) && !failure.is_read_only() {
+            self.last_failed = Some((failure.clone().into(), now));
+            self.failed_count = self.failed_count.saturating_add(1);
+        }
+    }
+
     pub(crate) fn note_refusal(&mut self, error: Error, now: BootTime) {
         if matches!(error, Error::DiskFull(_) | Error::Rights(_) | Error::Schema(_)) {
             self.partial = Some((error, now));
@@ -46,8 +65,9 @@ impl Health {
     }
 
     pub(crate) fn error(&self, now: BootTime) -> Option<Error> {
-        let partial = self.partial.as_ref().filter(|(_, at)| now.since(*at) < PARTIAL_TIME);
-        self.bad_connection.as_ref().or(partial.map(|(error, _)| error)).cloned()
+        let repeated = self.last_failed.iter().filter(|_| self.failed_count >= FAILURES_IN_A_ROW);
+        let recent = self.partial.iter().chain(repeated).find(|(_, at)| now.since(*at) < FAILURE_TIME);
+        self.bad_connection.as_ref().or(recent.map(|(error, _)| error)).cloned()
     }
 }
 

@@ -7,8 +7,10 @@ use crate::{
 };
 
 /// A size gets its number after the messages that it counts. A million of them is a large enough sample.
-const ASK: &str = "select coalesce(pg_sequence_last_value('@.message_numbers') < coalesce(max(number), 0), true) \
-    as is_behind from (select number from @.inbox_sizes limit 1000000) sizes";
+/// An unused sequence without messages may be a released schema's own, so it stops no role that cannot raise it.
+const ASK: &str = "select coalesce(pg_sequence_last_value('@.message_numbers') < coalesce(max(number), 0), \
+        count(*) > 0 or has_sequence_privilege('@.message_numbers', 'update')) as is_behind \
+    from (select number from @.inbox_sizes limit 1000000) sizes";
 
 /// Goes to the start plus 2^26 for each second of Unix time. No server draws numbers that fast, so this is also above
 /// those of delivered messages, and needs no scan. The marks have the time of the other server's last write.

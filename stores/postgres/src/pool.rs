@@ -72,9 +72,13 @@ impl Pool {
             let connection = self.take().await?;
             let (stamp, id) = (self.facts.stamp.as_str(), connection.id);
             let all = [&[&stamp as &dyn Argument, &id], arguments].concat();
-            let row = only(self.send(connection, sql, &all).await?)?;
+            let rows = self.send(connection, sql, &all).await;
+            let row =
+                only(rows.inspect_err(|failure| self.health.lock().note_failed_write(failure, self.now()))?)?;
             let marked: Option<i64> = column(&row, "marked")?;
-            self.health.lock().note_good_connection(marked.is_some());
+            if marked.is_some() {
+                self.health.lock().note_write();
+            }
             let mut history = self.history.lock();
             if let Some(count) = marked
                 && history.stats.resets == self.resets
@@ -103,7 +107,7 @@ impl Pool {
                 health.note_good_connection(false);
                 return answer;
             }
-            Err(failure) if failure.code() == "25006" => Error::Replica(host.to_string()),
+            Err(failure) if failure.is_read_only() => Error::Replica(host.to_string()),
             Err(failure) if failure.verdict() == Verdict::Outdated => {
                 health.stray_count += 1;
                 Error::Down(format!("{host} leads to another server than before"))

@@ -138,6 +138,16 @@ impl Server {
             Some(Daemon::start(&self.home, command.args(["-D", "data", "-h", host, "-p", port]), is_ready));
     }
 
+    /// Restarts it as if it had run so many transactions, a multiple of 2^20.
+    pub fn skip_to_transaction(&mut self, id: u32) {
+        self.admin("checkpoint");
+        self.kill();
+        fs::remove_file(self.home.path("data/postmaster.pid")).expect("it has run");
+        said(self.home.command("pg_resetwal").args(["-f", "-x", &id.to_string(), "data"]))
+            .expect("it is down");
+        self.restart();
+    }
+
     /// Starts a replica, and waits until it follows.
     pub fn replica(&self, replication: Replication) -> Self {
         let (home, (host, port)) = (Home::new(), split(&self.address));

@@ -23,7 +23,7 @@ async fn a_rolling_upgrade_with_work_in_mid_retry_doubles_nothing() {
 async fn a_rolling_upgrade_on_postgres_doubles_nothing() {
     let Some(server) = Server::start() else { return };
     roll(&server.url()).await;
-    assert_eq!(server.sql("select to_regproc('millet.is_full') is not null"), "t");
+    assert_eq!(server.sql("select to_regproc('millet.system_id') is not null"), "t");
 }
 
 async fn roll(store: &str) {

@@ -17,16 +17,18 @@ async fn p10_only_what_the_replica_has_is_acknowledged_and_a_failover_keeps_it()
     assert_eq!(verdict(&store, "replication").await, Some(Severity::Good));
 
     replica.kill();
-    // The repeat finds its row, which no replica has.
-    for _ in 0..2 {
+    // A retry finds its row, which no replica has.
+    for end in ["cancel", "cancel", "terminate"] {
         let store = store.clone();
         let save = tokio::spawn(async move { commit(&store, part(1, 5, 1, "b")).await });
-        primary.until("select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep' and usename = 'millet'");
+        primary.until(&format!("select pg_{end}_backend(pid) from pg_stat_activity where wait_event = 'SyncRep' and usename = 'millet'"));
         assert!(matches!(save.await.unwrap(), Err(StoreError::Unknown(_))), "P10 is broken");
     }
+    assert!(!store.stats().is_up, "no write is confirmed");
     assert_eq!(verdict(&store, "replication").await, Some(Severity::Error));
     replica.restart();
     commit(&store, part(1, 5, 1, "b")).await.unwrap();
+    assert!(store.stats().is_up);
 
     primary.kill();
     assert!(!store.connect().await.unwrap_err().is_fatal());

@@ -76,16 +76,26 @@ async fn p7_no_connection_stays_with_a_server_that_the_name_has_left() {
 }
 
 #[tokio::test]
-async fn p10_other_warnings_stop_nothing_and_are_shown_once() {
-    let Some(server) = Server::start() else { return };
+async fn p10_the_warning_of_a_wraparound_stops_nothing_and_its_refusal_is_reported() {
+    let Some(mut server) = Server::start_with(&["wal_level=logical"]) else { return };
     let store = store(&server.url());
     store.connect().await.unwrap();
-    before_save(&server, "raise warning 'vacuum within % transactions', 100 - new.version");
+    server.admin("select pg_create_logical_replication_slot('forgotten', 'pgoutput')");
+    server.skip_to_transaction(2012 << 20);
+    recovered(&store).await;
     for version in 0..3 {
         commit(&store, part(1, 5, version, "a")).await.unwrap();
     }
-    assert_eq!(told(&store, "warning").await, "the server warns: vacuum within 99 transactions\n");
-    assert!(store.stats().is_up);
+    let warnings = told(&store, "warning").await;
+    assert!(warnings.contains("must be vacuumed within") && warnings.lines().count() < 3, "{warnings}");
+    assert_eq!((store.stats().is_up, verdict(&store, "wraparound").await), (true, Some(Severity::Warning)));
+
+    server.skip_to_transaction(2046 << 20);
+    recovered(&store).await;
+    for _ in 0..3 {
+        refused(commit(&store, part(1, 5, 3, "b")).await, "Unavailable");
+    }
+    assert_eq!((store.stats().is_up, verdict(&store, "wraparound").await), (false, Some(Severity::Error)));
 }
 
 #[tokio::test]

@@ -79,4 +79,10 @@ async fn sends_keep_their_order_in_a_copy_that_lacks_the_sequence() {
         "message_numbers",
         "another needs the same"
     );
+
+    // A role that may only draw numbers. A released schema that has had no message has an unused sequence too.
+    server.sql(&format!("{}; revoke update on millet.message_numbers from millet", copies[1]));
+    refused(store(&server.url()).connect().await, "sequence message_numbers");
+    server.sql(&format!("{}; delete from millet.messages; delete from millet.inbox_sizes", copies[1]));
+    store(&server.url()).connect().await.unwrap();
 }
