@@ -86,7 +86,7 @@ async fn g11_a_player_at_the_bound_of_answers_is_refused_and_loses_none() {
     stage.cluster.crash(stage.host_of(1).await);
     pass(6 * SECOND).await;
     assert_error(flooder.once(50, vec![]).await, "Overloaded", "player_answer_bytes");
-    assert!(flooder.both(50, vec![]).await.is_err());
+    assert_error(flooder.both(50, vec![]).await, "Overloaded", "player_answer_bytes");
     assert_eq!(flooder.once(0, vec![Add(1)]).await, Ok(1));
     assert_eq!(of(&stage, "honest", 1).once(51, vec![]).await, Ok(11));
 

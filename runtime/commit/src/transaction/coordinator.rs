@@ -31,6 +31,8 @@ const BACKOFF: Backoff = Backoff::from_millis(5, 250);
 const RESERVE: Duration = Duration::from_millis(500);
 /// The time for one try to tell a verdict.
 const TELL_WITHIN: Duration = Duration::from_secs(1);
+/// An overload that lasts longer is not retried, as for a player at the bound of stored answers.
+const LONG_OVERLOAD: Duration = Duration::from_secs(60);
 
 struct Coordinator {
     root: Active,
@@ -142,7 +144,7 @@ impl Coordinator {
     /// Commits or aborts an attempt. Returns the answer, or why there should be another attempt.
     async fn finish(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
         let ended = match (outcome, members.abort.take()) {
-            (Err(CallError::Platform(error)), _) if error.ran() == Ran::Yes => Ok(Err(error.into())),
+            (Err(CallError::Platform(error)), _) if ends_attempts(error.kind()) => Ok(Err(error.into())),
             (_, Some(abort @ (Abort::Conflict(_) | Abort::Retryable(_)))) => Err(abort),
             (_, Some(abort @ Abort::Final(_))) | (Ok(_), Some(abort)) => Ok(fail(abort.error())),
             (Err(CallError::Platform(error)), _) => match Abort::of(&error) {
@@ -240,4 +242,9 @@ fn settled(joined: Joined, mut members: Members) -> (Outcome, Members) {
     let (outcome, below) = joined.unwrap_or_else(|why| (fail(why), Members::default()));
     members.merge(below);
     (outcome, members)
+}
+
+fn ends_attempts(error: &ErrorKind) -> bool {
+    error.ran() == Ran::Yes
+        || matches!(error, ErrorKind::Overloaded { retry_after, .. } if *retry_after > LONG_OVERLOAD)
 }
