@@ -17,7 +17,7 @@ use millet::{
 
 use crate::game::*;
 
-/// While it lasts, a method is `Overloaded`.
+/// While it lasts, a method is `Overloaded`. Spaces separate several.
 #[derive(Clone)]
 pub struct Outage {
     method: &'static str,
@@ -25,6 +25,10 @@ pub struct Outage {
 }
 
 impl Outage {
+    pub fn of(method: &'static str) -> Self {
+        Self { method, is_over: Arc::default() }
+    }
+
     pub fn end(&self) {
         self.is_over.store(true, Ordering::SeqCst);
     }
@@ -32,7 +36,8 @@ impl Outage {
 
 impl TurnHook for Outage {
     fn before(&self, turn: &Turn) -> Result<(), Denial> {
-        if turn.method == self.method && !self.is_over.load(Ordering::SeqCst) {
+        if self.method.split(' ').any(|method| turn.method == method) && !self.is_over.load(Ordering::SeqCst)
+        {
             return Err(Denial::Overloaded(Duration::from_secs(1)));
         }
         Ok(())
@@ -40,7 +45,7 @@ impl TurnHook for Outage {
 }
 
 pub async fn start_without(method: &'static str) -> (Cluster, Outage) {
-    let outage = Outage { method, is_over: Arc::default() };
+    let outage = Outage::of(method);
     let hook = outage.clone();
     (start(move |node| describe(node).hook(hook.clone())).await, outage)
 }

@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Debug,
-    time::{Duration, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use millet::{NodeBuilder, callers::CallerCtx, prelude::*, testing::*};
@@ -27,7 +27,7 @@ pub fn describe(node: NodeBuilder) -> NodeBuilder {
     kit.password_rounds(2).install(node).grain::<Hero>()
 }
 
-fn weekly() -> Board {
+pub fn weekly() -> Board {
     Board::sum().resets("0 0 * * MON", "UTC").archive(2).rewards(3, |ctx, winner| {
         let prize = Letter::new("Your weekly prize", "").with([("gold", 600 / winner.place.rank)]);
         ctx.send::<MailboxService>(Key::text(&winner.place.user)?).deliver(prize)
@@ -105,14 +105,30 @@ impl Hero {
 
 /// One host, and one node that only calls. So arguments and results are encoded.
 pub async fn start(describe: impl Fn(NodeBuilder) -> NodeBuilder + Send + Sync + 'static) -> Cluster {
-    // A Thursday.
-    let date = UNIX_EPOCH + 3_000 * WEEK;
-    let mut cluster = Cluster::start_at(date, 0, describe).await.unwrap();
+    let mut cluster = Cluster::start_at(thursday(), 0, describe).await.unwrap();
     cluster.add_caller().await.unwrap();
     cluster.add().await.unwrap();
     cluster
 }
 
+/// One node, for [`deploy`] to replace.
+pub async fn start_alone(kit: Kit) -> Cluster {
+    let mut cluster = Cluster::start_at(thursday(), 0, |node| node).await.unwrap();
+    cluster.add_with(|node| kit.install(node)).await.unwrap();
+    cluster
+}
+
+pub async fn deploy(cluster: &mut Cluster, kit: Kit) {
+    let number = cluster.add_with(|node| kit.install(node)).await.unwrap();
+    cluster.leave(number - 1).await;
+}
+
+/// When a cluster starts: 00:00 UTC.
+pub fn thursday() -> SystemTime {
+    UNIX_EPOCH + 3_000 * WEEK
+}
+
+pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 pub async fn enter(cluster: &Cluster, user: &str) -> Player {

@@ -105,11 +105,19 @@ async fn no_crash_loses_a_match_or_makes_two() {
         trial.with_crash(async {}).await;
         let found = match_of(trial, "ada").await;
         assert_eq!((found.id.as_str(), &found), ("duel-1", &match_of(trial, "bob").await));
+        // A queue's sends keep their order, so a second start would come before that of the next match.
+        for user in ["cyd", "dan"] {
+            let seeker = trial.get::<SeekerService>(key(user));
+            _ = answered(async || seeker.find("duel".into(), vec![]).await).await;
+        }
+        let (judge, next) = (trial.get::<HeroService>(key("judge")), match_of(trial, "cyd").await.id);
+        let started = eventually(async || judge.matches().await.ok().filter(|ids| ids.contains(&next))).await;
+        assert_eq!(started, ["duel-1", "duel-2"]);
     };
-    Crashes::new(2, |node| Kit::new().queue("duel", Mode::teams(2, 1)).install(node))
-        .sample(8)
-        .run(scenario)
-        .await;
+    let mode =
+        Mode::teams(2, 1).on_match(|ctx, found| ctx.send::<HeroService>(key("judge")).play(found.id.clone()));
+    let kit = Kit::new().queue("duel", mode);
+    Crashes::new(2, move |node| kit.clone().install(node).grain::<Hero>()).sample(8).run(scenario).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,7 +145,7 @@ async fn a_user_whose_ticket_was_dropped_can_leave() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_answer_to_a_withdrawal_does_not_end_the_next_search() {
-    let (cluster, outage) = start_without("withdraw").await;
+    let (cluster, outage) = start_without("withdraw is_away").await;
     let ada = cluster.get::<SeekerService>(key("ada"));
     find(&cluster, "ada", 1_000, &[]).await;
     ada.leave().await.unwrap();
@@ -164,4 +172,102 @@ async fn a_finish_that_overtakes_its_match_still_ends_it() {
     }
     let found = match_of(&cluster, "bob").await;
     assert_eq!(outcome(&cluster, "ada").await, Status::Finished(found));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_solo_does_not_stop_two_full_teams() {
+    let cluster = start(describe).await;
+    for (user, mate) in [("solo", "solo"), ("a", "b"), ("b", "a"), ("c", "d"), ("d", "c")] {
+        find(&cluster, user, 1_000, &[mate]).await;
+        pass(Duration::from_millis(10)).await;
+    }
+    assert_eq!(match_of(&cluster, "a").await.teams, [["a", "b"], ["c", "d"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn find_right_after_leave_changes_the_queue() {
+    let kit = Kit::new().queue("a", Mode::teams(2, 1)).queue("b", Mode::teams(2, 1));
+    let (kit, outage) = (kit.queue("solo", Mode::teams(1, 1)), Outage::of("withdraw"));
+    let hook = outage.clone();
+    let cluster = start(move |node| kit.clone().install(node).hook(hook.clone())).await;
+    let ada = cluster.get::<SeekerService>(key("ada"));
+    for queue in ["a", "b", "solo"] {
+        ada.leave().await.unwrap();
+        ada.find(queue.into(), vec![]).await.unwrap();
+        assert_eq!(ada.status().await, Ok(Status::Waiting { queue: queue.into() }));
+        assert_eq!(code(ada.find("a".into(), vec![]).await), Code::Conflict);
+    }
+    outage.end();
+    assert_eq!(match_of(&cluster, "ada").await.id, "solo-1");
+    for queue in ["a", "b"] {
+        assert_eq!(cluster.get::<QueueService>(key(queue)).waiting().await, Ok(0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_match_that_overtakes_a_withdrawal_replaces_the_next_search() {
+    let (cluster, outage) = start_without("withdraw is_away").await;
+    find(&cluster, "ada", 1_000, &[]).await;
+    cluster.get::<SeekerService>(key("ada")).leave().await.unwrap();
+    for user in ["ada", "b", "c", "d"] {
+        find(&cluster, user, 1_000, &[]).await;
+    }
+    let found = match_of(&cluster, "ada").await;
+    outage.end();
+    pass(Duration::from_secs(15)).await;
+    assert_eq!(match_of(&cluster, "ada").await, found);
+    assert_eq!(cluster.get::<QueueService>(key("doubles")).waiting().await, Ok(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ticket_rests_while_its_user_has_no_connection() {
+    let cluster = start(describe).await;
+    let ada = enter(&cluster, "ada").await;
+    find(&cluster, "ada", 1_000, &[]).await;
+    drop(ada);
+    pass(Duration::from_secs(1)).await;
+    for user in ["b", "c", "d", "e", "f", "g", "h"] {
+        find(&cluster, user, 1_000, &[]).await;
+    }
+    assert!(!match_of(&cluster, "b").await.teams.concat().contains(&"ada".into()));
+    pass(Duration::from_secs(2)).await;
+    assert_eq!(cluster.get::<QueueService>(key("doubles")).waiting().await, Ok(4));
+    let back = cluster.player(0);
+    back.call("game.Hero/ada.enter_on", json!({ "device": "phone" })).await.unwrap();
+    assert_eq!(match_of(&cluster, "ada").await.id, "doubles-2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_party_leaves_together_but_a_stranger_cannot_end_its_search() {
+    let cluster = start(describe).await;
+    for (user, mate) in [("ada", "bob"), ("bob", "ada"), ("pushy", "bob")] {
+        find(&cluster, user, 1_000, &[mate]).await;
+    }
+    for (leaving, told, left) in [("pushy", "pushy", 2), ("ada", "bob", 0)] {
+        cluster.get::<SeekerService>(key(leaving)).leave().await.unwrap();
+        assert_eq!(outcome(&cluster, told).await, Status::Idle);
+        assert_eq!(cluster.get::<QueueService>(key("doubles")).waiting().await, Ok(left));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_party_times_out_together() {
+    let cluster = start_alone(Kit::new().queue("q", Mode::teams(2, 2).timeout(Duration::from_secs(5)))).await;
+    for (user, mate) in [("ada", "bob"), ("bob", "ada")] {
+        cluster.get::<SeekerService>(key(user)).find("q".into(), vec![mate.into()]).await.unwrap();
+        pass(Duration::from_millis(3_500)).await;
+    }
+    assert_eq!(cluster.get::<SeekerService>(key("bob")).status().await, Ok(Status::TimedOut));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_whose_session_has_ended_is_not_matched_before_the_withdrawal_arrives() {
+    let (cluster, _) = start_without("withdraw").await;
+    let _ada = enter(&cluster, "ada").await;
+    find(&cluster, "ada", 1_000, &[]).await;
+    cluster.node(0).user("ada").kick("").await.unwrap();
+    for user in ["b", "c", "d", "e"] {
+        find(&cluster, user, 1_000, &[]).await;
+    }
+    assert_eq!(match_of(&cluster, "b").await, match_of(&cluster, "e").await);
 }

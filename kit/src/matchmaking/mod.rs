@@ -4,11 +4,16 @@
 //! in the commit that removes it. So no crash loses a ticket or puts it into two matches.
 
 mod mode;
+mod packing;
 mod pairing;
 mod search;
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeSet, VecDeque},
+    time::Duration,
+};
 
+use futures::future::join_all;
 use millet::{Table, prelude::*};
 pub use mode::Mode;
 pub(crate) use mode::Modes;
@@ -32,6 +37,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(500);
 const ROUND_LOST_MS: u64 = 60_000;
 /// A round that is so late has probably failed before.
 const ROUND_LATE_MS: u64 = 5_000;
+/// A user whose seeker does not answer in this time counts as present, so a lost node stops no queue.
+const PRESENCE_WAIT: Duration = Duration::from_millis(500);
 /// About an hour, for queues and seekers. A parked message would leave users waiting for an operator.
 const MESSAGE_TRIES: u32 = 120;
 
@@ -52,7 +59,7 @@ pub struct Match {
 #[serde(tag = "state", rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Status {
-    /// There is no search.
+    /// There is no search, or a user of the party has left it.
     #[default]
     Idle,
     /// The user has a ticket.
@@ -76,6 +83,8 @@ pub struct Queue {
     match_count: Persistent<u64>,
     /// When the one round that counts is due.
     round_ms: Persistent<Option<u64>>,
+    /// Users who were found without a connection, in the order in which rounds ask again. Their tickets rest.
+    away: VecDeque<String>,
 }
 
 impl Grain for Queue {
@@ -88,6 +97,7 @@ impl Grain for Queue {
             tickets: c.table("tickets"),
             match_count: c.state("match_count"),
             round_ms: c.state("round_ms"),
+            away: VecDeque::new(),
         }
     }
     millet::states!(tickets, match_count, round_ms);
@@ -117,12 +127,15 @@ impl Queue {
         }
         self.tickets.insert(user.clone(), ticket);
         if self.tickets.len() > MAX_TICKETS {
-            self.conclude(ctx, &user, Status::Refused)?;
+            for user in self.party_of(&user) {
+                self.conclude(ctx, &user, Status::Refused)?;
+            }
         }
         Ok(())
     }
 
-    /// Ends a ticket, if it still waits. It always answers, because an operator may have dropped an earlier message.
+    /// Ends a ticket and those of its party, if it still waits. It always answers, because an operator may have dropped
+    /// an earlier message.
     async fn withdraw(
         &mut self,
         ctx: &Ctx<Self>,
@@ -130,7 +143,7 @@ impl Queue {
         ticket_id: u64,
     ) -> Result<(), CallError<KitError>> {
         if self.tickets.get(&user).is_some_and(|held| held.id == ticket_id) {
-            self.tickets.remove(&user);
+            return self.party_of(&user).iter().try_for_each(|user| self.conclude(ctx, user, Status::Idle));
         }
         Ok(ctx.send::<SeekerService>(user_key(&user)?).conclude(ticket_id, Status::Idle)?)
     }
@@ -140,7 +153,7 @@ impl Queue {
         if *self.round_ms != Some(due_ms) {
             return Ok(());
         }
-        let before = self.tickets.len();
+        let (before, away_before) = (self.tickets.len(), self.away.len());
         match Mode::of(ctx, ctx.text_key()) {
             Ok(mode) => {
                 self.expire(ctx, mode.timeout, &Status::TimedOut)?;
@@ -148,13 +161,14 @@ impl Queue {
                 if self.tickets.len() < before && due_ms + ROUND_LATE_MS < now_ms(ctx) {
                     return Ok(self.plan_round(ctx, Duration::ZERO)?);
                 }
-                self.make_matches(ctx, &mode)?;
+                self.make_matches(ctx, &mode).await?;
             }
             Err(_) => self.expire(ctx, Duration::ZERO, &Status::Refused)?,
         }
         match self.tickets.len() {
             0 => *self.round_ms = None,
             left if before - left >= ROUND_USERS => self.plan_round(ctx, Duration::ZERO)?,
+            _ if self.away.len() > away_before => self.plan_round(ctx, Duration::ZERO)?,
             _ => self.plan_round(ctx, ROUND_PAUSE)?,
         }
         Ok(())
@@ -162,10 +176,30 @@ impl Queue {
 }
 
 impl Queue {
-    fn make_matches(&mut self, ctx: &Ctx<Self>, mode: &Mode) -> Result<(), CallError<KitError>> {
-        let limit = ROUND_USERS.div_ceil(mode.pairing.match_size());
-        let matches = mode.pairing.matches(self.tickets.iter().map(|(_, ticket)| ticket), now_ms(ctx), limit);
-        for teams in matches {
+    /// The teams of this round's matches, without users who are away.
+    async fn pair_present(&mut self, ctx: &Ctx<Self>, mode: &Mode) -> Vec<Vec<Vec<String>>> {
+        self.away.retain(|user| self.tickets.contains_key(user));
+        let asked = Vec::from_iter(self.away.drain(..self.away.len().min(ROUND_USERS)));
+        self.away.extend(away_among(ctx, &asked).await);
+
+        let (limit, mut matches) = (ROUND_USERS.div_ceil(mode.pairing.match_size()), Vec::new());
+        // The second pass lets those who were paired with an absent user keep their turn.
+        for _ in 0..2 {
+            let resting = BTreeSet::from_iter(&self.away);
+            let tickets = self.tickets.iter().filter(|(user, _)| !resting.contains(user));
+            matches = mode.pairing.matches(tickets.map(|(_, ticket)| ticket), now_ms(ctx), limit);
+            let away = away_among(ctx, &matches.concat().concat()).await;
+            if away.is_empty() {
+                break;
+            }
+            matches.retain(|teams| teams.iter().flatten().all(|user| !away.contains(user)));
+            self.away.extend(away);
+        }
+        matches
+    }
+
+    async fn make_matches(&mut self, ctx: &Ctx<Self>, mode: &Mode) -> Result<(), CallError<KitError>> {
+        for teams in self.pair_present(ctx, mode).await {
             *self.match_count += 1;
             let id = format!("{}-{}", ctx.key(), *self.match_count);
             let found = Match { room: format!("match:{id}"), id, teams };
@@ -185,8 +219,21 @@ impl Queue {
     ) -> Result<(), CallError<KitError>> {
         let cutoff_ms = now_ms(ctx).saturating_sub(millis(age));
         let old = self.tickets.iter().filter(|(_, ticket)| ticket.since_ms <= cutoff_ms);
-        let users: Vec<String> = old.map(|(user, _)| user.clone()).take(ROUND_USERS).collect();
+        let mut users = BTreeSet::new();
+        for (user, _) in old {
+            users.extend(self.party_of(user));
+            if users.len() >= ROUND_USERS {
+                break;
+            }
+        }
         users.iter().try_for_each(|user| self.conclude(ctx, user, outcome.clone()))
+    }
+
+    /// The user, and the team mates who wait with the same party.
+    fn party_of(&self, user: &str) -> Vec<String> {
+        let Some(Ticket { party, .. }) = self.tickets.get(user) else { return Vec::new() };
+        let agrees = |mate: &&String| self.tickets.get(*mate).is_some_and(|ticket| ticket.party == *party);
+        party.iter().filter(agrees).cloned().collect()
     }
 
     fn conclude(&mut self, ctx: &Ctx<Self>, user: &str, outcome: Status) -> Result<(), CallError<KitError>> {
@@ -201,4 +248,12 @@ impl Queue {
         *self.round_ms = Some(due_ms);
         ctx.send_after::<QueueService>(ctx.key().clone(), after).round(due_ms)
     }
+}
+
+async fn away_among(ctx: &Ctx<Queue>, users: &[String]) -> Vec<String> {
+    let ask = |user: String| async move {
+        let seeker = ctx.get_with_deadline::<SeekerService>(user_key(&user).ok()?, PRESENCE_WAIT);
+        seeker.is_away().await.ok()?.then_some(user)
+    };
+    join_all(users.iter().cloned().map(ask)).await.into_iter().flatten().collect()
 }

@@ -1,11 +1,12 @@
 //! One user's search. It stays `Waiting` until its queue has answered, so a user has one ticket at most.
+//! A `find` right after `leave` waits here for that answer.
 
 use std::{
     collections::{BTreeSet, VecDeque},
     time::Duration,
 };
 
-use millet::prelude::*;
+use millet::{clients::Presence, prelude::*};
 use serde::{Deserialize, Serialize};
 
 use super::{MESSAGE_TRIES, Match, QueueService, Status, mode::Mode, pairing::Ticket};
@@ -34,6 +35,27 @@ struct Search {
     ticket_id: u64,
     /// Matches that were finished while it waited, newest first. A game's `finish` can overtake the queue's answer.
     finished: VecDeque<String>,
+    withdrawal: Option<Withdrawal>,
+}
+
+/// A ticket that the user has given up, until its queue has answered.
+#[derive(Serialize, Deserialize)]
+struct Withdrawal {
+    /// It counts only while this is the search's ticket: 0.1.1 begins a search without removing it.
+    ticket_id: u64,
+    queue: String,
+    /// The ticket that follows, for the queue that the status names.
+    next: Option<Ticket>,
+}
+
+impl Search {
+    fn is_withdrawn(&self) -> bool {
+        self.withdrawal.as_ref().is_some_and(|withdrawal| withdrawal.ticket_id == self.ticket_id)
+    }
+
+    fn take_withdrawal(&mut self) -> Option<Withdrawal> {
+        self.withdrawal.take().filter(|withdrawal| withdrawal.ticket_id == self.ticket_id)
+    }
 }
 
 impl Grain for Seeker {
@@ -66,26 +88,31 @@ impl Seeker {
         party: Vec<String>,
     ) -> Result<(), CallError<KitError>> {
         let (mode, user) = (Mode::of(ctx, &queue)?, ctx.text_key().to_owned());
-        Code::Conflict
-            .unless(!matches!(*self.status, Status::Waiting { .. }), "you are in a queue; leave it first")?;
+        let is_waiting = matches!(*self.status, Status::Waiting { .. });
+        let has_next = matches!(self.search.withdrawal, Some(Withdrawal { next: Some(_), .. }));
+        let has_left = self.search.is_withdrawn() && !has_next;
+        Code::Conflict.unless(!is_waiting || has_left, "you are in a queue; leave it first")?;
         let party: BTreeSet<String> = party.into_iter().chain([user.clone()]).collect();
         check_size("the users of a party", party.len(), 1..=mode.pairing.team_size)?;
         party.iter().try_for_each(|user| user_key(user).map(drop))?;
         let place = match &mode.board {
-            Some(board) => ctx.get::<RankService>(Key::text(board)?).place(user.clone()).await?,
+            Some(board) => ctx.get::<RankService>(Key::text(board)?).place(user).await?,
             None => None,
         };
-        let id = ctx.new_id().await?;
-        self.leave(ctx).await?;
         let rating = place.map_or(mode.default_rating, |place| place.score);
-        ctx.send::<QueueService>(Key::text(&queue)?)
-            .enter(user, Ticket { id, party, rating, since_ms: now_ms(ctx) })?;
+        let ticket = Ticket { id: ctx.new_id().await?, party, rating, since_ms: now_ms(ctx) };
+        if is_waiting && let Some(withdrawal) = &mut self.search.withdrawal {
+            withdrawal.next = Some(ticket);
+        } else {
+            self.leave(ctx).await?;
+            *self.search = enter(ctx, &queue, ticket)?;
+        }
         *self.status = Status::Waiting { queue };
-        *self.search = Search { ticket_id: id, finished: VecDeque::new() };
         Ok(())
     }
 
-    /// Leaves the queue, or the match's room. A match that the queue has made already still arrives.
+    /// Leaves the queue, or the match's room. A match that the queue has made already still arrives, and
+    /// replaces a search that was begun meanwhile.
     #[client]
     async fn leave(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         match &*self.status {
@@ -128,13 +155,24 @@ impl Seeker {
         outcome: Status,
     ) -> Result<(), PlatformError> {
         // An erased user waits for nothing.
-        if matches!(*self.status, Status::Waiting { .. }) && self.search.ticket_id == ticket_id {
-            *self.status = match outcome {
-                Status::Matched(found) if self.search.finished.contains(&found.id) => finished(ctx, found)?,
-                other => other,
-            };
+        if let Status::Waiting { queue } = &*self.status
+            && self.search.ticket_id == ticket_id
+        {
+            match (outcome, self.search.take_withdrawal().and_then(|withdrawal| withdrawal.next)) {
+                (Status::Matched(found), _) if self.search.finished.contains(&found.id) => {
+                    *self.status = finished(ctx, found)?;
+                }
+                (outcome @ Status::Matched(_), _) | (outcome, None) => *self.status = outcome,
+                (_, Some(next)) => *self.search = enter(ctx, queue, next)?,
+            }
         }
         self.joined(ctx).await
+    }
+
+    /// For the queue: whether the user has left, or has sessions of which none is connected. A bot has no session.
+    async fn is_away(&self, ctx: &Ctx<Self>) -> Result<bool, PlatformError> {
+        let status = ctx.user(ctx.text_key()).status().await?;
+        Ok(self.search.is_withdrawn() || (status.presence != Presence::Out && status.gateway.is_none()))
     }
 
     /// Millet calls this when a session begins: the user returns to the match's room.
@@ -150,11 +188,19 @@ impl Seeker {
     #[client(left)]
     async fn left(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         if let Status::Waiting { queue } = &*self.status {
-            ctx.send::<QueueService>(Key::text(queue)?)
-                .withdraw(ctx.text_key().to_owned(), self.search.ticket_id)?;
+            let ticket_id = self.search.ticket_id;
+            let queue = self.search.take_withdrawal().map_or_else(|| queue.clone(), |earlier| earlier.queue);
+            ctx.send::<QueueService>(Key::text(&queue)?).withdraw(ctx.text_key().to_owned(), ticket_id)?;
+            self.search.withdrawal = Some(Withdrawal { ticket_id, queue, next: None });
         }
         Ok(())
     }
+}
+
+fn enter(ctx: &Ctx<Seeker>, queue: &str, ticket: Ticket) -> Result<Search, PlatformError> {
+    let search = Search { ticket_id: ticket.id, ..Search::default() };
+    ctx.send::<QueueService>(Key::text(queue)?).enter(ctx.text_key().to_owned(), ticket)?;
+    Ok(search)
 }
 
 fn finished(ctx: &Ctx<Seeker>, found: Match) -> Result<Status, PlatformError> {
