@@ -17,7 +17,11 @@ use crate::{
     matchmaking::{Mode, Modes, Queue, Seeker},
     names::{Names, NamesService},
     org::{MaxMembers, Member, Org},
-    rank::{Board, Boards, Rank, rank},
+    rank::{
+        Board, Boards, Rank,
+        index::{KeepsIndex, ScoreIndex},
+        rank,
+    },
     wallet::{Wallet, wallet},
 };
 
@@ -163,6 +167,10 @@ impl Kit {
             let boards = self.boards.clone();
             node = node.check_at_start(move |now| check_schedules(&boards, now));
             node = node.reminders().resource(self.boards).kit_grain::<Rank>();
+            node = node.resource(KeepsIndex(self.has_gm));
+            if self.has_gm {
+                node = node.kit_grain::<ScoreIndex>();
+            }
             node = node.open_to::<rank::SubmitOnce>(&scorers);
             node =
                 node.open_to::<rank::Import>(&gms).open_to::<rank::Remove>(&gms).open_to::<rank::Reset>(&gms);
@@ -175,7 +183,7 @@ impl Kit {
         }
         if self.data.has_orgs {
             node = node.resource(MaxMembers(self.max_members)).kit_grain::<Org>().kit_grain::<Member>();
-            node = node.ensure_grain::<Names>();
+            node = node.reminders().ensure_grain::<Names>();
         }
         if self.has_mail {
             node = node.kit_grain::<Mailbox>().kit_grain::<Bulletin>();

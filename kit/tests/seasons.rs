@@ -1,15 +1,15 @@
 //! Resets, the archive and rewards.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use millet::{NodeBuilder, testing::*};
+use millet::{NodeBuilder, rt::runtime::StateWrite, testing::*};
 use millet_kit::{
     Kit,
     mail::MailboxService,
     rank::{Board, RankService},
 };
 
-use crate::{game::*, rank::row_counts};
+use crate::{faults::*, game::*, rank::row_counts};
 
 #[tokio::test(start_paused = true)]
 async fn a_weekly_board_mails_its_prizes_and_keeps_two_weeks() {
@@ -120,4 +120,87 @@ async fn rewards_of_the_largest_size_arrive() {
     board.import((1..=11).map(|n| (n.to_string(), -n)).collect()).await.unwrap();
     board.reset(1).await.unwrap();
     eventually(async || last.matches().await.unwrap().pop()).await;
+}
+
+/// So many days after the cluster's start.
+fn day_ms(days: u32) -> u64 {
+    (thursday() + days * DAY).duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
+}
+
+async fn prizes(cluster: &Cluster, user: &str) -> Vec<u64> {
+    let letters = cluster.get::<MailboxService>(key(user)).contents().await.unwrap();
+    letters.iter().map(|mail| mail.letter.goods.amount("gold")).collect()
+}
+
+/// Ends the activation of `weekly`, and stores its calendar as 0.1.1 does.
+async fn store_old_calendar(cluster: &Cluster) {
+    let value = Some(r#"{"season":1,"cron":["0 0 * * MON","UTC"],"reset_due_ms":0}"#.into());
+    let write = StateWrite { state: "calendar".into(), value, if_version: None, unread: false };
+    let board = grain_id::<RankService>(key("weekly"));
+    cluster.node(1).runtime().write_state(&board, write, Duration::from_secs(5)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_score_after_the_due_time_ends_the_season_before_a_late_reminder_does() {
+    for is_old in [false, true] {
+        let (cluster, outage) = start_without("reset_on_schedule").await;
+        let board = cluster.get::<RankService>(key("weekly"));
+        board.submit("early".into(), 100).await.unwrap();
+        pass(Duration::from_secs(1)).await;
+        cluster.skip(4 * DAY).await;
+        if is_old {
+            store_old_calendar(&cluster).await;
+        }
+        board.submit("late".into(), 101).await.unwrap();
+        outage.end();
+        cluster.skip(DAY).await;
+        assert_eq!([prizes(&cluster, "early").await, prizes(&cluster, "late").await], [vec![600], vec![]]);
+        let seasons = json!([
+            { "season": 2, "entry_count": 1, "ended_ms": null, "ends_ms": day_ms(11) },
+            { "season": 1, "entry_count": 1, "ended_ms": day_ms(4), "ends_ms": null },
+        ]);
+        assert_eq!(json!(board.seasons().await.unwrap()), seasons);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_board_does_not_reset_on_a_schedule_that_a_deploy_has_replaced() {
+    let kit = |cron| Kit::new().board("b", Board::sum().resets(cron, "UTC"));
+    let mut cluster = start_alone(kit("0 0 * * MON")).await;
+    cluster.get::<RankService>(key("b")).submit("ada".into(), 1).await.unwrap();
+    pass(Duration::from_secs(1)).await;
+    deploy(&mut cluster, kit("0 0 * * WED")).await;
+    cluster.skip(WEEK).await;
+    let seasons = cluster.get::<RankService>(key("b")).seasons().await.unwrap();
+    let ends = Vec::from_iter(seasons.iter().map(|info| (info.season, info.ended_ms)));
+    assert_eq!(ends, [(2, None), (1, Some(day_ms(6)))]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_board_from_an_export_without_reminders_sets_its_reminder_again() {
+    let mut cluster = start_alone(Kit::new().board("weekly", Board::sum())).await;
+    cluster.get::<RankService>(key("weekly")).submit("ada".into(), 1).await.unwrap();
+    deploy(&mut cluster, Kit::new().board("weekly", weekly()).mail()).await;
+    let board = cluster.get::<RankService>(key("weekly"));
+    store_old_calendar(&cluster).await;
+    board.top(1).await.unwrap();
+    pass(Duration::from_secs(1)).await;
+    cluster.skip(WEEK).await;
+    assert_eq!(prizes(&cluster, "ada").await, [600]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_banned_user_wins_no_prize_and_the_others_move_up() {
+    let cluster = start(describe).await;
+    let (board, users) = (cluster.get::<RankService>(key("weekly")), ["d", "c", "crook", "b", "a", "cheat"]);
+    board.import(users.map(String::from).into_iter().zip(1..).collect()).await.unwrap();
+    for user in ["cheat", "crook"] {
+        cluster.node(0).user(user).ban(WEEK, "cheating").await.unwrap();
+    }
+    board.reset(1).await.unwrap();
+    pass(Duration::from_secs(2)).await;
+    for (user, gold) in users.into_iter().zip([0, 200, 0, 300, 600, 0]) {
+        assert_eq!(prizes(&cluster, user).await.iter().sum::<u64>(), gold, "{user}");
+    }
+    assert_eq!(board.page(1, 0, 1).await.unwrap()[0].user, "a");
 }

@@ -1,6 +1,6 @@
 //! Where a user's data is, in the installed services and in the game's own grains: to show it, and to erase it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use millet::{
@@ -19,7 +19,11 @@ use crate::{
     mail::{Mail, MailboxService},
     matchmaking::SeekerService,
     org::{MemberService, Membership},
-    rank::{CALENDAR, Calendar, RankService},
+    rank::{
+        RankService,
+        index::{ScoreIndexService, bucket},
+        unindexed_boards,
+    },
     wallet::WalletService,
 };
 
@@ -37,6 +41,9 @@ pub struct Report {
     pub mail: Vec<Mail>,
     /// The user's org.
     pub membership: Option<Membership>,
+    /// The keys of the boards on which the user has a score, up to 1,000.
+    #[serde(default)]
+    pub boards: BTreeSet<String>,
     /// The answers of the game's own methods, by `TYPE.METHOD`; `{"error": …}` for one that has failed.
     pub game: BTreeMap<String, Value>,
 }
@@ -63,6 +70,7 @@ impl UserData {
             goods: ctx.get::<WalletService>(user.clone()).goods().await?,
             mail: ctx.get::<MailboxService>(user.clone()).contents().await?,
             membership: None,
+            boards: BTreeSet::new(),
             game: BTreeMap::new(),
         };
         if self.has_accounts {
@@ -70,6 +78,10 @@ impl UserData {
         }
         if self.has_orgs {
             report.membership = ctx.get::<MemberService>(user.clone()).membership().await?;
+        }
+        if self.has_boards {
+            let id = user.to_string();
+            report.boards = ctx.get::<ScoreIndexService>(bucket(&id)).boards(id).await?;
         }
         let caller = ctx.resource::<JsonCaller>()?;
         for (service, method) in &self.inspected {
@@ -110,7 +122,8 @@ impl UserData {
         Ok(erase::<WalletService>(ctx, user).await?)
     }
 
-    /// Sends the user's removal to one page of the stored boards. Returns the last of them, or `None` at the end.
+    /// Sends the user's removal to those of one page of boards that the index lacks, and returns the page's last key.
+    /// After the last page it sends it to the index, which by then has heard from every board that was skipped.
     pub(super) async fn erase_scores(
         &self,
         ctx: &Ctx<Gm>,
@@ -120,15 +133,15 @@ impl UserData {
         if !self.has_boards {
             return Ok(None);
         }
-        let mut pages = ctx.stored::<RankService>().states::<Calendar>(CALENDAR);
-        if let Some(board) = after {
-            pages = pages.after(Key::text(&board)?);
+        let after = after.as_deref().map(Key::text).transpose()?;
+        let (boards, last) = unindexed_boards(ctx, after).await.map_err(interrupted)?;
+        for board in boards {
+            ctx.send::<RankService>(board).remove(user.to_owned())?;
         }
-        let boards = pages.next_page().await.map_err(interrupted)?.unwrap_or_default();
-        for (board, _) in &boards {
-            ctx.send::<RankService>(board.clone()).remove(user.to_owned())?;
+        if last.is_none() {
+            ctx.send::<ScoreIndexService>(bucket(user)).remove_scores(user.to_owned())?;
         }
-        Ok(boards.last().map(|(board, _)| board.to_string()))
+        Ok(last.map(|board| board.to_string()))
     }
 }
 

@@ -31,6 +31,8 @@ pub struct Board {
 pub struct Winner {
     /// The season that has ended.
     pub season: u64,
+    /// When, in milliseconds since 1970. A scheduled end is the same on every key of the board, unlike `season`.
+    pub ended_ms: u64,
     /// The user's place in it.
     pub place: Place,
 }
@@ -78,7 +80,7 @@ impl Board {
     }
 
     /// Begins a new season at the times of a cron text, such as `("0 0 * * MON", "UTC")`. A board takes a changed
-    /// schedule with its next score. A wrong text or zone fails the node's start.
+    /// schedule with its next activation. A wrong text or zone fails the node's start.
     pub fn resets(self, cron: &str, zone: &str) -> Self {
         Self { cron: Some((cron.to_owned(), zone.to_owned())), ..self }
     }
@@ -93,7 +95,7 @@ impl Board {
     }
 
     /// Calls `reward` for each of the first `places` of an ended season. It may run again after a fault, and only its
-    /// sends take effect exactly once. It can make up to 30 of them, with 400 KB in all.
+    /// sends take effect exactly once. It can make up to 30 of them, with 400 KB in all. A banned user loses the place.
     pub fn rewards(
         self,
         places: u64,

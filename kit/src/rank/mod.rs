@@ -3,15 +3,23 @@
 //! A board is one grain. Its activation loads the root of each season, and reads other rows when it needs them.
 
 mod board;
+mod calendar;
+pub(crate) mod index;
 mod standings;
 mod tree;
+mod upkeep;
 
 use std::collections::BTreeSet;
 
 pub(crate) use board::Boards;
 pub use board::{Board, Winner};
+use calendar::{CALENDAR, Calendar, Indexed};
 use futures::future::try_join_all;
-use millet::{Table, prelude::*, reminders::Schedule};
+use millet::{
+    Table,
+    data::{DataCtx, DataError},
+    prelude::*,
+};
 use serde::{Deserialize, Serialize};
 pub use standings::Place;
 use standings::{Season, Standings};
@@ -20,17 +28,13 @@ use tree::Root;
 use crate::{
     clock::{now_ms, unix_ms},
     error::{Code, KitError, check_size},
-    keys::{calling_user, sharded, user_key},
+    keys::{calling_user, end_if_empty, sharded, user_key},
 };
 
 /// Places in one answer.
 const PAGE_PLACES: usize = 100;
-/// Places that one step rewards. They share the 4 MiB of a turn's sends.
-const REWARD_PLACES: u64 = 10;
 /// Scores in one import: well within the 10,000 rows of a commit.
 const IMPORT_SCORES: usize = 4_000;
-/// The state that every board with a score has.
-pub(crate) const CALENDAR: &str = "calendar";
 
 /// The grain `kit.Rank/BOARD`. The key `BOARD:ANYTHING` is a separate board with the same rules.
 pub struct Rank {
@@ -50,22 +54,15 @@ pub struct SeasonInfo {
     pub entry_count: u64,
     /// When it ended, in milliseconds since 1970; `None` for the current one.
     pub ended_ms: Option<u64>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Calendar {
-    /// 0 until the board has a score.
-    season: u64,
-    /// The cron text and zone of the reminder that is set.
-    cron: Option<(String, String)>,
-    /// When the last scheduled reset was due. A reminder may call twice.
-    reset_due_ms: u64,
+    /// When the schedule ends the current season; `None` for an ended one, and without a schedule.
+    pub ends_ms: Option<u64>,
 }
 
 impl Grain for Rank {
     type Service = RankService;
     fn options() -> GrainOptions {
-        sharded().hot()
+        // No client can call `submit_once`, so the game decides how often it runs for a player.
+        sharded().hot().player_answer_bytes(GrainOptions::default().player_answer_bytes)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         let (key, boards) = (c.key().to_string(), c.resource::<Boards>());
@@ -77,6 +74,14 @@ impl Grain for Rank {
             seasons: c.table("seasons"),
             standings: Standings::declare(c, cache_bytes),
         }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        if self.calendar.season == 0 {
+            end_if_empty(ctx, |board| board.calendar.season == 0);
+        } else if self.board.is_some() {
+            self.start_repair(ctx);
+        }
+        Ok(())
     }
     fn persist(&mut self, p: &mut Persist<'_>) {
         p.visit(&mut self.calendar);
@@ -95,10 +100,14 @@ impl Rank {
         score: i64,
     ) -> Result<Place, CallError<KitError>> {
         user_key(&user)?;
-        let (board, season, standings) = self.open_season(ctx)?;
-        let is_lowest_first = season.is_lowest_first;
+        let (board, season, standings) = self.open_season(ctx).await?;
+        let (is_lowest_first, entry_count) = (season.is_lowest_first, season.root.entry_count());
         let combine = |old: Option<i64>| old.map_or(score, |old| board.combine(old, score, is_lowest_first));
-        Ok(standings.update(season, user, combine).await?)
+        let place = standings.update(season, user, combine).await?;
+        if season.root.entry_count() > entry_count {
+            index::insert(ctx, vec![(season.root.season, place.user.clone())])?;
+        }
+        Ok(place)
     }
 
     /// As `submit`, for callers that cannot send. For 24 hours, a repeat with the same `id` gets the first answer.
@@ -123,16 +132,26 @@ impl Rank {
     ) -> Result<usize, CallError<KitError>> {
         check_size("the scores of an import", scores.len(), 1..=IMPORT_SCORES)?;
         scores.iter().try_for_each(|(user, _)| user_key(user).map(drop))?;
-        let (_, season, standings) = self.open_season(ctx)?;
-        Ok(standings.import(season, &scores).await?)
+        let (_, season, standings) = self.open_season(ctx).await?;
+        let taken = standings.import(season, &scores).await;
+        // An import that fails keeps some of its scores.
+        let stored = scores.into_iter().take(*taken.as_ref().unwrap_or(&IMPORT_SCORES));
+        index::insert(ctx, stored.map(|(user, _)| (season.root.season, user)).collect())?;
+        Ok(taken?)
     }
 
     /// Removes a user from all seasons.
-    async fn remove(&mut self, _: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
+    async fn remove(&mut self, ctx: &Ctx<Self>, user: String) -> Result<(), CallError<KitError>> {
         user_key(&user)?;
         let numbers: Vec<u64> = self.seasons.iter().map(|(number, _)| *number).collect();
         for number in numbers {
-            self.standings.remove(self.seasons.get_mut(&number).expect("it was just listed"), &user).await?;
+            let season = self.seasons.get_mut(&number).expect("it was just listed");
+            if self.standings.remove(season, &user).await? {
+                index::remove(ctx, vec![(number, user.clone())])?;
+            }
+        }
+        if self.calendar.season > 0 && self.board.is_some() {
+            self.check_index(ctx)?;
         }
         Ok(())
     }
@@ -187,11 +206,14 @@ impl Rank {
     /// The current season, and then the archived ones that have had a score, newest first.
     #[client(any)]
     #[outside]
-    async fn seasons(&self, _: &Ctx<Self>) -> Result<Vec<SeasonInfo>, KitError> {
+    async fn seasons(&self, ctx: &Ctx<Self>) -> Result<Vec<SeasonInfo>, KitError> {
+        let cron = declared(&self.board)?.cron.as_ref();
+        let ends_ms = cron.and_then(|cron| self.calendar.end_ms(cron, None, now_ms(ctx)));
         let info = |season, stored: Option<&Season>| SeasonInfo {
             season,
             entry_count: stored.map_or(0, |stored| stored.root.entry_count()),
             ended_ms: stored.and_then(|stored| stored.ended_ms),
+            ends_ms: ends_ms.filter(|_| season == self.current()),
         };
         let ended =
             self.seasons.range(..self.current()).rev().map(|(number, stored)| info(*number, Some(stored)));
@@ -230,38 +252,25 @@ impl Rank {
     /// Ends this season now. False if it is not the current one, so a repeat ends no second season.
     #[idempotent]
     async fn reset(&mut self, ctx: &Ctx<Self>, season: u64) -> Result<bool, CallError<KitError>> {
-        declared(&self.board)?;
+        self.catch_up(ctx).await?;
         if season != self.current() {
             return Ok(false);
         }
-        ctx.send::<RankService>(ctx.key().clone()).settle()?;
-        if let Some(ended) = self.seasons.get_mut(&season) {
-            ended.ended_ms = Some(now_ms(ctx));
-        }
-        self.calendar.season = season + 1;
+        self.end_season(ctx, now_ms(ctx))?;
         Ok(true)
     }
 
     /// The board's reminder calls this.
     async fn reset_on_schedule(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
-        let due_ms = ctx.reminded().map_or(0, |reminded| unix_ms(reminded.due));
-        if due_ms <= self.calendar.reset_due_ms {
-            return Ok(());
-        }
-        // An abandoned board gives up its reminder until its next score.
-        let cron =
-            self.board.as_ref().and_then(|board| board.cron.clone()).filter(|_| !self.seasons.is_empty());
-        if cron.is_some() {
-            self.reset(ctx, self.current()).await?;
-        }
-        self.calendar.reset_due_ms = due_ms;
-        Ok(schedule(&mut self.calendar, ctx, &cron)?)
+        let Some(due_ms) = ctx.reminded().map(|reminded| unix_ms(reminded.due)) else { return Ok(()) };
+        // The reminder's node may have a clock that is ahead.
+        Ok(self.follow(ctx, self.idle_cron(), Some(due_ms), now_ms(ctx).max(due_ms))?)
     }
 
-    /// One step of the work after a reset: rewards first, then old rows. The board sends this to itself until nothing is
-    /// left, so other calls run between the steps, and a crash loses none.
+    /// One step of the board's own work: rewards first, then old rows, then the index. The board sends this to itself
+    /// until nothing is left, so other calls run between the steps, and a crash loses none.
     async fn settle(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
-        if self.reward_some(ctx).await? || self.purge_some().await? {
+        if self.reward_some(ctx).await? || self.purge_some(ctx).await? || self.index_some(ctx).await? {
             ctx.send::<RankService>(ctx.key().clone()).settle()?;
         }
         Ok(())
@@ -278,66 +287,40 @@ impl Rank {
     }
 
     /// Prepares the current season for a score.
-    fn open_season(
+    async fn open_season(
         &mut self,
         ctx: &Ctx<Self>,
     ) -> Result<(&Board, &mut Season, &mut Standings), CallError<KitError>> {
+        self.catch_up(ctx).await?;
+        self.check_index(ctx)?;
         let (board, number) = (declared(&self.board)?, self.current());
-        schedule(&mut self.calendar, ctx, &board.cron)?;
         if !self.seasons.contains_key(&number) {
             self.calendar.season = number;
             self.seasons.insert(number, Season::new(Root::new(number, board.fanout), board.is_lowest_first));
         }
         Ok((board, self.seasons.get_mut(&number).expect("it was just inserted"), &mut self.standings))
     }
+}
 
-    /// False if no ended season owes a reward.
-    async fn reward_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, CallError<KitError>> {
-        let board = declared(&self.board)?;
-        let owing = self
-            .seasons
-            .range(..self.current())
-            .find_map(|(number, season)| Some((*number, season.next_reward?)));
-        let Some((number, next)) = owing else { return Ok(false) };
-        let season = self.seasons.get_mut(&number).expect("it was just found");
-        let limit = board.rewarded_places.saturating_sub(next).min(REWARD_PLACES);
-        let places = self.standings.places(season, next, limit as usize).await?;
-        season.next_reward = places.last().map(|last| last.rank).filter(|rank| *rank < board.rewarded_places);
-        places.into_iter().try_for_each(|place| (board.reward)(ctx, Winner { season: number, place }))?;
-        Ok(true)
+/// Reads one page of the stored boards. Returns those that the index may not know of, and the page's last key.
+pub(crate) async fn unindexed_boards(
+    ctx: &Ctx<impl Grain>,
+    after: Option<Key>,
+) -> Result<(Vec<Key>, Option<Key>), DataError> {
+    let mut pages = ctx.stored::<RankService>().states::<Calendar>(CALENDAR);
+    if let Some(board) = after {
+        pages = pages.after(board);
     }
-
-    /// False if no row is older than the archive.
-    async fn purge_some(&mut self) -> Result<bool, CallError<KitError>> {
-        let oldest = self.current().saturating_sub(declared(&self.board)?.archive);
-        self.seasons.retain(|number, _| *number >= oldest);
-        let first_kept = self.seasons.iter().next().map_or(self.current(), |(number, _)| *number);
-        Ok(self.standings.purge_before(first_kept).await?)
+    let mut boards = pages.next_page().await?.unwrap_or_default();
+    let last = boards.last().map(|(board, _)| board.clone());
+    if index::is_reliable(ctx) {
+        boards.retain(|(_, calendar)| calendar.indexed != Indexed::All);
     }
+    Ok((boards.into_iter().map(|(board, _)| board).collect(), last))
 }
 
 fn declared(board: &Option<Board>) -> Result<&Board, KitError> {
     board.as_ref().ok_or_else(|| {
         Code::NotFound.error("there is no such board; call kit.Rank/NAME with a name given to Kit::board")
     })
-}
-
-/// Makes the board's reminder agree with `cron`, in the turn's commit.
-fn schedule(
-    calendar: &mut Persistent<Calendar>,
-    ctx: &Ctx<Rank>,
-    cron: &Option<(String, String)>,
-) -> Result<(), PlatformError> {
-    if calendar.cron == *cron {
-        return Ok(());
-    }
-    let (reminder, args) = (ctx.reminder("reset"), rank::ResetOnScheduleArgs {});
-    match cron {
-        Some((text, zone)) => {
-            reminder.set_in_commit::<rank::ResetOnSchedule>(ctx, args, Schedule::cron(text, zone))?
-        }
-        None => reminder.cancel_in_commit(ctx)?,
-    }
-    calendar.cron.clone_from(cron);
-    Ok(())
 }

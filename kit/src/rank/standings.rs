@@ -1,7 +1,10 @@
 //! The scores of a board's seasons: a row for each user, and the tree that orders them. Both change in one commit.
 //! Every key begins with its season, so a reset moves no row.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
 
 use futures::future::try_join_all;
 use millet::{PagedTable, RowKey, RowValue, prelude::*};
@@ -39,6 +42,9 @@ pub(super) struct Season {
     /// The index of the next entry to reward; `None` when all rewards are sent.
     pub next_reward: Option<u64>,
     update_count: u64,
+    /// It falls behind when 0.1.1 makes an update, which the index does not hear of.
+    #[serde(default)]
+    tracked_count: u64,
 }
 
 /// A score, and the number of the update that set it.
@@ -51,7 +57,22 @@ pub(super) struct Standings {
 
 impl Season {
     pub fn new(root: Root, is_lowest_first: bool) -> Self {
-        Self { root, is_lowest_first, ended_ms: None, next_reward: Some(0), update_count: 0 }
+        Self {
+            root,
+            is_lowest_first,
+            ended_ms: None,
+            next_reward: Some(0),
+            update_count: 0,
+            tracked_count: 0,
+        }
+    }
+
+    pub fn has_untracked_updates(&self) -> bool {
+        self.tracked_count != self.update_count
+    }
+
+    pub fn track_updates(&mut self) {
+        self.tracked_count = self.update_count;
     }
 
     /// Turns a score into its ascending form, and back. Unlike `-`, `!` cannot overflow.
@@ -69,6 +90,7 @@ impl Season {
 
     fn stamp(&mut self, score: i64) -> Score {
         self.update_count += 1;
+        self.tracked_count += 1;
         (score, self.update_count)
     }
 }
@@ -87,6 +109,20 @@ impl Standings {
         p.visit_table(&mut self.scores);
         p.visit_table(&mut self.nodes.branches);
         p.visit_table(&mut self.nodes.leaves);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.scores.is_empty()
+    }
+
+    /// The seasons and users of the scores that follow `last`.
+    pub async fn entries_after(
+        &self,
+        last: (u64, String),
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, PlatformError> {
+        let rows = self.scores.range((Bound::Excluded(last), Bound::Unbounded), limit).await?;
+        Ok(rows.into_iter().map(|(key, _)| key).collect())
     }
 
     pub async fn place(&self, season: &Season, user: String) -> Result<Option<Place>, PlatformError> {
@@ -171,21 +207,22 @@ impl Standings {
         Ok(taken)
     }
 
-    pub async fn remove(&mut self, season: &mut Season, user: &str) -> Result<(), PlatformError> {
-        let Some(old) = self.scores.remove(&season.key(user)).await? else { return Ok(()) };
+    /// False if the user has no score in this season.
+    pub async fn remove(&mut self, season: &mut Season, user: &str) -> Result<bool, PlatformError> {
+        let Some(old) = self.scores.remove(&season.key(user)).await? else { return Ok(false) };
         let position = season.position(old);
         let index = self.nodes.remove(&mut season.root, position).await?.index;
         // Those behind move up, and the rewards must not skip one of them.
         season.next_reward = season.next_reward.map(|next| next - u64::from(index < next));
-        Ok(())
+        Ok(true)
     }
 
-    /// Removes some rows of the seasons before this one. False if there were none.
-    pub async fn purge_before(&mut self, season: u64) -> Result<bool, PlatformError> {
+    /// Removes some rows of the seasons before this one, and returns the keys of the scores. `None` if there were no rows.
+    pub async fn purge_before(&mut self, season: u64) -> Result<Option<Vec<(u64, String)>>, PlatformError> {
         let scores = purge(&mut self.scores, (season, String::new()), PURGE_ROWS).await?;
         let leaves = purge(&mut self.nodes.leaves, (season, 0), PURGE_ROWS / 8).await?;
         let branches = purge(&mut self.nodes.branches, (season, 0), PURGE_ROWS / 8).await?;
-        Ok(scores + leaves + branches > 0)
+        Ok((scores.len() + leaves.len() + branches.len() > 0).then_some(scores))
     }
 
     /// True if no stored user lies between these, as when a new board is filled in the order of ids.
@@ -211,9 +248,8 @@ async fn purge<K: RowKey + Clone, V: RowValue + Clone>(
     table: &mut PagedTable<K, V>,
     end: K,
     limit: usize,
-) -> Result<usize, PlatformError> {
+) -> Result<Vec<K>, PlatformError> {
     let keys: Vec<K> = table.range(..end, limit).await?.into_iter().map(|(key, _)| key).collect();
-    let count = keys.len();
-    table.remove_all(keys).await?;
-    Ok(count)
+    table.remove_all(keys.clone()).await?;
+    Ok(keys)
 }
