@@ -1,19 +1,24 @@
 //! One org's roster and treasury. Its key is its name in lower case, which makes names unique.
 //! Clients cannot call it, so it trusts the `actor` that a member's grain names.
 
-use std::{collections::BTreeMap, mem::take};
+use std::{collections::BTreeMap, mem::take, time::Duration};
 
-use millet::{Table, prelude::*};
+use millet::{Table, data::DataCtx, prelude::*};
 use serde::{Deserialize, Serialize};
 
 use super::roster::{Changes, Request, Role, Roster, Seat};
 use crate::{
     Goods, KitError, Named,
     clock::now_ms,
-    keys::{sharded, user_key},
+    keys::{end_if_empty, sharded, user_key},
     names::{NamesService, ORGS},
     wallet::WalletService,
 };
+
+/// An org is erased so long after its end. Its last member can found it again at once, without meeting the erasure.
+const ERASE_AFTER: Duration = Duration::from_secs(5);
+/// No user has this id. Its seat keeps the name taken during the erasure, which would remove a new org too.
+const ERASING: &str = "";
 
 /// The resource that bounds an org.
 pub(crate) struct MaxMembers(pub usize);
@@ -56,6 +61,10 @@ impl Grain for Org {
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self { name: c.state("name"), seats: c.table("seats"), treasury: c.state("treasury") }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |org| org.seats.is_empty());
+        Ok(())
     }
     millet::states!(name, seats, treasury);
 }
@@ -123,8 +132,33 @@ impl Org {
         } else if self.seats.is_empty() {
             ctx.send::<NamesService>(ORGS).remove(Named { name: take(&mut *self.name), id })?;
             ctx.get::<WalletService>(user_key(&actor)?).credit(take(&mut *self.treasury)).await?;
+            ctx.send_after::<OrgService>(ctx.key().clone(), ERASE_AFTER).begin_erasure()?;
         }
         Ok(changes)
+    }
+
+    /// For `kit.Member`: the first successor of the leader who is not banned.
+    async fn successor(&self, ctx: &Ctx<Self>) -> Result<Option<String>, PlatformError> {
+        for user in self.roster().successors() {
+            if ctx.user(user).status().await?.ban.is_none() {
+                return Ok(Some(user.to_owned()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reserves the name of an org that has ended. The org sends this to itself.
+    async fn begin_erasure(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        if self.seats.is_empty() {
+            self.seats.insert(ERASING.to_owned(), Seat { role: Role::Applicant, since_ms: now_ms(ctx) });
+            ctx.send::<OrgService>(ctx.key().clone()).finish_erasure()?;
+        }
+        Ok(())
+    }
+
+    /// Erases the org, once the reservation is stored. The org sends this to itself.
+    async fn finish_erasure(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        if self.seats.contains_key(ERASING) { ctx.erase().await } else { Ok(()) }
     }
 }
 

@@ -159,6 +159,23 @@ impl Member {
         wallet.credit(goods).await
     }
 
+    /// Passes the org on if this heir is banned. It follows as a send, because a transaction cannot read bans.
+    async fn check_heir(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        if self.is_leader()
+            && ctx.user(ctx.text_key()).status().await?.ban.is_some()
+            && let Some(next) = self.own_org(ctx)?.successor().await.map_err(PlatformError::from)?
+        {
+            ctx.send::<MemberService>(ctx.key().clone()).pass_on(next)?;
+        }
+        Ok(())
+    }
+
+    /// Makes `next` the leader, and this heir a member. The grain sends this to itself.
+    #[transaction]
+    async fn pass_on(&mut self, ctx: &Ctx<Self>, next: String) -> Result<(), CallError<KitError>> {
+        if self.is_leader() { self.ask(ctx, self.own()?.org, Request::PassOn(next)).await } else { Ok(()) }
+    }
+
     /// For another member's transaction.
     #[transaction(join)]
     async fn assign(&mut self, _: &Ctx<Self>, membership: Option<Membership>) {
@@ -175,7 +192,11 @@ impl Member {
     ) -> Result<(), CallError<KitError>> {
         let actor = ctx.text_key();
         user_key(actor)?;
+        let is_succession = matches!(request, Request::Leave | Request::PassOn(_));
         for (user, role) in ctx.get::<OrgService>(Key::text(&org)?).change(actor.to_owned(), request).await? {
+            if is_succession && role == Some(Role::Leader) {
+                ctx.send::<MemberService>(user_key(&user)?).check_heir()?;
+            }
             let membership = role.map(|role| Membership { org: org.clone(), role });
             if user == actor {
                 *self.membership = membership;
@@ -187,6 +208,10 @@ impl Member {
             }
         }
         Ok(())
+    }
+
+    fn is_leader(&self) -> bool {
+        self.own().is_ok_and(|own| own.role == Role::Leader)
     }
 
     fn own(&self) -> Result<Membership, KitError> {

@@ -42,6 +42,8 @@ pub enum Request {
     Kick(String),
     SetRole(String, Role),
     Leave,
+    /// A banned heir makes this member the leader.
+    PassOn(String),
 }
 
 /// Users and their new roles; `None` for those who are out.
@@ -86,8 +88,16 @@ impl Roster<'_> {
                 let former = (*role == Role::Leader).then(|| (actor.to_owned(), Some(Role::Officer)));
                 Ok(one(user, Some(*role)).into_iter().chain(former).collect())
             }
+            Request::PassOn(user) => {
+                self.require(actor, Role::Leader)?;
+                // If that member has left, the heir is named again, and so looks for another.
+                Ok(match self.require(user, Role::Member) {
+                    Ok(()) => [one(actor, Some(Role::Member)), one(user, Some(Role::Leader))].concat(),
+                    Err(_) => one(actor, Some(Role::Leader)),
+                })
+            }
             Request::Leave if self.role(actor) != Ok(Role::Leader) => Ok(one(actor, None)),
-            Request::Leave => Ok(match self.successor() {
+            Request::Leave => Ok(match self.successors().first() {
                 Some(next) => [one(actor, None), one(next, Some(Role::Leader))].concat(),
                 None => self.0.keys().flat_map(|user| one(user, None)).collect(),
             }),
@@ -117,9 +127,11 @@ impl Roster<'_> {
             .ok_or_else(|| Code::NotFound.error("this user is not in the org"))
     }
 
-    /// The member with the highest role below the leader, who has had it longest.
-    fn successor(&self) -> Option<&str> {
+    /// The members below the leader: the highest role first, and within it the one who has had it longest.
+    pub fn successors(&self) -> Vec<&str> {
         let members = self.0.iter().filter(|(_, seat)| matches!(seat.role, Role::Member | Role::Officer));
-        members.min_by_key(|(_, seat)| (Reverse(seat.role), seat.since_ms)).map(|(user, _)| *user)
+        let mut members = Vec::from_iter(members);
+        members.sort_by_key(|(_, seat)| (Reverse(seat.role), seat.since_ms));
+        members.into_iter().map(|(user, _)| *user).collect()
     }
 }
