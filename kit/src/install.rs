@@ -1,6 +1,9 @@
 //! Chooses services, and gives a node their grains and resources.
 
-use std::{num::NonZeroU32, time::SystemTime};
+use std::{
+    num::NonZeroU32,
+    time::{Duration, SystemTime},
+};
 
 use millet::{
     KeyKind, NodeBuilder,
@@ -11,11 +14,11 @@ use millet::{
 
 use crate::{
     KitError,
-    accounts::{Account, Credential, Hasher, Login, MaxSignups, Rounds, Signups},
+    accounts::{Account, Credential, Hasher, Limits, Login, Settings},
     gm::{self, Gm, UserData},
     mail::{Bulletin, Mailbox},
     matchmaking::{Mode, Modes, Queue, Seeker},
-    names::{Names, NamesService},
+    names::{Names, NamesService, normal_form},
     org::{MaxMembers, Member, Org},
     rank::{
         Board, Boards, Rank,
@@ -35,8 +38,7 @@ pub struct Kit {
     boards: Boards,
     modes: Modes,
     max_members: usize,
-    rounds: Rounds,
-    max_signups: MaxSignups,
+    accounts: Settings,
     gm_tokens: Vec<String>,
     shop_tokens: Vec<String>,
     score_tokens: Vec<String>,
@@ -138,16 +140,51 @@ impl Kit {
     }
 
     /// Lets one address try to make so many accounts in ten minutes, instead of 100.
-    pub fn signups_per_address(self, count: u32) -> Self {
-        Self { max_signups: MaxSignups(count), ..self }
+    pub fn signups_per_address(mut self, count: u32) -> Self {
+        self.accounts.max_signups = count;
+        self
     }
 
-    /// Hashes new passwords with so many rounds of PBKDF2, instead of 600,000. Lower it only in tests.
+    /// Lets one address try so many wrong passwords in ten minutes, instead of 100.
+    pub fn wrong_passwords_per_address(mut self, count: u32) -> Self {
+        self.accounts.max_wrong_passwords = count;
+        self
+    }
+
+    /// Hashes passwords with so many rounds of PBKDF2, instead of 600,000. Lower it only in tests.
     ///
     /// # Panics
     /// For 0.
-    pub fn password_rounds(self, rounds: u32) -> Self {
-        Self { rounds: Rounds(NonZeroU32::new(rounds).expect("a hash needs at least one round")), ..self }
+    pub fn password_rounds(mut self, rounds: u32) -> Self {
+        self.accounts.rounds = NonZeroU32::new(rounds).expect("a hash needs at least one round");
+        self
+    }
+
+    /// Takes new passwords of at least so many characters, also those that are easy to guess.
+    pub fn weak_passwords(mut self, min_chars: usize) -> Self {
+        self.accounts.rules.min_chars = min_chars.max(1);
+        self.accounts.rules.takes_weak = true;
+        self
+    }
+
+    /// Also refuses these as new passwords, in any case: the game's name, or a list in your players' language.
+    pub fn refuse_passwords(mut self, passwords: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        self.accounts.rules.refused.extend(passwords.into_iter().map(|text| normal_form(text.as_ref())));
+        self
+    }
+
+    /// Locks a name for so long after 100 wrong passwords in a row, instead of a day. With `Duration::MAX`, only
+    /// `reset_password` unlocks it.
+    pub fn password_lockout(mut self, time: Duration) -> Self {
+        self.accounts.lockout = time;
+        self
+    }
+
+    /// Lets `link_device` work for so long after the user has given the password, instead of five minutes. With
+    /// `Duration::MAX` it always works.
+    pub fn link_device_within(mut self, time: Duration) -> Self {
+        self.accounts.link_window = time;
+        self
     }
 
     /// Hosts the chosen services on a node. Call it once for each node.
@@ -189,8 +226,8 @@ impl Kit {
             node = node.kit_grain::<Mailbox>().kit_grain::<Bulletin>();
         }
         if self.data.has_accounts {
-            node = node.resource(self.rounds).kit_grain::<Hasher>().kit_grain::<Credential>();
-            node = node.resource(self.max_signups).kit_grain::<Signups>();
+            node = node.resource(self.accounts).kit_grain::<Hasher>().kit_grain::<Credential>();
+            node = node.kit_grain::<Limits>();
             node = node.kit_grain::<Login>().kit_grain::<Account>().ensure_grain::<Names>();
         }
         if self.has_gm {

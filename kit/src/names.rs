@@ -1,10 +1,14 @@
 //! The rules for names, and the index that finds them by prefix. Orgs and accounts keep it current by sends, so none of
 //! their transactions waits for it. Clients cannot call it.
 
-use std::ops::Bound;
+use std::{collections::BTreeSet, ops::Bound};
 
 use millet::{PagedTable, prelude::*};
 use serde::{Deserialize, Serialize};
+use unicode_normalization::{
+    UnicodeNormalization as _,
+    char::{canonical_combining_class, is_combining_mark},
+};
 
 use crate::error::{Code, KitError, check_size};
 
@@ -13,6 +17,14 @@ pub(crate) const ORGS: u64 = 0;
 /// The key of the index of users.
 pub(crate) const USERS: u64 = 1;
 const NAME_CHARS: usize = 32;
+/// A name as it is typed. Decomposed, a Hangul syllable has nine bytes.
+const TYPED_BYTES: usize = 9 * NAME_CHARS;
+/// A name's key. Normalization expands some ligatures into whole phrases.
+const KEY_BYTES: usize = 6 * NAME_CHARS;
+/// Marks on one letter. Burmese and Tibetan need several; a tall stack would cover other lines.
+const MAX_MARKS: usize = 6;
+/// The zero-width non-joiner and joiner, which Persian and Sinhala need.
+const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
 /// Results of one search.
 const PAGE_NAMES: usize = 50;
 
@@ -26,16 +38,75 @@ pub struct Named {
     pub id: String,
 }
 
-/// Checks a name, and returns the form in which names are compared.
-pub(crate) fn folded(name: &str) -> Result<String, KitError> {
+/// The keys under which a name can be stored.
+pub(crate) struct NameKeys {
+    /// The key of a new name. All its spellings share it.
+    pub normal: String,
+    /// The key that 0.1.1 gave this spelling, if that differs. It comes first where it is in use, so two stored names
+    /// with one normal form both keep their owners.
+    pub legacy: Option<String>,
+}
+
+impl NameKeys {
+    /// Refuses only what no release has taken as a name.
+    pub fn of(name: &str) -> Result<Self, KitError> {
+        let is_plain = |word: &str| !word.is_empty() && word.chars().all(is_letter);
+        let was_valid = (2..=NAME_CHARS).contains(&name.chars().count()) && name.split(' ').all(is_plain);
+        let legacy = was_valid.then(|| lowercase(name));
+        let normal = match new_name(name) {
+            Ok(name) => normal_form(&name),
+            Err(error) => legacy.clone().ok_or(error)?,
+        };
+        Ok(Self { legacy: legacy.filter(|legacy| *legacy != normal), normal })
+    }
+}
+
+/// Checks a new name, and returns it composed (NFC), as it is stored and shown.
+pub(crate) fn new_name(typed: &str) -> Result<String, KitError> {
+    Code::Invalid.unless(typed.len() <= TYPED_BYTES, "this name is too long")?;
+    let name: String = typed.nfc().collect();
     check_size("the characters of a name", name.chars().count(), 2..=NAME_CHARS)?;
-    let is_word =
-        |word: &str| !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "_-".contains(c));
+    Code::Invalid.unless(!name.chars().any(is_invisible), "a name has no invisible characters")?;
     Code::Invalid.unless(
         name.split(' ').all(is_word),
         "a name has letters, digits, _, - and single spaces between words",
     )?;
-    Ok(lowercase(name))
+    Code::Invalid.unless(normal_form(&name).len() <= KEY_BYTES, "this name is too long")?;
+    Ok(name)
+}
+
+/// The form in which texts are compared: NFKC, in lower case, without joiners. It is part of stored keys.
+pub(crate) fn normal_form(text: &str) -> String {
+    let plain: String = text.chars().filter(|c| !JOINERS.contains(c)).nfkc().collect();
+    lowercase(&plain).nfkc().collect()
+}
+
+fn is_word(word: &str) -> bool {
+    const VIRAMA: u8 = 9;
+    let is_arabic = |c| ('\u{620}'..='\u{6ff}').contains(&c);
+    let may_follow = |(before, c)| {
+        if JOINERS.contains(&c) {
+            canonical_combining_class(before) == VIRAMA || is_arabic(before)
+        } else {
+            is_letter(c) || is_combining_mark(c)
+        }
+    };
+    let is_base = |c| is_letter(c) && !is_combining_mark(c);
+    word.starts_with(is_base)
+        && word.chars().zip(word.chars().skip(1)).all(may_follow)
+        && word.split(is_base).all(|marks| marks.chars().count() <= MAX_MARKS)
+}
+
+fn is_letter(c: char) -> bool {
+    c.is_alphanumeric() || "_-".contains(c)
+}
+
+/// The letters and marks among Unicode's `Default_Ignorable_Code_Point`: fillers and variation selectors.
+fn is_invisible(c: char) -> bool {
+    matches!(
+        u32::from(c),
+        0x34f | 0x115f | 0x1160 | 0x17b4 | 0x17b5 | 0x180b..=0x180f | 0x3164 | 0xfe00..=0xfe0f | 0xffa0 | 0xe0100..=0xe01ef
+    )
 }
 
 /// One character for each, so a prefix stays a prefix and a name stays valid. `str::to_lowercase` promises neither.
@@ -58,7 +129,8 @@ pub struct Names {
 impl Grain for Names {
     type Service = NamesService;
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { rows: c.paged_table("names") }
+        // The index of users has their login names.
+        Self { rows: c.paged_table("names").secret() }
     }
     millet::states!(rows);
 }
@@ -79,17 +151,17 @@ impl Names {
         prefix: String,
         after: Option<Named>,
     ) -> Result<Vec<Named>, CallError<KitError>> {
-        check_size("the characters of a prefix", prefix.chars().count(), 0..=NAME_CHARS)?;
-        let prefix = lowercase(&prefix);
-        let start = match after {
-            Some(last) => Bound::Excluded(last.into_row_key()),
-            None => Bound::Included((prefix.clone(), String::new(), String::new())),
-        };
-        let keys =
-            self.rows.range((start, Bound::Unbounded), PAGE_NAMES).await?.into_iter().map(|(key, ())| key);
-        Ok(keys
-            .take_while(|(folded, ..)| folded.starts_with(&prefix))
-            .map(|(_, id, name)| Named { name, id })
-            .collect())
+        let composed: String = prefix.nfc().collect();
+        check_size("the characters of a prefix", composed.chars().count(), 0..=NAME_CHARS)?;
+        let (after, mut found) = (after.map(Named::into_row_key), BTreeSet::new());
+        // 0.1.1 stored names as they were typed.
+        for prefix in BTreeSet::from([lowercase(&composed), lowercase(&prefix)]) {
+            let first = (prefix.clone(), String::new(), String::new());
+            let start =
+                after.clone().filter(|last| *last >= first).map_or(Bound::Included(first), Bound::Excluded);
+            let rows = self.rows.range((start, Bound::Unbounded), PAGE_NAMES).await?;
+            found.extend(rows.into_iter().map(|(key, ())| key).take_while(|key| key.0.starts_with(&prefix)));
+        }
+        Ok(found.into_iter().take(PAGE_NAMES).map(|(_, id, name)| Named { name, id }).collect())
     }
 }

@@ -27,15 +27,15 @@ fn clients_have_only_these_routes() {
         routes::<GmService>,
     ];
     let marked = |mark| services.map(|routes| routes(mark)).concat();
-    assert_eq!(marked("Open"), ["kit.Login: device register password"]);
+    assert_eq!(marked("Open"), ["kit.Login: by_device device register password"]);
     let any = [
-        "kit.Login: link_device link_password change_password",
+        "kit.Login: link_device add_device link_password change_password change_password_and_unlink",
         "kit.Account: display_name",
         "kit.Rank: top mine place around among seasons page place_in",
     ];
     assert_eq!(marked("Any"), any);
     let own = [
-        "kit.Account: profile rename unlink_devices",
+        "kit.Account: profile rename devices unlink_device unlink_devices",
         "kit.Wallet: balance",
         "kit.Mailbox: list mark_read claim delete",
         "kit.Member: membership search summary details found apply accept kick set_role leave deposit pay_out",

@@ -6,13 +6,21 @@ use aws_lc_rs::digest::{SHA256, digest};
 use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
-use super::passwords::PasswordHash;
-use crate::{Code, KitError, clock::now_ms, error::check_size, keys::sharded, names::folded};
+use super::{Settings, passwords::PasswordHash};
+use crate::{
+    Code, KitError,
+    clock::{millis, now_ms},
+    error::check_size,
+    keys::{end_if_empty, sharded},
+    names::NameKeys,
+};
 
 /// Wrong passwords for one name within [`TRIES_WINDOW_MS`]. Further tries are refused until it ends.
 const MAX_TRIES: u32 = 10;
 const TRIES_WINDOW_MS: u64 = 5 * 60 * 1000;
-/// Anybody can activate a credential by guessing, and a login needs it only for a moment.
+/// Wrong passwords in a row, after which a window lasts as long as the game's lockout. The number is NIST's.
+const MAX_FAILURES: u32 = 100;
+/// A login needs a credential only for a moment.
 const IDLE: Duration = Duration::from_secs(30);
 pub(super) const WRONG: &str = "the name or the password is wrong";
 
@@ -21,12 +29,32 @@ pub(super) fn device_key(secret: &str) -> Result<String, KitError> {
     Ok(hashed("device", secret))
 }
 
-pub(super) fn name_key(name: &str) -> Result<String, KitError> {
-    Ok(hashed("name", &folded(name)?))
+pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, ErrorKind> {
+    Ok(ctx.get::<CredentialService>(Key::text(key)?))
+}
+
+/// The credential for one of a name's [`NameKeys`].
+pub(super) fn name_credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, ErrorKind> {
+    credential(ctx, &hashed("name", key))
+}
+
+/// The credential that has this name, or would get it.
+pub(super) async fn find_name(
+    ctx: &Ctx<impl Grain>,
+    name: &str,
+) -> Result<CredentialRef, CallError<KitError>> {
+    let keys = NameKeys::of(name)?;
+    if let Some(legacy) = keys.legacy {
+        let legacy = name_credential(ctx, &legacy)?;
+        if legacy.owner().await?.is_some() {
+            return Ok(legacy);
+        }
+    }
+    Ok(name_credential(ctx, &keys.normal)?)
 }
 
 /// Keys appear in logs, and outlive an erasure.
-fn hashed(kind: &str, text: &str) -> String {
+pub(super) fn hashed(kind: &str, text: &str) -> String {
     let hex: String =
         digest(&SHA256, text.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
     format!("{kind}:{hex}")
@@ -36,12 +64,45 @@ pub struct Credential {
     binding: Persistent<Option<Binding>>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Binding {
     user: String,
     password: Option<PasswordHash>,
     try_count: u32,
     window_end_ms: u64,
+    /// Tries since the last right password.
+    #[serde(default)]
+    failure_count: u32,
+    /// When the password was last set or given.
+    #[serde(default)]
+    proved_ms: u64,
+}
+
+impl Binding {
+    fn check_room(&self, now_ms: u64) -> Result<(), KitError> {
+        if self.try_count < MAX_TRIES || now_ms >= self.window_end_ms {
+            return Ok(());
+        }
+        Err(Code::Limit.error(if self.failure_count < MAX_FAILURES {
+            "too many wrong passwords; try again in five minutes"
+        } else {
+            "too many wrong passwords in a row; this name is locked for now, unless its password is reset"
+        }))
+    }
+
+    fn count_try(&mut self, now_ms: u64, lockout: Duration) {
+        if self.try_count == 0 || now_ms >= self.window_end_ms {
+            (self.try_count, self.window_end_ms) = (0, now_ms + TRIES_WINDOW_MS);
+        }
+        self.try_count += 1;
+        self.failure_count = self.failure_count.saturating_add(1);
+        if self.failure_count == MAX_FAILURES {
+            self.try_count = MAX_TRIES;
+        }
+        if self.failure_count >= MAX_FAILURES {
+            self.window_end_ms = self.window_end_ms.max(now_ms.saturating_add(millis(lockout)));
+        }
+    }
 }
 
 impl Grain for Credential {
@@ -50,7 +111,11 @@ impl Grain for Credential {
         sharded().idle_after(IDLE)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { binding: c.state("binding") }
+        Self { binding: c.state::<Option<Binding>>("binding").secret() }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |credential| credential.binding.is_none());
+        Ok(())
     }
     millet::states!(binding);
 }
@@ -62,58 +127,91 @@ impl Credential {
     }
 
     /// Counts a try before its password is checked, so parallel guesses count too.
-    async fn begin_try(&mut self, ctx: &Ctx<Self>) -> Result<(String, PasswordHash), KitError> {
-        // Mutable access would store a state for a name that nobody has.
-        Code::Forbidden.unless(self.binding.is_some(), WRONG)?;
-        let Some(Binding { user, password: Some(password), try_count, window_end_ms }) = &mut *self.binding
-        else {
-            return Err(Code::Forbidden.error(WRONG));
-        };
-        if *try_count == 0 || now_ms(ctx) >= *window_end_ms {
-            (*try_count, *window_end_ms) = (0, now_ms(ctx) + TRIES_WINDOW_MS);
-        }
-        Code::Limit.unless(*try_count < MAX_TRIES, "too many wrong passwords; try again in five minutes")?;
-        *try_count += 1;
-        Ok((user.clone(), password.clone()))
+    async fn begin_try(&mut self, ctx: &Ctx<Self>) -> Result<(String, PasswordHash), CallError<KitError>> {
+        let (binding, password) = self.with_password()?;
+        binding.check_room(now_ms(ctx))?;
+        let (answer, lockout) =
+            ((binding.user.clone(), password.clone()), ctx.resource::<Settings>()?.lockout);
+        self.update(|binding| binding.count_try(now_ms(ctx), lockout));
+        Ok(answer)
     }
 
     /// Ends a try whose password fits `checked`. It fails if the password was changed or erased meanwhile.
-    async fn pass_try(&mut self, _: &Ctx<Self>, checked: PasswordHash) -> Result<(), KitError> {
-        let binding = self.binding.as_mut().filter(|binding| binding.password.as_ref() == Some(&checked));
-        binding.ok_or_else(|| Code::Forbidden.error(WRONG))?.try_count = 0;
+    async fn pass_try(
+        &mut self,
+        ctx: &Ctx<Self>,
+        checked: PasswordHash,
+        renewed: Option<PasswordHash>,
+    ) -> Result<(), KitError> {
+        self.check_unchanged(&checked)?;
+        self.update(|binding| {
+            (binding.try_count, binding.failure_count, binding.proved_ms) = (0, 0, now_ms(ctx));
+            binding.password = renewed.or(binding.password.take());
+        });
         Ok(())
     }
 
     /// Takes back a try whose password could not be checked.
     async fn refund_try(&mut self, _: &Ctx<Self>) {
-        if let Some(binding) = &mut *self.binding {
+        self.update(|binding| {
             binding.try_count = binding.try_count.saturating_sub(1);
-        }
+            binding.failure_count = binding.failure_count.saturating_sub(1);
+        });
+    }
+
+    /// Fails unless the password was set or given a short time ago.
+    async fn require_recent_password(&self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        let age_ms = now_ms(ctx).saturating_sub(self.with_password()?.0.proved_ms);
+        let is_recent = age_ms < millis(ctx.resource::<Settings>()?.link_window);
+        Ok(Code::Forbidden.unless(is_recent, "a new device needs the password; call add_device")?)
     }
 
     /// Fails if the password is no longer `checked`.
     #[transaction(join)]
     async fn require_password(&self, _: &Ctx<Self>, checked: PasswordHash) -> Result<(), KitError> {
-        let current = self.binding.as_ref().and_then(|binding| binding.password.as_ref());
-        Code::Forbidden.unless(current == Some(&checked), WRONG)
+        self.check_unchanged(&checked)
+    }
+
+    #[transaction(join)]
+    async fn belongs_to(&self, _: &Ctx<Self>, user: String) -> Result<bool, KitError> {
+        Ok(self.binding.as_ref().is_some_and(|binding| binding.user == user))
     }
 
     #[transaction(join)]
     async fn bind(
         &mut self,
-        _: &Ctx<Self>,
+        ctx: &Ctx<Self>,
         user: String,
         password: Option<PasswordHash>,
     ) -> Result<(), KitError> {
         let is_free = self.binding.as_ref().is_none_or(|binding| binding.user == user);
         Code::Conflict.unless(is_free, "this name or device belongs to another account")?;
-        *self.binding = Some(Binding { user, password, try_count: 0, window_end_ms: 0 });
+        *self.binding = Some(Binding { user, password, proved_ms: now_ms(ctx), ..Binding::default() });
         Ok(())
     }
 
     #[transaction(join)]
-    async fn release(&mut self, _: &Ctx<Self>) -> Result<(), KitError> {
-        *self.binding = None;
-        Ok(())
+    async fn release(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        Ok(self.binding.clear(ctx).await?)
+    }
+}
+
+impl Credential {
+    fn with_password(&self) -> Result<(&Binding, &PasswordHash), KitError> {
+        let found = self.binding.as_ref().and_then(|binding| Some((binding, binding.password.as_ref()?)));
+        found.ok_or_else(|| Code::Forbidden.error(WRONG))
+    }
+
+    fn check_unchanged(&self, checked: &PasswordHash) -> Result<(), KitError> {
+        Code::Forbidden.unless(self.with_password()?.1.is_same_password(checked), WRONG)
+    }
+
+    fn update(&mut self, change: impl FnOnce(&mut Binding)) {
+        // Mutable access would store a state for a name that nobody has.
+        if self.binding.is_some()
+            && let Some(binding) = &mut *self.binding
+        {
+            change(binding);
+        }
     }
 }

@@ -1,17 +1,24 @@
 //! The methods that take a secret. They run in a pool without state, and none is `#[once]`, which would store a fast
 //! hash of its arguments.
 
+use std::collections::BTreeSet;
+
 use millet::prelude::*;
+use serde::{Deserialize, Serialize};
 
 use super::{
-    credentials::{CredentialRef, WRONG, device_key, name_key},
-    passwords::{HasherService, PASSWORD_BYTES, PasswordHash},
-    profile::{AccountRef, AccountService, Proof, credential},
-    signups::admit_signup,
+    Settings,
+    credentials::{credential, device_key, find_name},
+    limits::{admit_hash, of_address, pass_if_unknown},
+    password_rules::normalized,
+    passwords::{HasherService, PasswordHash},
+    profile::{AccountRef, AccountService, Profile, Proof},
+    verify::verify,
 };
 use crate::{
     Code, KitError,
     keys::{calling_user, user_key},
+    names::new_name,
 };
 
 /// Their turns overlap, and only wait for other grains.
@@ -19,6 +26,16 @@ const WORKERS: u16 = 16;
 
 /// The grain `kit.Login`. Its key is ignored.
 pub struct Login;
+
+/// The answer of `by_device`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DeviceLogin {
+    /// The user's id.
+    pub user: String,
+    /// Whether this call has made the user.
+    pub created: bool,
+}
 
 impl Grain for Login {
     type Service = LoginService;
@@ -32,25 +49,27 @@ impl Grain for Login {
 
 #[millet::grain(name = "kit.Login", key = int)]
 impl Login {
-    /// Logs in by a random secret of 32 to 256 bytes that the device keeps, and returns the user's id. An unknown secret
-    /// makes a new user.
+    /// Logs in by a random secret of 32 to 256 bytes that the device keeps. An unknown secret makes a new user if
+    /// `create` is true, and is refused with `not_found` otherwise.
     #[client(open)]
-    async fn device(&self, ctx: &Ctx<Self>, secret: String) -> Result<String, CallError<KitError>> {
-        let key = device_key(&secret)?;
-        let device = credential(ctx, &key)?;
-        if let Some(user) = device.owner().await? {
-            return log_in(ctx, user).await;
-        }
-        admit_signup(ctx).await?;
-        let user = match new_user(ctx, Proof::Device { key }).await {
-            Ok(user) => user,
-            // Another call with this secret may have been faster.
-            Err(error) => device.owner().await?.ok_or(error)?,
-        };
-        log_in(ctx, user).await
+    async fn by_device(
+        &self,
+        ctx: &Ctx<Self>,
+        secret: String,
+        create: bool,
+    ) -> Result<DeviceLogin, CallError<KitError>> {
+        let (user, created) = device_user(ctx, &secret, create).await?;
+        Ok(DeviceLogin { user: log_in(ctx, user).await?, created })
     }
 
-    /// Makes a user with a unique name and a password of 8 to 256 bytes, logs in, and returns the user's id.
+    /// As `by_device` with `create`. It returns only the user's id.
+    #[client(open)]
+    async fn device(&self, ctx: &Ctx<Self>, secret: String) -> Result<String, CallError<KitError>> {
+        log_in(ctx, device_user(ctx, &secret, true).await?.0).await
+    }
+
+    /// Makes a user with a unique name and a password, logs in, and returns the user's id. A guest who is logged in
+    /// calls `link_password` instead.
     #[client(open)]
     async fn register(
         &self,
@@ -58,6 +77,7 @@ impl Login {
         name: String,
         password: String,
     ) -> Result<String, CallError<KitError>> {
+        let password = NewPassword::check(ctx, &new_name(&name)?, &password)?;
         admit_signup(ctx).await?;
         let proof = password_proof(ctx, name, password).await?;
         log_in(ctx, new_user(ctx, proof).await?).await
@@ -75,10 +95,30 @@ impl Login {
         log_in(ctx, user).await
     }
 
-    /// Lets a further device log in as the calling user.
+    /// Lets a further device log in as the calling user. If the account has a password, the user must have given it in the
+    /// last five minutes.
     #[client(any)]
     async fn link_device(&self, ctx: &Ctx<Self>, secret: String) -> Result<(), CallError<KitError>> {
-        own_account(ctx)?.link(Proof::Device { key: device_key(&secret)? }, false).await
+        let (account, key) = (own_account(ctx)?, device_key(&secret)?);
+        if let Some(name) = profile(&account).await?.login_name
+            && credential(ctx, &key)?.owner().await?.as_deref() != ctx.client().user()
+        {
+            pass_if_unknown(find_name(ctx, &name).await?.require_recent_password().await)?;
+        }
+        account.link(Proof::Device { key }, false).await
+    }
+
+    /// Checks the calling user's password, and lets a further device log in.
+    #[client(any)]
+    async fn add_device(
+        &self,
+        ctx: &Ctx<Self>,
+        secret: String,
+        password: String,
+    ) -> Result<(), CallError<KitError>> {
+        let (account, key) = (own_account(ctx)?, device_key(&secret)?);
+        let (_, checked) = verify(ctx, profile(&account).await?.require_login_name()?, password).await?;
+        account.add_device(checked, key).await
     }
 
     /// Gives the calling user, who has only devices, a name and a password.
@@ -89,7 +129,13 @@ impl Login {
         name: String,
         password: String,
     ) -> Result<(), CallError<KitError>> {
-        own_account(ctx)?.link(password_proof(ctx, name, password).await?, false).await
+        let account = own_account(ctx)?;
+        // The transaction decides. This only saves the hash.
+        Code::Conflict
+            .unless(profile(&account).await?.login_name.is_none(), "this account has a password already")?;
+        let password = NewPassword::check(ctx, &new_name(&name)?, &password)?;
+        admit_hash(ctx, calling_user(ctx)?).await?;
+        account.link(password_proof(ctx, name, password).await?, false).await
     }
 
     /// Changes the calling user's password. Linked devices stay.
@@ -100,10 +146,20 @@ impl Login {
         old: String,
         new: String,
     ) -> Result<(), CallError<KitError>> {
-        let profile = own_account(ctx)?.profile().await.map_err(PlatformError::from)?;
-        let (_, checked) = verify(ctx, profile.require_login_name()?, old).await?;
-        let hash = ctx.get::<HasherService>(0).derive(new).await?;
+        let (checked, hash) = old_and_new_hash(ctx, old, &new).await?;
         own_account(ctx)?.replace_password(checked, hash).await
+    }
+
+    /// Changes the calling user's password and unlinks all devices, also the caller's own.
+    #[client(any)]
+    async fn change_password_and_unlink(
+        &self,
+        ctx: &Ctx<Self>,
+        old: String,
+        new: String,
+    ) -> Result<(), CallError<KitError>> {
+        let (checked, hash) = old_and_new_hash(ctx, old, &new).await?;
+        own_account(ctx)?.replace_credentials(checked, hash).await
     }
 
     /// Sets a password without the old one, for a game's own way of recovery. It also unlinks all devices and kicks the
@@ -114,10 +170,57 @@ impl Login {
         user: String,
         password: String,
     ) -> Result<(), CallError<KitError>> {
-        let hash = ctx.get::<HasherService>(0).derive(password).await?;
-        ctx.get::<AccountService>(user_key(&user)?).recover(hash).await?;
+        let account = ctx.get::<AccountService>(user_key(&user)?);
+        let password = NewPassword::check(ctx, profile(&account).await?.require_login_name()?, &password)?;
+        account.recover(password.hash(ctx).await?).await?;
         ctx.user(&user).kick("the password was reset").await?;
         Ok(())
+    }
+}
+
+/// A normalized password that meets the game's rules.
+struct NewPassword(String);
+
+impl NewPassword {
+    fn check(ctx: &Ctx<Login>, name: &str, typed: &str) -> Result<Self, CallError<KitError>> {
+        ctx.resource::<Settings>()?.rules.check(name, typed)?;
+        Ok(Self(normalized(typed)))
+    }
+
+    async fn hash(self, ctx: &Ctx<Login>) -> Result<PasswordHash, CallError<KitError>> {
+        ctx.get::<HasherService>(0).derive(self.0, None).await
+    }
+}
+
+/// Returns the device's user, and whether this call has made it.
+async fn device_user(
+    ctx: &Ctx<Login>,
+    secret: &str,
+    create: bool,
+) -> Result<(String, bool), CallError<KitError>> {
+    let key = device_key(secret)?;
+    let device = credential(ctx, &key)?;
+    if let Some(user) = device.owner().await? {
+        return Ok((user, false));
+    }
+    Code::NotFound.unless(create, "this device is linked to no account")?;
+    admit_signup(ctx).await?;
+    match new_user(ctx, Proof::Device { key }).await {
+        Ok(user) => Ok((user, true)),
+        // Another call with this secret may have been faster.
+        Err(error) => Ok((device.owner().await?.ok_or(error)?, false)),
+    }
+}
+
+async fn admit_signup(ctx: &Ctx<Login>) -> Result<(), CallError<KitError>> {
+    // The gateway would refuse the login, and the new account would keep the name or the device.
+    Code::Conflict.unless(
+        ctx.client().user().is_none(),
+        "you are logged in; call link_password or link_device, or log out to make another account",
+    )?;
+    match of_address(ctx)? {
+        Some(address) => address.admit().await,
+        None => Ok(()),
     }
 }
 
@@ -129,35 +232,32 @@ async fn new_user(ctx: &Ctx<Login>, proof: Proof) -> Result<String, CallError<Ki
 
 async fn password_proof(
     ctx: &Ctx<Login>,
-    name: String,
-    password: String,
+    typed: String,
+    password: NewPassword,
 ) -> Result<Proof, CallError<KitError>> {
-    // The transaction decides. This only saves the hash for a name that is taken.
-    let owner = credential(ctx, &name_key(&name)?)?.owner().await?;
-    Code::Conflict.unless(owner.is_none(), "this name is taken")?;
-    Ok(Proof::Password { name, hash: ctx.get::<HasherService>(0).derive(password).await? })
+    let name = new_name(&typed)?;
+    // The transaction decides between new names. This saves the hash, and finds the names under legacy keys.
+    for spelling in BTreeSet::from([&typed, &name]) {
+        let owner = find_name(ctx, spelling).await?.owner().await?;
+        Code::Conflict.unless(owner.is_none(), "this name is taken")?;
+    }
+    Ok(Proof::Password { name, hash: password.hash(ctx).await? })
 }
 
-/// Returns the user whose name and password these are, and the stored hash.
-async fn verify(
+async fn old_and_new_hash(
     ctx: &Ctx<Login>,
-    name: &str,
-    password: String,
-) -> Result<(String, PasswordHash), CallError<KitError>> {
-    Code::Forbidden.unless(password.len() <= PASSWORD_BYTES, WRONG)?;
-    let credential = credential(ctx, &name_key(name)?)?;
-    let (user, stored) = credential.begin_try().await?;
-    let is_right = ctx.get::<HasherService>(0).verify(password, stored.clone()).await;
-    if is_right.is_err() {
-        // The caller learns nothing of the password. The reference is detached because the deadline may have passed.
-        CredentialRef::from((*credential).clone().detached())
-            .refund_try()
-            .await
-            .map_err(PlatformError::from)?;
-    }
-    Code::Forbidden.unless(is_right?, WRONG)?;
-    credential.pass_try(stored.clone()).await?;
-    Ok((user, stored))
+    old: String,
+    new: &str,
+) -> Result<(PasswordHash, PasswordHash), CallError<KitError>> {
+    let profile = profile(&own_account(ctx)?).await?;
+    let name = profile.require_login_name()?;
+    let new = NewPassword::check(ctx, name, new)?;
+    let (_, checked) = verify(ctx, name, old).await?;
+    Ok((checked, new.hash(ctx).await?))
+}
+
+async fn profile(account: &AccountRef) -> Result<Profile, PlatformError> {
+    Ok(account.profile().await?)
 }
 
 async fn log_in(ctx: &Ctx<Login>, user: String) -> Result<String, CallError<KitError>> {

@@ -4,13 +4,17 @@
 //! name, so it belongs to one user. It changes in one transaction with that user's [`Account`].
 
 mod credentials;
+mod limits;
 mod logins;
+mod password_rules;
 mod passwords;
 mod profile;
-mod signups;
+mod settings;
+mod verify;
 
 pub(crate) use credentials::Credential;
-pub use logins::{Login, LoginRef, LoginService};
-pub(crate) use passwords::{Hasher, Rounds};
-pub use profile::{Account, AccountRef, AccountService, Profile};
-pub(crate) use signups::{MaxSignups, Signups};
+pub(crate) use limits::Limits;
+pub use logins::{DeviceLogin, Login, LoginRef, LoginService};
+pub(crate) use passwords::Hasher;
+pub use profile::{Account, AccountRef, AccountService, Device, Profile};
+pub(crate) use settings::Settings;

@@ -8,29 +8,30 @@ use futures::channel::oneshot;
 use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
-use crate::{KitError, error::check_size};
+use super::Settings;
+use crate::KitError;
 
 /// Hashes that one node computes at a time.
 const WORKERS: u16 = 2;
 /// Passwords that wait for one worker. More would miss a client's deadline.
 const WAITING: usize = 32;
-pub(super) const PASSWORD_BYTES: usize = 256;
 
-/// The resource with the cost of new hashes.
-#[derive(Clone, Copy)]
-pub(crate) struct Rounds(pub NonZeroU32);
-
-impl Default for Rounds {
-    fn default() -> Self {
-        Self(NonZeroU32::new(600_000).expect("it is not 0"))
-    }
-}
-
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct PasswordHash {
     rounds: NonZeroU32,
     salt: [u8; 16],
     hash: [u8; 32],
+}
+
+impl PasswordHash {
+    /// Whether the password was not set again between the two. Setting draws a new salt, and a renewal keeps it.
+    pub(super) fn is_same_password(&self, other: &Self) -> bool {
+        self.salt == other.salt
+    }
+
+    pub(super) fn is_outdated(&self, settings: &Settings) -> bool {
+        self.rounds < settings.rounds
+    }
 }
 
 pub struct Hasher;
@@ -52,10 +53,11 @@ impl Hasher {
         &mut self,
         ctx: &Ctx<Self>,
         password: String,
+        renews: Option<PasswordHash>,
     ) -> Result<PasswordHash, CallError<KitError>> {
-        check_size("the bytes of a password", password.len(), 8..=PASSWORD_BYTES)?;
-        let salt = (u128::from(ctx.random_u64()) << 64 | u128::from(ctx.random_u64())).to_le_bytes();
-        let mut new = PasswordHash { rounds: ctx.resource::<Rounds>()?.0, salt, hash: [0; 32] };
+        let draw = || (u128::from(ctx.random_u64()) << 64 | u128::from(ctx.random_u64())).to_le_bytes();
+        let salt = renews.map_or_else(draw, |old| old.salt);
+        let mut new = PasswordHash { rounds: ctx.resource::<Settings>()?.rounds, salt, hash: [0; 32] };
         let derive = move || {
             pbkdf2::derive(PBKDF2_HMAC_SHA256, new.rounds, &new.salt, password.as_bytes(), &mut new.hash);
             new

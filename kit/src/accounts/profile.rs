@@ -6,18 +6,22 @@ use millet::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    credentials::{CredentialRef, CredentialService, name_key},
+    credentials::{CredentialRef, credential, name_credential},
+    limits::Window,
     passwords::PasswordHash,
 };
 use crate::{
     Code, KitError, Named,
     clock::now_ms,
-    keys::sharded,
-    names::{NamesService, USERS, folded},
+    keys::{end_if_empty, sharded},
+    names::{NameKeys, NamesService, USERS, new_name},
 };
 
 /// Closing an account releases all its devices in one transaction.
 const MAX_DEVICES: usize = 16;
+/// New devices of one account within [`LINKS_WINDOW`]. The store keeps the fence of a released credential for a while.
+const MAX_LINKS: u32 = 500;
+const LINKS_WINDOW: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Every user can activate any account by asking for its name.
 const IDLE: Duration = Duration::from_secs(60);
 /// A user's own renames within [`RENAMES_WINDOW_MS`]. Each sends to the one index of names, whose inbox can fill.
@@ -39,6 +43,8 @@ struct Cooldowns {
     rename_count: u32,
     rename_window_end_ms: u64,
     link_pause_end_ms: u64,
+    #[serde(default)]
+    links: Window,
 }
 
 /// What a user and the GMs know of an account.
@@ -55,6 +61,14 @@ pub struct Profile {
     pub last_login_ms: Option<u64>,
 }
 
+/// A device that can log in to an account.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Device {
+    /// The first 16 hexadecimal digits of the SHA-256 of its secret, so a device can recognize itself.
+    pub id: String,
+}
+
 /// A way to log in.
 #[derive(Serialize, Deserialize)]
 pub enum Proof {
@@ -68,7 +82,15 @@ impl Grain for Account {
         sharded().idle_after(IDLE)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { profile: c.state("profile"), devices: c.state("devices"), cooldowns: c.state("cooldowns") }
+        Self {
+            profile: c.state::<Profile>("profile").secret(),
+            devices: c.state::<BTreeSet<String>>("devices").secret(),
+            cooldowns: c.state("cooldowns"),
+        }
+    }
+    async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        end_if_empty(ctx, |account| *account.profile == Profile::default() && account.devices.is_empty());
+        Ok(())
     }
     millet::states!(profile, devices, cooldowns);
 }
@@ -91,7 +113,7 @@ impl Account {
     #[client]
     #[idempotent]
     async fn rename(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
-        folded(&name)?;
+        let name = new_name(&name)?;
         if self.profile.display_name.as_ref() == Some(&name) {
             return Ok(());
         }
@@ -99,6 +121,24 @@ impl Account {
             self.cooldowns.count_rename(now_ms(ctx))?;
         }
         Ok(self.set_profile(ctx, Profile { display_name: Some(name), ..self.profile.clone() })?)
+    }
+
+    /// The linked devices.
+    #[client]
+    async fn devices(&self, _: &Ctx<Self>) -> Vec<Device> {
+        self.devices.iter().map(|key| Device { id: device_id(key) }).collect()
+    }
+
+    /// Ends the logins of one device. The account must keep a password or another device.
+    #[client]
+    #[transaction]
+    async fn unlink_device(&mut self, ctx: &Ctx<Self>, id: String) -> Result<(), CallError<KitError>> {
+        let key = self.devices.iter().find(|key| device_id(key) == id).cloned();
+        let key = key.ok_or_else(|| Code::NotFound.error("no such device is linked"))?;
+        Code::Conflict
+            .unless(self.profile.login_name.is_some() || self.devices.len() > 1, "link a password first")?;
+        self.devices.remove(&key);
+        credential(ctx, &key)?.release().await
     }
 
     /// Ends the logins of all devices, as when one is lost. The account must have a password.
@@ -113,8 +153,8 @@ impl Account {
     #[transaction]
     async fn close(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         self.release_devices(ctx).await?;
-        if let Some(name) = &self.profile.login_name {
-            credential(ctx, &name_key(name)?)?.release().await?;
+        if self.profile.login_name.is_some() {
+            self.password(ctx).await?.release().await?;
         }
         Ok(self.set_profile(ctx, Profile::default())?)
     }
@@ -137,25 +177,29 @@ impl Account {
         let has_credential = self.profile.login_name.is_some() || !self.devices.is_empty();
         Code::Forbidden
             .unless(is_new_user || has_credential, "this account does not log in by device or password")?;
-        Code::Limit.unless(
-            now_ms(ctx) >= self.cooldowns.link_pause_end_ms,
-            "the password was just reset; try again in 20 seconds",
-        )?;
-        let user = ctx.text_key().to_owned();
         match proof {
-            Proof::Device { key } => {
-                self.devices.insert(key.clone());
-                Code::Limit
-                    .unless(self.devices.len() <= MAX_DEVICES, "too many devices; unlink them first")?;
-                credential(ctx, &key)?.bind(user, None).await
-            }
+            Proof::Device { key } => self.bind_device(ctx, key, is_new_user).await,
             Proof::Password { name, hash } => {
                 Code::Conflict
                     .unless(self.profile.login_name.is_none(), "this account has a password already")?;
-                credential(ctx, &name_key(&name)?)?.bind(user, Some(hash)).await?;
+                name_credential(ctx, &NameKeys::of(&name)?.normal)?
+                    .bind(ctx.text_key().to_owned(), Some(hash))
+                    .await?;
                 Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
             }
         }
+    }
+
+    /// For `kit.Login`: adds a device, if the password is still `checked`.
+    #[transaction]
+    async fn add_device(
+        &mut self,
+        ctx: &Ctx<Self>,
+        checked: PasswordHash,
+        key: String,
+    ) -> Result<(), CallError<KitError>> {
+        self.password(ctx).await?.require_password(checked).await?;
+        self.bind_device(ctx, key, false).await
     }
 
     /// For `kit.Login`: replaces the password, if it is still `checked`.
@@ -166,9 +210,19 @@ impl Account {
         checked: PasswordHash,
         hash: PasswordHash,
     ) -> Result<(), CallError<KitError>> {
-        let credential = credential(ctx, &name_key(self.profile.require_login_name()?)?)?;
-        credential.require_password(checked).await?;
-        credential.bind(ctx.text_key().to_owned(), Some(hash)).await
+        self.swap_password(ctx, checked, hash).await
+    }
+
+    /// For `kit.Login`: as `replace_password`, and unlinks all devices.
+    #[transaction]
+    async fn replace_credentials(
+        &mut self,
+        ctx: &Ctx<Self>,
+        checked: PasswordHash,
+        hash: PasswordHash,
+    ) -> Result<(), CallError<KitError>> {
+        self.swap_password(ctx, checked, hash).await?;
+        self.release_devices(ctx).await
     }
 
     /// For `kit.Login`: makes this password the only way to log in.
@@ -176,12 +230,53 @@ impl Account {
     async fn recover(&mut self, ctx: &Ctx<Self>, hash: PasswordHash) -> Result<(), CallError<KitError>> {
         self.cooldowns.link_pause_end_ms = now_ms(ctx) + LINK_PAUSE_MS;
         self.release_devices(ctx).await?;
-        let key = name_key(self.profile.require_login_name()?)?;
-        credential(ctx, &key)?.bind(ctx.text_key().to_owned(), Some(hash)).await
+        self.password(ctx).await?.bind(ctx.text_key().to_owned(), Some(hash)).await
     }
 }
 
 impl Account {
+    /// Within a transaction: the credential of the login name.
+    async fn password(&self, ctx: &Ctx<Self>) -> Result<CredentialRef, CallError<KitError>> {
+        let keys = NameKeys::of(self.profile.require_login_name()?)?;
+        if let Some(legacy) = keys.legacy {
+            let legacy = name_credential(ctx, &legacy)?;
+            if legacy.belongs_to(ctx.text_key().to_owned()).await? {
+                return Ok(legacy);
+            }
+        }
+        Ok(name_credential(ctx, &keys.normal)?)
+    }
+
+    async fn swap_password(
+        &self,
+        ctx: &Ctx<Self>,
+        checked: PasswordHash,
+        hash: PasswordHash,
+    ) -> Result<(), CallError<KitError>> {
+        let credential = self.password(ctx).await?;
+        credential.require_password(checked).await?;
+        credential.bind(ctx.text_key().to_owned(), Some(hash)).await
+    }
+
+    async fn bind_device(
+        &mut self,
+        ctx: &Ctx<Self>,
+        key: String,
+        is_new_user: bool,
+    ) -> Result<(), CallError<KitError>> {
+        Code::Limit.unless(
+            now_ms(ctx) >= self.cooldowns.link_pause_end_ms,
+            "the password was just reset; try again in 20 seconds",
+        )?;
+        // Most guests never link a second device, and so store no cooldowns.
+        if self.devices.insert(key.clone()) && !is_new_user {
+            let has_room = self.cooldowns.links.admit(now_ms(ctx), LINKS_WINDOW, MAX_LINKS);
+            Code::Limit.unless(has_room, "too many new devices in 30 days")?;
+        }
+        Code::Limit.unless(self.devices.len() <= MAX_DEVICES, "too many devices; unlink them first")?;
+        credential(ctx, &key)?.bind(ctx.text_key().to_owned(), None).await
+    }
+
     fn set_profile(&mut self, ctx: &Ctx<Self>, profile: Profile) -> Result<(), PlatformError> {
         let (old, new, index) = (self.profile.names(), profile.names(), ctx.send::<NamesService>(USERS));
         let named = |name: &String| Named { name: name.clone(), id: ctx.text_key().to_owned() };
@@ -222,6 +317,6 @@ impl Profile {
     }
 }
 
-pub(super) fn credential(ctx: &Ctx<impl Grain>, key: &str) -> Result<CredentialRef, ErrorKind> {
-    Ok(ctx.get::<CredentialService>(Key::text(key)?))
+fn device_id(key: &str) -> String {
+    key.trim_start_matches("device:").chars().take(16).collect()
 }

@@ -104,6 +104,12 @@ impl Org {
         Ok(())
     }
 
+    /// For `kit.Member`, which looks for a name's key.
+    #[transaction(join)]
+    async fn exists(&self, _: &Ctx<Self>) -> bool {
+        self.roster().leader().is_ok()
+    }
+
     /// Refuses unless the user has at least this role.
     #[transaction]
     async fn require(&self, _: &Ctx<Self>, user: String, role: Role) -> Result<(), KitError> {

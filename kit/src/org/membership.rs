@@ -10,7 +10,7 @@ use super::{
 use crate::{
     Code, Goods, KitError, Named,
     keys::{sharded, user_key},
-    names::{NamesService, ORGS, folded},
+    names::{NameKeys, NamesService, ORGS, new_name},
     wallet::WalletService,
 };
 
@@ -63,7 +63,14 @@ impl Member {
     /// The leader and size of any org.
     #[client]
     async fn summary(&self, ctx: &Ctx<Self>, name: String) -> Result<Summary, CallError<KitError>> {
-        ctx.get::<OrgService>(Key::text(&folded(&name)?)?).summary().await
+        let keys = NameKeys::of(&name)?;
+        if let Some(legacy) = keys.legacy {
+            match ctx.get::<OrgService>(Key::text(&legacy)?).summary().await {
+                Err(CallError::App(KitError { code: Code::NotFound, .. })) => {}
+                answer => return answer,
+            }
+        }
+        ctx.get::<OrgService>(Key::text(&keys.normal)?).summary().await
     }
 
     /// The roster and treasury of the user's org.
@@ -81,7 +88,8 @@ impl Member {
     #[transaction]
     async fn found(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
         self.check_free()?;
-        self.ask(ctx, folded(&name)?, Request::Found(name)).await
+        let request = Request::Found(new_name(&name)?);
+        self.ask(ctx, org_key(ctx, &name).await?, request).await
     }
 
     /// Applies to an org.
@@ -90,7 +98,7 @@ impl Member {
     #[transaction]
     async fn apply(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
         self.check_free()?;
-        self.ask(ctx, folded(&name)?, Request::Apply).await
+        self.ask(ctx, org_key(ctx, &name).await?, Request::Apply).await
     }
 
     /// Makes an applicant a member. For officers.
@@ -226,4 +234,15 @@ impl Member {
         Code::Conflict
             .unless(self.membership.is_none(), "you are in an org or have applied to one; leave it first")
     }
+}
+
+/// Within a transaction: the key of the org that has this name, or would get it.
+async fn org_key(ctx: &Ctx<Member>, name: &str) -> Result<String, CallError<KitError>> {
+    let keys = NameKeys::of(name)?;
+    if let Some(legacy) = keys.legacy
+        && ctx.get::<OrgService>(Key::text(&legacy)?).exists().await.map_err(PlatformError::from)?
+    {
+        return Ok(legacy);
+    }
+    Ok(keys.normal)
 }

@@ -1,8 +1,13 @@
 //! Logins by device and password, as clients make them.
 
+mod devices;
+mod names;
+mod passwords;
+mod settings;
+mod stored;
+
 use std::time::Duration;
 
-use aws_lc_rs::digest::{SHA256, digest};
 use millet::{clients::Presence, testing::*};
 use millet_kit::{
     Kit,
@@ -19,6 +24,21 @@ pub fn device(letter: &str) -> Value {
 /// The user's id, or the message of the refusal.
 pub async fn log_in(cluster: &Cluster, method: &str, args: Value) -> Result<Value, String> {
     cluster.player(0).call(&format!("kit.Login.{method}"), args).await.map_err(|failure| failure.message)
+}
+
+const GOOD: &str = "seven blue kettles";
+
+async fn by_name(cluster: &Cluster, method: &str, name: &str, password: &str) -> Result<Value, String> {
+    log_in(cluster, method, json!({ "name": name, "password": password })).await
+}
+
+async fn ask(player: &Player, route: &str, args: Value) -> Result<Value, String> {
+    player.call(&format!("kit.{route}"), args).await.map_err(|failure| failure.message)
+}
+
+#[track_caller]
+fn assert_refused(answer: Result<Value, String>, part: &str) {
+    assert!(answer.as_ref().is_err_and(|message| message.contains(part)), "{answer:?} lacks {part:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -205,8 +225,5 @@ async fn a_password_works_with_the_default_rounds() {
     let user = log_in(&cluster, "register", login.clone()).await.unwrap();
     assert_eq!(log_in(&cluster, "password", login).await.unwrap(), user);
 
-    let hex: String = digest(&SHA256, b"ada").as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-    let (json, key) = (cluster.node(0).json(), format!("name:{hex}"));
-    let stored = json.call("kit.Credential", &key, "begin_try", "", Duration::from_secs(5)).await;
-    assert_eq!(stored.unwrap().parse::<Value>().unwrap()[1]["rounds"], 600_000);
+    assert_eq!(stored::binding(&cluster, "name", "ada").await.unwrap()["password"]["rounds"], 600_000);
 }

@@ -1,0 +1,111 @@
+//! Counts costly work for the address or the user that causes it. The counts are only in memory.
+
+use std::{
+    net::{IpAddr, Ipv6Addr},
+    time::Duration,
+};
+
+use millet::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use super::{Settings, credentials::hashed};
+use crate::{
+    Code, KitError,
+    clock::{millis, now_ms},
+    keys::sharded,
+};
+
+const WINDOW: Duration = Duration::from_secs(10 * 60);
+/// Passwords that are checked or set for one user within [`WINDOW`]. A stranger's guesses can use up only half.
+const MAX_HASHES: u32 = 60;
+
+/// A count that starts again when its time is over.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Window {
+    count: u32,
+    end_ms: u64,
+}
+
+impl Window {
+    /// Counts one more, if there is room.
+    pub fn admit(&mut self, now_ms: u64, length: Duration, max: u32) -> bool {
+        if now_ms >= self.end_ms {
+            *self = Self { count: 0, end_ms: now_ms + millis(length) };
+        }
+        let has_room = self.count < max;
+        self.count += u32::from(has_room);
+        has_room
+    }
+}
+
+/// The limits of the calling client's address. Only open methods are sure to know it.
+pub(super) fn of_address(ctx: &Ctx<impl Grain>) -> Result<Option<LimitsRef>, ErrorKind> {
+    let network = match ctx.client().address() {
+        // One subscriber has a whole /64.
+        Some(IpAddr::V6(address)) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).to_string(),
+        Some(IpAddr::V4(address)) => address.to_string(),
+        None => return Ok(None),
+    };
+    Ok(Some(ctx.get::<LimitsService>(Key::text(&network)?)))
+}
+
+/// Counts a password that is about to be hashed for this user, or refuses it.
+pub(super) async fn admit_hash(ctx: &Ctx<impl Grain>, user: &str) -> Result<(), CallError<KitError>> {
+    pass_if_unknown(ctx.get::<LimitsService>(Key::text(&hashed("user", user))?).admit_hash().await)
+}
+
+/// Passes a check whose grain is on a node of 0.1.1, which lacks the method. So logins go on during an upgrade.
+pub(super) fn pass_if_unknown(answer: Result<(), CallError<KitError>>) -> Result<(), CallError<KitError>> {
+    match answer {
+        Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => Ok(()),
+        answer => answer,
+    }
+}
+
+#[derive(Default)]
+pub struct Limits {
+    signups: Window,
+    tries: Window,
+    hashes: Window,
+}
+
+impl Grain for Limits {
+    type Service = LimitsService;
+    fn options() -> GrainOptions {
+        sharded().idle_after(WINDOW)
+    }
+    fn create(_: &mut Create<'_, Self>) -> Self {
+        Self::default()
+    }
+}
+
+// Released nodes know the type by this name. A retry after a fault may count twice, which is better than a failed login.
+#[millet::grain(name = "kit.Signups", key = text)]
+impl Limits {
+    /// Counts a signup.
+    #[idempotent]
+    async fn admit(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        let has_room = self.signups.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_signups);
+        Ok(Code::Limit
+            .unless(has_room, "too many new accounts from your address; try again in ten minutes")?)
+    }
+
+    /// Counts a password before it is checked, so parallel guesses count too.
+    #[idempotent]
+    async fn admit_try(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
+        let has_room = self.tries.admit(now_ms(ctx), WINDOW, ctx.resource::<Settings>()?.max_wrong_passwords);
+        Ok(Code::Limit
+            .unless(has_room, "too many wrong passwords from your address; try again in ten minutes")?)
+    }
+
+    /// For a password that was right, or was not checked.
+    async fn refund_try(&mut self, _: &Ctx<Self>) {
+        self.tries.count = self.tries.count.saturating_sub(1);
+    }
+
+    #[idempotent]
+    async fn admit_hash(&mut self, ctx: &Ctx<Self>) -> Result<(), KitError> {
+        let has_room = self.hashes.admit(now_ms(ctx), WINDOW, MAX_HASHES);
+        Code::Limit.unless(has_room, "too many calls with a password; try again in ten minutes")
+    }
+}
