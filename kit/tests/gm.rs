@@ -13,13 +13,14 @@ use millet_kit::{
     gm::{Act, By, GM, GmRef, GmService},
     mail::{Letter, MailboxService},
     org::MemberService,
-    rank::RankService,
+    rank::{Board, RankService},
 };
 
 use crate::{
     accounts::{device, log_in},
     faults::*,
     game::*,
+    guest::stored_text,
 };
 
 fn by() -> By {
@@ -163,10 +164,9 @@ async fn a_ban_that_meets_a_full_inbox_leaves_no_record() {
     let cluster = start(|node| Kit::new().gm().install(node)).await;
     let (gm, full) = (cluster.get::<GmService>(GM), StoreError::full_inbox(&grain_id::<GmService>(GM)));
     let trap = cluster.inject(Writes::of::<GmService>(GM).times(usize::MAX), StoreFault::Refuse(full));
-    // At the second try the node knows that the inbox is full.
     for _ in 0..2 {
         let error = gm.ban(by(), "ada".into(), 600, String::new()).await.unwrap_err();
-        assert!(error.to_string().contains("no room"), "{error}");
+        assert!(error.to_string().contains("no room: the inbox of kit.Gm/0 has 10000 messages"), "{error}");
     }
     drop(trap);
     assert_eq!(eventually(async || gm.audit(None, None).await.ok()).await, []);
@@ -206,4 +206,47 @@ async fn an_erasure_leaves_no_devices_but_keeps_a_ban_and_the_number_of_the_sess
     assert!(!erase().await.contains("cheating"));
     let _back = enter(&cluster, "ada").await;
     assert!(user.status().await.unwrap().session > session);
+}
+
+async fn boards_of(gm: &GmRef, user: &str) -> serde_json::Value {
+    json!(gm.inspect(by(), user.into()).await.unwrap())["boards"].take()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_erasure_writes_only_to_the_users_own_boards() {
+    let cluster = start(describe).await;
+    let (gm, league) = (cluster.get::<GmService>(GM), |n: u32| key(&format!("rating:{n}")));
+    let board = |n| cluster.get::<RankService>(league(n));
+    for n in 0..10 {
+        board(n).submit("bob".into(), 1).await.unwrap();
+    }
+    board(0).submit("ada".into(), 1).await.unwrap();
+    board(1).import(vec![("ada".into(), 1)]).await.unwrap();
+    let others = Writes::of_grains((2..10).map(|n| grain_id::<RankService>(league(n))));
+    let writes = cluster.inject(others.times(usize::MAX), StoreFault::Delay(Duration::ZERO));
+    gm.erase(by(), "ada".into()).await.unwrap();
+    until_done(&gm).await;
+    pass(Duration::from_secs(2)).await;
+    assert_eq!(writes.hits().len(), 0);
+    for ty in ["kit.Rank", "kit.ScoreIndex"] {
+        let stored = stored_text(&cluster, ty).await;
+        assert_eq!((stored.contains("ada"), stored.contains("bob")), (false, true), "{ty}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scores_from_before_the_index_are_erased_and_indexed() {
+    let kit = Kit::new().board("b", Board::last().archive(0));
+    let mut cluster = start_alone(kit.clone()).await;
+    // The board needs two steps for them.
+    let scores = (1_000..3_010).map(|n| (n.to_string(), -n)).collect();
+    assert_eq!(cluster.get::<RankService>(key("b")).import(scores).await, Ok(2_010));
+    deploy(&mut cluster, kit.gm()).await;
+    let (gm, board) = (cluster.get::<GmService>(GM), cluster.get::<RankService>(key("b")));
+    gm.erase(by(), "1000".into()).await.unwrap();
+    eventually(async || (boards_of(&gm, "3009").await == json!(["b"])).then_some(())).await;
+    assert_eq!(board.place("1000".into()).await, Ok(None));
+    assert_eq!([boards_of(&gm, "1000").await, boards_of(&gm, "1001").await], [json!([]), json!(["b"])]);
+    board.reset(1).await.unwrap();
+    eventually(async || (boards_of(&gm, "3009").await == json!([])).then_some(())).await;
 }

@@ -1,5 +1,7 @@
 //! Names, roles and the treasury.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use millet::testing::*;
 use millet_kit::{
@@ -8,7 +10,7 @@ use millet_kit::{
     wallet::WalletService,
 };
 
-use crate::game::*;
+use crate::{faults::*, game::*, guest::stored_text};
 
 async fn role(member: &MemberRef) -> Option<Role> {
     member.membership().await.unwrap().map(|membership| membership.role)
@@ -91,4 +93,48 @@ async fn no_crash_loses_or_doubles_a_deposit() {
         assert!(treasury == 4 || (treasury == 0 && heard.is_err()));
     };
     Crashes::new(2, |node| Kit::new().orgs(3).install(node)).run(scenario).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_banned_member_inherits_an_org_only_if_nobody_else_can() {
+    let cluster = start(describe).await;
+    let [ada, bob, cyd] = ["ada", "bob", "cyd"].map(|user| cluster.get::<MemberService>(key(user)));
+    ada.found("Owls".into()).await.unwrap();
+    for (member, user) in [(&bob, "bob"), (&cyd, "cyd")] {
+        member.apply("Owls".into()).await.unwrap();
+        ada.accept(user.into()).await.unwrap();
+    }
+    ada.set_role("bob".into(), Role::Officer).await.unwrap();
+    cluster.node(0).user("bob").ban(WEEK, "cheating").await.unwrap();
+    for (leaving, heir, roles) in
+        [(&ada, "cyd", [Some(Role::Member), Some(Role::Leader)]), (&cyd, "bob", [Some(Role::Leader), None])]
+    {
+        leaving.leave().await.unwrap();
+        pass(Duration::from_secs(2)).await;
+        assert_eq!(ada.summary("Owls".into()).await.unwrap().leader, heir);
+        assert_eq!(join_all([&bob, &cyd].map(role)).await, roles);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_ended_org_is_erased_but_not_the_next_one_of_its_name() {
+    let (cluster, outage) = start_without("finish_erasure").await;
+    let ada = cluster.get::<MemberService>(key("ada"));
+    ada.found("Owls".into()).await.unwrap();
+    ada.leave().await.unwrap();
+    ada.found("OWLS".into()).await.unwrap();
+    pass(Duration::from_secs(7)).await;
+    assert_eq!(ada.details().await.unwrap().roster.len(), 1);
+
+    ada.leave().await.unwrap();
+    pass(Duration::from_secs(7)).await;
+    assert_eq!(code(ada.found("Owls".into()).await), Code::Conflict);
+    assert_eq!(code(ada.apply("Owls".into()).await), Code::NotFound);
+    outage.end();
+    // Only the key is left, to fence earlier activations.
+    let is_erased = async || stored_text(&cluster, "kit.Org").await.replace("owls", "").is_empty();
+    eventually(async || is_erased().await.then_some(())).await;
+    ada.found("Owls".into()).await.unwrap();
+    cluster.skip(DAY).await;
+    assert_eq!(ada.details().await.unwrap().name, "Owls");
 }

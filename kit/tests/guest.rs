@@ -1,0 +1,182 @@
+//! What one guest can make a cluster keep. The routes come from the services, so a new one is called too.
+
+use std::{collections::BTreeMap, ops::Bound, time::Duration};
+
+use millet::{
+    core::{
+        GrainId, GrainType, KeyKind, Service,
+        store::{MessageId, RowRange, Scan},
+    },
+    rt::runtime::GrainFilter,
+    testing::*,
+};
+use millet_kit::{accounts::*, mail::*, matchmaking::*, org::*, rank::*, wallet::*};
+use serde_json::Value;
+use tokio::time::{Interval, MissedTickBehavior, interval};
+
+use crate::{accounts::device, game::*};
+
+/// The default of `node.client_packets_per_second` is 200.
+const PAUSE: Duration = Duration::from_millis(5);
+/// Each route is called so often between two measurements, which takes about five seconds.
+const ROUNDS: usize = 24;
+
+struct Route {
+    service: &'static str,
+    method: &'static str,
+    /// If the client chooses the key.
+    key: Option<KeyKind>,
+    arguments: &'static [&'static str],
+}
+
+fn routes<S: Service>() -> Vec<Route> {
+    let route = |(at, method): (usize, &'static str)| {
+        let key = match format!("{:?}", S::CLIENT.iter().find(|(name, _)| *name == method)?.1).as_str() {
+            "Any" => Some(S::KEYS),
+            "Open" | "Own" => None,
+            _ => return None,
+        };
+        Some(Route { service: S::NAME, method, key, arguments: S::ARGUMENTS[at] })
+    };
+    S::METHODS.iter().map(|method| method.name).enumerate().filter_map(route).collect()
+}
+
+struct Guest {
+    player: Player,
+    pace: Interval,
+    call_count: usize,
+}
+
+impl Guest {
+    /// Calls with a key, name and secret that are new. False at the bound of answers, and if `kit.Login` refuses.
+    async fn call(&mut self, Route { service, method, key, arguments }: &Route) -> bool {
+        self.call_count += 1;
+        let n = self.call_count;
+        let argument = |name: &&str| match *name {
+            "name" | "user" | "prefix" => json!(format!("name {n:06}")),
+            "secret" => json!(format!("{n:032}")),
+            "password" | "old" | "new" => json!("the guest's long password"),
+            "id" if *service == AccountService::NAME => json!(n.to_string()),
+            "id" | "limit" | "reach" | "season" | "skip" => json!(1),
+            "users" | "party" => json!([]),
+            "after" | "before" => Value::Null,
+            "create" => json!(true),
+            "goods" => json!(gold(1)),
+            "queue" => json!("doubles"),
+            "role" => json!("officer"),
+            _ => panic!("give the guest a value for {name} of {service}.{method}"),
+        };
+        let key = match key {
+            None => String::new(),
+            Some(KeyKind::Text) => format!("/{}{n}", ["none", "weekly:"][n % 2]),
+            Some(_) => format!("/{n}"),
+        };
+        let route = format!("{service}{key}.{method}");
+        let args = Value::from_iter(arguments.iter().copied().zip(arguments.iter().map(argument)));
+        self.pace.tick().await;
+        let Err(failure) = self.player.call(&route, args).await else { return true };
+        assert!(["refused", "Overloaded", "other_user"].contains(&&*failure.error), "{route}: {failure:?}");
+        failure.error != "Overloaded" && *service != LoginService::NAME
+    }
+
+    async fn call_all(&mut self, routes: &[Route]) {
+        for route in routes.iter().cycle().take(ROUNDS * routes.len()) {
+            self.call(route).await;
+        }
+    }
+}
+
+/// The keys, states and rows that the store has of a type. It includes the keys of cleared states.
+pub async fn stored_text(cluster: &Cluster, ty: &str) -> String {
+    let (store, ty, mut bytes) = (cluster.store(), GrainType::new(ty).unwrap(), Vec::new());
+    for slot in store.slots(&ty).await.unwrap() {
+        let mut scan = Scan::all(&ty, &slot);
+        while let states @ [.., last] = &store.scan(scan.clone()).await.unwrap().items[..] {
+            scan.from = Bound::Excluded(last.key.clone());
+            for state in states {
+                bytes.extend(state.key.to_string().bytes());
+                bytes.extend_from_slice(state.stored.value.as_deref().unwrap_or_default());
+                let mut range = RowRange::all(&GrainId::new(ty.clone(), state.key.clone()), &slot);
+                while let rows @ [.., (last, _)] = &store.rows(range.clone()).await.unwrap().rows.items[..] {
+                    range.start = [&last[..], &[0]].concat().into();
+                    rows.iter().for_each(|(key, value)| bytes.extend([&key[..], &value[..]].concat()));
+                }
+            }
+        }
+    }
+    bytes.into_iter().map(|byte| if byte.is_ascii() { byte.into() } else { '?' }).collect()
+}
+
+/// What a cluster keeps. A type that was once active stays in `bytes`.
+#[derive(Clone, Default, Debug)]
+struct Kept {
+    activations: u64,
+    bytes: BTreeMap<String, usize>,
+}
+
+impl Kept {
+    async fn measure(&mut self, cluster: &Cluster) -> (u64, usize) {
+        let (store, active) =
+            (cluster.store(), cluster.node(0).runtime().count(&GrainFilter::default()).await);
+        self.activations = active.iter().map(|(_, count)| count).sum();
+        self.bytes.extend(active.iter().map(|(ty, _)| (ty.to_string(), 0)));
+        for (ty, bytes) in &mut self.bytes {
+            *bytes = stored_text(cluster, ty).await.len();
+        }
+        for grain in store.due(MessageId::NEVER_MS, None, usize::MAX).await.unwrap().items {
+            for message in store.inbox(&grain, MessageId::default(), usize::MAX).await.unwrap().items {
+                *self.bytes.entry(grain.ty.to_string()).or_default() += message.body.len();
+            }
+        }
+        let bytes = self.bytes.values().sum();
+        println!("{bytes} bytes: {self:?}");
+        (self.activations, bytes)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_bytes_and_activations_stop_growing_under_a_guest_who_calls_every_route() {
+    let cluster = Cluster::start_at(thursday(), 1, describe).await.unwrap();
+    let services = [
+        routes::<LoginService>,
+        routes::<AccountService>,
+        routes::<RankService>,
+        routes::<WalletService>,
+        routes::<MailboxService>,
+        routes::<MemberService>,
+        routes::<SeekerService>,
+    ];
+    let (routes, mut kept) = (Vec::from_iter(services.iter().flat_map(|routes| routes())), Kept::default());
+    let mut guest = Guest { player: cluster.player(0), pace: interval(PAUSE), call_count: 0 };
+    guest.pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    guest.player.call("kit.Login.device", device("g")).await.unwrap();
+    guest.call_all(&routes).await;
+    kept.measure(&cluster).await;
+
+    // Calling all routes in turn would take minutes to reach these limits.
+    let route = |method| routes.iter().find(|route| route.method == method).unwrap();
+    for (method, between) in
+        [("kick", None), ("claim", None), ("find", None), ("link_device", Some("unlink_devices"))]
+    {
+        let last = guest.call_count + 3_000;
+        while guest.call(route(method)).await {
+            assert!(guest.call_count < last, "{method} has no limit");
+            if let Some(method) = between {
+                guest.call(route(method)).await;
+            }
+        }
+    }
+    guest.call_all(&routes).await;
+    let (activations, bytes) = kept.measure(&cluster).await;
+    guest.call_all(&routes).await;
+    let later = kept.measure(&cluster).await;
+    println!(
+        "{} calls of {} routes in {:?}",
+        guest.call_count,
+        routes.len(),
+        cluster.now().duration_since(thursday())
+    );
+    // One route that leaves anything behind would add at least one for each round.
+    assert!(later.0 < activations + ROUNDS as u64 / 2, "{activations} activations, and then {kept:?}");
+    assert!(later.1 < bytes + ROUNDS, "{bytes} bytes, and then {kept:?}");
+}
