@@ -25,7 +25,11 @@ fn gift(key: &str, users: usize, per_second: u32, confirmed: bool) -> SendArgs {
 }
 
 async fn enter(cluster: &Cluster, user: usize) -> Player {
-    let player = cluster.player(0);
+    enter_at(cluster, 0, user).await
+}
+
+async fn enter_at(cluster: &Cluster, gateway: usize, user: usize) -> Player {
+    let player = cluster.player(gateway);
     eventually(async || player.call("game.Door.enter", json!({ "name": user.to_string() })).await.ok()).await;
     player
 }
@@ -117,16 +121,30 @@ async fn a_full_outbox_is_reported_and_stops_nobody_else() {
     assert!(error.to_string().contains(".confirmed_pushes()"), "{error}");
 }
 
+/// Each batch has one user who is online.
 #[tokio::test(start_paused = true)]
 async fn a_deploy_leaves_nobody_in_doubt() {
     let mut cluster = Cluster::start(1, node).await.unwrap();
-    cluster.slow_store(SECOND / 10);
-    cluster.get::<PushService>(0).call::<Send>(gift("a", 1000, 10_000, false)).await.unwrap();
-    for old in 0..3 {
-        cluster.add().await.unwrap();
-        cluster.leave(old).await;
+    let gateway = cluster.add_caller().await.unwrap();
+    let mut players = Vec::new();
+    for user in (0..1000).step_by(100) {
+        players.push(enter_at(&cluster, gateway, user).await);
     }
-    assert_eq!(done(&cluster.get::<PushService>(0), "a").await.away, 1000);
+    cluster.slow_store(SECOND / 10);
+    let office = cluster.node(gateway).get::<PushService>(0);
+    let mut old = 0;
+    for key in ["a", "b"] {
+        office.call::<Send>(gift(key, 1000, 10_000, false)).await.unwrap();
+        let new = cluster.add().await.unwrap();
+        assert_ne!(office.status(key.into()).await.unwrap().waiting, 0, "job {key} has ended too early");
+        cluster.leave(old).await;
+        old = new;
+        let push = done(&office, key).await;
+        assert_eq!((push.sent, push.away), (10, 990), "{push:?}");
+    }
+    for player in &mut players {
+        assert_eq!(gifts(player).await, (2, false));
+    }
 }
 
 /// Two batches. The caller repeats until it has an answer; after that only the job's sends drive it.

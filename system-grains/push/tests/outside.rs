@@ -77,7 +77,7 @@ async fn roles_are_kept_apart(api: SocketAddr, admin: SocketAddr) {
         assert_eq!(post(api, role, path, &json!({})).await.0, wanted, "{role} {path}");
     }
     assert_eq!(http(admin, "view", "GET /metrics", "").await.0, 200);
-    assert_eq!(http(admin, "push", "GET /metrics", "").await.0, 401);
+    assert_eq!(http(admin, "push", "GET /metrics", "").await.0, 403);
 }
 
 async fn bad_pushes_are_refused(api: SocketAddr) {
