@@ -19,7 +19,7 @@ pub struct Tail {
 }
 
 impl Tail {
-    pub(super) fn new(base: Position) -> Self {
+    pub(crate) fn new(base: Position) -> Self {
         Self { base, kept: VecDeque::new(), bytes: 0, newest: None, history: 0 }
     }
 
