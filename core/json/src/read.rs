@@ -68,7 +68,9 @@ pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
         (value, if form == Form::Sent { seen.unread } else { seen.doubtful })
     };
     match once(Guess::Text) {
-        (Err(first), true) if form == Form::Sent => resolve::read(&[text], first, |guess| once(guess).0),
+        (Err(first), true) if form == Form::Sent => {
+            resolve::read(&[text], first, &mut 0, |guess| once(guess).0)
+        }
         (Err(first), true) => once(Guess::Number).0.map_err(|_| first),
         (read, _) => read,
     }

@@ -19,6 +19,10 @@ use crate::{
 const READ_BYTES: usize = 2 << 20;
 const MIN_READS: usize = 8;
 const MAX_READS: usize = 128;
+/// Deciding about one text takes as long as reading about so many bytes.
+const CANDIDATE_BYTES: usize = 16;
+/// How often one text changes between text and number. It ends as a number, so that an error names the next fault.
+const MAX_CHANGES: usize = 5;
 
 /// What a text is taken for that looks like a number, where a type takes anything.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,40 +45,46 @@ impl Guess<'_> {
 }
 
 /// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the error of [`Guess::Text`].
+/// `reads` counts the attempts, so that several searches in the same texts share one budget.
 #[cold]
 pub(crate) fn read<T>(
     texts: &[&str],
     first: Error,
+    reads: &mut usize,
     mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let mut value = None;
-    search(texts, first, &mut |guess| attempt(guess).map(|read| value = Some(read)))?;
+    search(texts, first, reads, &mut |guess| attempt(guess).map(|read| value = Some(read)))?;
     Ok(value.expect("an attempt has succeeded"))
 }
 
 /// Not generic, so that it is compiled once.
 fn search(
     texts: &[&str],
-    first: Error,
+    mut error: Error,
+    reads: &mut usize,
     attempt: &mut dyn FnMut(Guess<'_>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let mut choices = Choices { candidates: candidates::of(texts), ..Choices::default() };
     if choices.candidates.is_empty() {
-        return Err(first);
+        return Err(error);
     }
     let bytes: usize = texts.iter().map(|text| text.len()).sum();
-    let mut left = (READ_BYTES / bytes).clamp(MIN_READS, MAX_READS);
+    let cost = bytes + CANDIDATE_BYTES * choices.candidates.len();
+    let budget = (READ_BYTES / cost).clamp(MIN_READS, MAX_READS);
     let error = loop {
-        let (read, mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
-        let Err(error) = read else { return Ok(()) };
-        left -= 1;
-        if !choices.learn(&mismatches) {
-            break error;
-        } else if left == 0 {
+        if *reads >= budget {
             break Error::new(format!(
                 "too many numbers are written as text beside text that looks like a number; send fewer at once ({error})"
             ));
         }
+        *reads += 1;
+        let (read, mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
+        let Err(refusal) = read else { return Ok(()) };
+        if !choices.learn(&mismatches) {
+            break refusal;
+        }
+        error = refusal;
     };
     // A type's own `Deserialize` may refuse a text without saying which.
     attempt(Guess::Number).map_err(|_| error)
@@ -85,8 +95,10 @@ fn search(
 struct Choices {
     /// In the order of their addresses.
     candidates: Vec<Candidate>,
-    /// By address: true if it was refused as text, and false if it was then refused as a number too.
+    /// By address: true if it was last refused as text, and false if as a number.
     known: BTreeMap<usize, bool>,
+    /// The candidate of each change of `known`, oldest first.
+    changes: Vec<usize>,
     /// How many of a group were refused as text. `None`: the group also has real text.
     refused: BTreeMap<Group, Option<usize>>,
 }
@@ -110,13 +122,14 @@ impl Choices {
             Mismatch::Text { address } => self.convert(address),
             Mismatch::Scalar(value) => self.split_group(value),
         });
-        is_changed || mismatches.iter().any(|it| matches!(*it, Mismatch::Scalar(value) if self.revert(value)))
+        is_changed || self.reverse(mismatches)
     }
 
     fn convert(&mut self, address: usize) -> bool {
         let found = self.candidates.binary_search_by_key(&address, |it| it.address);
         let Some(at) = found.ok().filter(|_| !self.known.contains_key(&address)) else { return false };
         self.known.insert(address, true);
+        self.changes.push(at);
         for group in self.candidates[at].groups() {
             if let Some(count) = self.refused.entry(group).or_insert(Some(0)) {
                 *count += 1;
@@ -133,10 +146,26 @@ impl Choices {
         widest.map(|group| self.refused.insert(group, None)).is_some()
     }
 
-    /// One variant of an untagged enum may have refused the text that another wants.
-    fn revert(&mut self, value: Scalar) -> bool {
-        let is_converted = |it: &&Candidate| it.value == value && self.known.get(&it.address) == Some(&true);
-        let last = self.candidates.iter().rfind(is_converted);
-        last.map(|it| self.known.insert(it.address, false)).is_some()
+    /// Reverses a choice: one variant of an untagged enum may have refused the text that another wants. Of equal
+    /// numbers the newest is blamed. That can be the wrong one, so a text may change again.
+    fn reverse(&mut self, mismatches: &VecDeque<Mismatch>) -> bool {
+        let count = |at: usize| self.changes.iter().filter(|changed| **changed == at).count();
+        let blamed = |mismatch: &Mismatch| {
+            self.changes.iter().copied().rfind(|at| {
+                let it = &self.candidates[*at];
+                let is_refused = match *mismatch {
+                    Mismatch::Text { address } => it.address == address && !self.known[&address],
+                    Mismatch::Scalar(value) => it.value == value && self.known[&it.address],
+                };
+                is_refused && count(*at) < MAX_CHANGES
+            })
+        };
+        let mut suspects = mismatches.iter().filter_map(blamed).peekable();
+        // A list's earlier items have left mismatches too, so only the newest texts take turns.
+        let texts = std::iter::from_fn(|| suspects.next_if(|at| !self.known[&self.candidates[*at].address]));
+        let Some(at) = texts.min_by_key(|at| count(*at)).or_else(|| suspects.next()) else { return false };
+        self.known.entry(self.candidates[at].address).and_modify(|is_number| *is_number ^= true);
+        self.changes.push(at);
+        true
     }
 }

@@ -143,10 +143,11 @@ pub fn unpack_for<T>(
     let read = |guess: Guess<'_>, compact| {
         seed.clone().deserialize(Arguments { members: &members, guess, compact, may_buffer: &may_buffer })
     };
-    let guessing = |compact| match read(Guess::Text, compact) {
+    let mut reads = 0;
+    let mut guessing = |compact| match read(Guess::Text, compact) {
         Err(first) if may_buffer.get() => {
             let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
-            resolve::read(&texts, first, |guess| read(guess, compact))
+            resolve::read(&texts, first, &mut reads, |guess| read(guess, compact))
         }
         read => read,
     };

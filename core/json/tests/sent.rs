@@ -109,6 +109,14 @@ fn quoting_begins_at_2_to_the_53_wherever_the_number_stands() {
 }
 
 #[test]
+fn equal_ids_in_variants_of_an_untagged_enum_come_back() {
+    let named = |id: u64, count| Loose::Named { id: id.to_string(), count };
+    let numbered = Loose::Numbered { id: LONG, label: LONG.to_string() };
+    let all = [named(LONG, LONG + 1), named(0, LONG), named(LONG, LONG), numbered];
+    comes_back(&all.map(|inner| Order::Loose { inner }));
+}
+
+#[test]
 fn long_lists_and_maps_come_back() {
     let ids = || (LONG..LONG + 300).map(|id| (id, id.to_string()));
     let swap = |(to, item): (u64, _)| Order::Swap { item, to: to.cast_signed() };
@@ -151,7 +159,10 @@ fn a_sender_cannot_cause_a_read_for_each_text() {
         }
     }
     let pair = r#"{"item":"1","to":"1","type":"Give"},{"item":"1","to":"1","type":"Swap"}"#;
-    let error = parse::<Counted>(&format!("[{}]", [pair; 100].join(","))).unwrap_err();
-    assert!(error.to_string().contains("send fewer at once"), "{error}");
-    assert_eq!(READS.get(), 130);
+    // The budget, and a first and a last read for both the readable and the compact form.
+    for (pairs, reads) in [(100, 128 + 4), (900, 17 + 4)] {
+        let error = argument::<Counted>(&format!("[{}]", vec![pair; pairs].join(","))).unwrap_err();
+        assert!(error.contains("send fewer at once"), "{error}");
+        assert_eq!(READS.take(), reads);
+    }
 }
