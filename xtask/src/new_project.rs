@@ -56,6 +56,7 @@ pub fn run(root: &Path) -> Result<bool> {
     its_commands_share_one_build(&project)?;
     follow(&page, &project)?;
     without_tls_it_stays_on_its_machine(&project)?;
+    it_builds_with_the_patch_of_older_templates(root, &project)?;
     a_forgotten_derive_is_answered_with_its_fix(&project)?;
     fs::remove_dir_all(&dir).with_context(|| dir.display().to_string())?;
     Ok(true)
@@ -139,6 +140,14 @@ fn without_tls_it_stays_on_its_machine(project: &Path) -> Result<()> {
     Ok(())
 }
 
+fn it_builds_with_the_patch_of_older_templates(root: &Path, project: &Path) -> Result<()> {
+    let (manifest, histogram) = (project.join("Cargo.toml"), root.join("raft-meta/histogram"));
+    let patch = format!("\n[patch.crates-io]\nbase2histogram = {{ path = {histogram:?} }}\n");
+    fs::write(&manifest, fs::read_to_string(&manifest)? + &patch)?;
+    said(in_project("cargo", project).arg("build"))?;
+    Ok(())
+}
+
 /// Here and not among the tests, where it would take a build of its own.
 fn a_forgotten_derive_is_answered_with_its_fix(project: &Path) -> Result<()> {
     let main = project.join("src/main.rs");
@@ -163,7 +172,7 @@ mod tests {
             let (name, version) = (quoted.next().unwrap(), quoted.next().unwrap());
             let is_pre_release = version.split('+').next().unwrap().contains('-');
             let pin = format!("\n{name} = {{ version = \"={version}\"");
-            assert!(!is_pre_release || manifest.contains(&pin), "pin {name} as raft-meta/Cargo.toml does");
+            assert!(!is_pre_release || manifest.contains(&pin), "pin {name} with `=` in Cargo.toml");
         }
     }
 }

@@ -40,7 +40,7 @@ impl Grain for Safe {
     millet::states!(label, code, keys, old_keys);
 }
 
-#[millet::grain(name = "test.Safe")]
+#[millet::grain(name = "test.Safe", key = int)]
 impl Safe {
     async fn fill(&mut self, _: &Ctx<Self>, key: String) -> String {
         (*self.label, *self.code) = ("plain".into(), vec![CANARY.into()]);

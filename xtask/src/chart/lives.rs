@@ -29,8 +29,9 @@ const LIVES: [Life; 8] = [
     ("published-values", values_of_the_published_chart_are_reused),
 ];
 
-/// Lives through them.
-pub fn all(root: &Path, cluster: &Cluster, helms: &[String]) -> Result<String> {
+/// Lives through them, by each helm or by the first.
+pub fn all(root: &Path, cluster: &Cluster, helms: &[String], is_quick: bool) -> Result<String> {
+    let helms = if is_quick { &helms[..1] } else { helms };
     let old = skew::published_chart(root, &cluster.dir).map(|chart| chart.display().to_string());
     if let Err(e) = &old {
         // Nobody can install that.

@@ -32,7 +32,8 @@ use crate::{
 };
 
 /// How it is called.
-pub const USAGE: &str = "       cargo xtask chart [--save] [--only STEP]
+pub const USAGE: &str = "       cargo xtask chart [--save | --quick | --only STEP]
+  --quick the API server gets every fifth set of values, and each life by one version of helm
   --save  renders become helm/golden, and the table of values that of helm/millet/README.md";
 
 /// Versions of Kubernetes whose schemas the objects must fit: the oldest that is supported with them, and the newest
@@ -85,7 +86,7 @@ const SERVER: &str = "server";
 /// Runs all steps, or one; true if all passed.
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let (save, only) = match options {
-        [] => (false, None),
+        [] | ["--quick"] => (false, None),
         ["--save"] => (true, None),
         ["--only", step] => (false, Some(*step)),
         _ => bail!("usage:\n{USAGE}"),
@@ -103,6 +104,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     if !save && only.is_none_or(|only| only == SERVER) {
         passed &= match apart::missing(root, Rights::Namespaces, &control_plane::PROGRAMS) {
             Some(lacks) => apart::skipped("chart: server", &lacks),
+            None if options == ["--quick"] => apart::run(root, &["chart", "--quick"])?,
             None => apart::run(root, &["chart"])?,
         };
     }

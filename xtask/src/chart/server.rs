@@ -12,7 +12,7 @@ use crate::control_plane::Cluster;
 const HELM_3: &str = "target/kubernetes/helm3/bin/helm";
 
 /// Runs inside (`apart`); true if nothing is wrong.
-pub fn run(root: &Path, dir: &Path) -> Result<bool> {
+pub fn run(root: &Path, dir: &Path, is_quick: bool) -> Result<bool> {
     let start = Instant::now();
     let cluster = Cluster::start(root, dir)?;
     cluster.apply("default", include_str!("operators.yaml")).context("kinds of operators")?;
@@ -27,8 +27,8 @@ pub fn run(root: &Path, dir: &Path) -> Result<bool> {
     }
     // Helm and the API server wait for each other often enough: both kinds at a time.
     Ok(thread::scope(|scope| {
-        let lives = scope.spawn(|| super::report("lives", || lives::all(root, &cluster, &helms)));
-        let sets = super::report("sets", || sets::all(&cluster, &helms));
+        let lives = scope.spawn(|| super::report("lives", || lives::all(root, &cluster, &helms, is_quick)));
+        let sets = super::report("sets", || sets::all(&cluster, &helms, is_quick));
         lives.join().is_ok_and(|passed| passed) && sets
     }))
 }

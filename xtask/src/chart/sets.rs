@@ -81,15 +81,16 @@ const SETS: &[(&str, &str)] = &[
 /// Text that looks like a number has to arrive as text.
 const NAME: &str = "clusterName=2024";
 
-/// Tries all of them, each with one of these helms in turn.
-pub fn all(cluster: &Cluster, helms: &[String]) -> Result<String> {
-    let tried = parallel::map(SETS, AT_A_TIME, |n, (name, values)| {
+/// Tries all of them or every fifth, each with one of these helms in turn.
+pub fn all(cluster: &Cluster, helms: &[String], is_quick: bool) -> Result<String> {
+    let sets: Vec<_> = SETS.iter().copied().step_by(if is_quick { 5 } else { 1 }).collect();
+    let tried = parallel::map(&sets, AT_A_TIME, |n, (name, values)| {
         let release = Release::new(cluster, &helms[n % helms.len()], &format!("set-{n}"));
         release.and_then(|release| one(&release, values)).map_err(|e| format!("{name}: {e:#}"))
     });
     let wrong: Vec<String> = tried.into_iter().filter_map(Result::err).collect();
-    ensure!(wrong.is_empty(), "{} of {} sets of values:\n{}", wrong.len(), SETS.len(), wrong.join("\n"));
-    Ok(format!("{} sets of values installed, upgraded, rolled back and removed", SETS.len()))
+    ensure!(wrong.is_empty(), "{} of {} sets of values:\n{}", wrong.len(), sets.len(), wrong.join("\n"));
+    Ok(format!("{} sets of values installed, upgraded, rolled back and removed", sets.len()))
 }
 
 fn one(release: &Release<'_>, values: &str) -> Result<()> {

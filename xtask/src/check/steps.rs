@@ -47,7 +47,10 @@ const FMT: Step = step("fmt", "cargo fmt --all --check");
 const TIDY: Step = step("tidy", "cargo xtask tidy");
 const CLIPPY: Step = step("clippy", "cargo clippy --workspace --all-targets -- -D warnings");
 /// Builds the programs in `$BUILT`. After the tests, only those of the proof are left.
-const BUILD: Step = step("build", "cargo build --quiet --workspace --bins --examples");
+const BUILD: Step = step(
+    "build",
+    "cargo build --quiet --workspace --exclude millet-benches --exclude xtask --bins --examples",
+);
 
 const LINTS: &[Step] = &[
     FMT,
@@ -56,9 +59,13 @@ const LINTS: &[Step] = &[
     CLIPPY,
     // The workspace turns all features on. The package `millet-features` lets this share what clippy has compiled.
     step("lite", "cargo clippy -p millet-lite -p millet-features -- -D warnings"),
+    // The packages whose pages users read. With the variables that `cargo clippy` sets, they are not checked again.
     step(
         "doc",
-        "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp",
+        r#"RUSTC_WORKSPACE_WRAPPER="$(rustc --print sysroot)/bin/clippy-driver" \
+        CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ RUSTDOCFLAGS='-D warnings' \
+        cargo doc --no-deps --lib --keep-going --features millet/bin,millet/otlp -p millet -p millet-features \
+        -p millet-assembly -p millet-client -p millet-core -p millet-edge -p millet-kit -p millet-runtime"#,
     ),
     step("paths", "cargo xtask paths"),
     step("deny", "cargo deny --workspace check bans licenses sources"),
@@ -66,7 +73,7 @@ const LINTS: &[Step] = &[
 
 const DEMO: &[Step] = &[
     BUILD,
-    step("no-kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --no-kill"#),
+    step("no-kill", r#""$BUILT/realm" demo --players 200 --seconds 4 --json --no-kill"#),
     step("kill", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4"#),
     step("leave", r#""$BUILT/realm" demo --players 200 --seconds 10 --json --kill-after 4 --graceful"#),
     step("postgres", "cargo test --package realm --test postgres killed_and_started"),
@@ -91,49 +98,45 @@ const CLIENTS: &[Step] = &[
 /// Nothing here goes by a real clock, so it may run beside other work.
 const SIMULATION: &[Step] = &[
     BUILD,
-    step("build-tests", "cargo test --quiet --workspace --benches --no-run"),
     // Without the largest models.
     step(
         "models",
-        "cargo test --benches --package millet-model --package millet-sim -- --skip g10_2_faults --skip opens_1_node_7_quarters_1_stall_1_one_way_cut",
+        "cargo test --workspace --test proof --test same_seed -- --skip g10_2_faults --skip sharded_grain_4 --skip opens_1_node",
     ),
-    // One control each for fencing, players, and a run that is empty.
+    // Fencing, players, the bank, and a run that is empty. Each control ends with its seed and all rules on.
     step(
-        "sim-controls",
-        "for off in Fence E10 faults; do cargo xtask sim --as-tests --controls --only $off || exit; done",
+        "sim",
+        "for off in Fence E10 Gate faults; do cargo xtask sim --as-tests --jobs 1 --controls --only $off || exit; done",
     ),
-    step("sim", "cargo xtask sim --as-tests --seeds 1..5"),
-    step("sim-players", "cargo xtask sim --as-tests --seeds 1..3 --players"),
-    // A control ends with a run that has all rules on, which is the bank's seed here.
-    step("sim-bank", "cargo xtask sim --as-tests --controls --only Gate"),
 ];
 
 const FAULTS: &[Step] = &[
     BUILD,
-    step("tools", "cargo test --benches -p millet-workload -p millet-torture -p millet-benches"),
+    step("tools", "cargo test --benches -p millet-workload -p millet-torture"),
     // Without the suites that try a fault at every step.
     step(
         "storage",
-        "cargo test --package millet-raft-meta --test storage -- golden:: old_damage:: log_damage:: full:: kill::g2_the_log",
+        "cargo test --workspace --test storage -- golden:: old_damage:: log_damage:: full:: kill::g2_the_log",
     ),
     step("torture", "cargo xtask torture --seconds 60"),
     step("torture-controls", "cargo xtask torture --controls"),
     step("bank", "cargo xtask bank --seconds 5"),
-    step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
 ];
 
 const DEPLOY: &[Step] = &[
-    // Its tests run `milletctl` and `millet`.
-    step(
-        "released",
-        "cargo build --quiet --workspace --bins --examples && cargo test --benches --package millet-released",
-    ),
+    BUILD,
+    step("released", "cargo test --benches --package millet-released"),
+    step("upgrade", "cargo xtask skew --retries"),
     step("first-hour", "cargo xtask first-hour"),
-    step("chart", "cargo xtask chart"),
+    step("chart", "cargo xtask chart --quick"),
 ];
 
 const LONG: &[Step] = &[
-    BUILD,
+    step("build", "cargo build --quiet --workspace --bins --examples"),
+    step(
+        "all-docs",
+        "RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --keep-going --features millet/bin,millet/otlp",
+    ),
     step("all-models", "cargo test --benches --package millet-model"),
     step("all-sim-controls", "cargo xtask sim --controls"),
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
@@ -160,7 +163,10 @@ const LONG: &[Step] = &[
         r#"MILLET_TEST_POSTGRES_BIN="$PWD/target/clients/postgres18/bin" cargo test --package millet-postgres"#,
     ),
     step("decoders", "cargo xtask fuzz --stable --seconds 5"),
+    step("whole-chart", "cargo xtask chart --only server"),
     step("kubernetes", "cargo xtask kubernetes --quick"),
+    step("bench-tests", "cargo test --benches --package millet-benches"),
+    step("moves", r#""$BUILT/millet-benches" moves migrate 100 && "$BUILT/millet-benches" moves restart 1"#),
     step("bench", "cargo xtask bench --smoke"),
     step(
         "peers",

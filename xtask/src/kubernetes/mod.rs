@@ -57,7 +57,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
 pub fn inside(root: &Path, words: &[&str]) -> Result<bool> {
     let dir = apart::furnish()?;
     match words {
-        ["chart"] => chart::server::run(root, &dir),
+        ["chart", options @ ..] => chart::server::run(root, &dir, options == ["--quick"]),
         ["kubernetes", options @ ..] => play(root, &dir, options),
         _ => bail!("usage:\n{USAGE}"),
     }

@@ -2,6 +2,7 @@
 //! this one's, on real processes of the realm and under load, and call each other's grains meanwhile (`realm demo
 //! --upgrade-from`). Then the earlier build is offered the data directories: it must refuse them and change nothing.
 
+mod retries;
 mod tree;
 
 use std::{
@@ -20,8 +21,9 @@ use crate::cargo;
 use tree::Tree;
 
 /// How it is called.
-pub const USAGE: &str = "       cargo xtask skew [REV]
-  REV  the commit whose build is upgraded; else the one that was published last, xtask/src/skew/previous";
+pub const USAGE: &str = "       cargo xtask skew [REV | --retries]
+  REV        the commit whose build is upgraded; else the one that was published last, xtask/src/skew/previous
+  --retries  upgrades a smaller program from that one, on both stores, while its jobs are in mid-retry";
 
 /// The commit that was published last; whoever publishes writes the next one here.
 const PREVIOUS: &str = include_str!("previous");
@@ -31,9 +33,14 @@ const PROGRAMS: [&str; 3] = ["realm", "millet", "milletctl"];
 const NODES: usize = 3;
 /// The load: enough that every moment has some, on two busy cores.
 const LOAD: [&str; 4] = ["--players", "400", "--rate", "300"];
-/// An earlier commit has its own features and profile, so it shares little with this build. It is not optimized.
-const EARLIER: [&str; 3] =
-    ["--workspace", "--features=millet/bin,millet/otlp", "--config=profile.dev.opt-level=0"];
+/// With the features of its tests and today's profile, an earlier commit shares the dependencies that have not changed.
+const EARLIER: [&str; 5] = [
+    "--workspace",
+    "--examples",
+    "--features=millet/bin,millet/otlp",
+    "--config=profile.dev.opt-level=0",
+    "--config=profile.dev.lto=false",
+];
 /// A build that refuses a directory has said so by then.
 const REFUSED: Duration = Duration::from_secs(20);
 
@@ -41,6 +48,7 @@ const REFUSED: Duration = Duration::from_secs(20);
 pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     let rev = match options {
         [] => PREVIOUS.trim(),
+        ["--retries"] => return retries::run(root),
         [rev] if !rev.starts_with('-') => rev,
         _ => bail!("usage:\n{USAGE}"),
     };

@@ -1,0 +1,44 @@
+//! `cargo xtask skew --retries`: builds one small program with the last release, and runs the test `rolling` of
+//! `testkit/released` on it. That test counts effects and no times, so it needs no idle machine.
+
+use std::{fs, path::Path};
+
+use anyhow::{Context, Result, ensure};
+use millet_process::succeeds;
+
+use super::{
+    PREVIOUS,
+    tree::{self, Tree},
+};
+use crate::cargo;
+
+const SOURCE: &str = "testkit/released/programs/6bfb1ff8/retries.rs";
+/// The packages of Millet that the release optimizes for its tests.
+const OPTIMIZED: [&str; 6] = ["core", "directory", "edge", "placement", "state", "store"];
+
+/// True if the upgrade has doubled and lost nothing, on both stores.
+pub fn run(root: &Path) -> Result<bool> {
+    let commit = tree::commit(root, PREVIOUS.trim())?;
+    let released = cargo::target(root).join(format!("skew/retries-{commit}"));
+    if !released.exists() {
+        build(root, &commit, &released).with_context(|| format!("building {SOURCE} with {commit}"))?;
+    }
+    cargo::programs(root)?;
+    let test = ["test", "--workspace", "--test", "rolling", "--", "--nocapture"];
+    Ok(succeeds(cargo::command(root).args(test).env("RELEASED_RETRIES", released))?)
+}
+
+/// As an example, and with today's profile, the program shares the dependencies that the tests have compiled.
+fn build(root: &Path, commit: &str, to: &Path) -> Result<()> {
+    let target = cargo::target(root);
+    let tree = Tree::add(root, &target.join("skew/tree"), commit)?;
+    let examples = tree.path().join("testkit/released/examples");
+    fs::create_dir_all(&examples)?;
+    fs::copy(root.join(SOURCE), examples.join("released-retries.rs"))?;
+    let mut cargo = cargo::command(tree.path());
+    cargo.args(["build", "--quiet", "--workspace", "--example=released-retries"]);
+    cargo.arg("--config=profile.dev.lto=false").env("CARGO_TARGET_DIR", &target);
+    cargo.args(OPTIMIZED.map(|name| format!("--config=profile.dev.package.millet-{name}.opt-level=0")));
+    ensure!(succeeds(&mut cargo)?, "cargo has failed");
+    Ok(fs::rename(target.join("debug/examples/released-retries"), to)?)
+}
