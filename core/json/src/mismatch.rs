@@ -54,3 +54,14 @@ pub(crate) fn during<T>(read: impl FnOnce() -> T) -> (T, VecDeque<Mismatch>) {
     let result = read();
     (result, RECORDED.replace(outer).unwrap_or_default())
 }
+
+/// The result of `read`, and whether it has failed or a type has refused a text on the way.
+pub(crate) fn watched<T, E>(read: impl FnOnce() -> Result<T, E>) -> (Result<T, E>, bool) {
+    let (result, mismatches) = during(read);
+    let is_doubtful = result.is_err() || has_text(&mismatches);
+    (result, is_doubtful)
+}
+
+fn has_text(mismatches: &VecDeque<Mismatch>) -> bool {
+    mismatches.iter().any(|it| matches!(it, Mismatch::Text { .. }))
+}

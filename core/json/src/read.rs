@@ -18,6 +18,7 @@ use serde::de::{
 use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
+    mismatch,
     resolve::{self, Guess},
     roomy,
     scan::{Cursor, Number, number_in, odd_number},
@@ -67,10 +68,19 @@ pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
         *seen = reader.seen;
         (value, if form == Form::Sent { seen.unread } else { seen.doubtful })
     };
+    if form == Form::Sent {
+        let mut may_buffer = false;
+        let first = mismatch::watched(|| {
+            let read;
+            (read, may_buffer) = once(Guess::Text);
+            read
+        });
+        return match first {
+            (first, true) if may_buffer => resolve::read(&[text], first, &mut 0, |guess| once(guess).0),
+            (read, _) => read,
+        };
+    }
     match once(Guess::Text) {
-        (Err(first), true) if form == Form::Sent => {
-            resolve::read(&[text], first, &mut 0, |guess| once(guess).0)
-        }
         (Err(first), true) => once(Guess::Number).0.map_err(|_| first),
         (read, _) => read,
     }
@@ -160,6 +170,9 @@ impl<'de> Reader<'de> {
     fn any_text<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         let text = self.cursor.string()?;
         if let Cow::Borrowed(text) = text {
+            if self.guess.has_spoiled(text) {
+                return visitor.visit_bytes(b"\xff");
+            }
             let odd = odd_number(text);
             let number = if self.guess.has_chosen(text) { number_in(text) } else { self.long_number(text) };
             self.seen.doubtful |= odd.is_some() || number.is_some();

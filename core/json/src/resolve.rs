@@ -4,10 +4,12 @@
 //! Such a type refuses `"9007199254740993"` for a `u64`, and the number for a `String`. Its error borrows the refused
 //! text, so the address identifies it. The JSON is read again with that text as a number, until the type accepts it.
 //! Texts in like places are converted together (`candidates`), so a long list does not take a read for each item.
+//!
+//! A flattened `Option` hides its refusal, and becomes `None`. So a refused text that nothing has used is converted too.
 
 mod candidates;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::candidates::{Candidate, Group};
 use crate::{
@@ -32,6 +34,8 @@ pub(crate) enum Guess<'a> {
     Number,
     /// A number if it has one of these addresses, which are sorted.
     Chosen(&'a [usize]),
+    /// The same, but the text at this address becomes bytes that no reader of text takes.
+    Spoiled(&'a [usize], usize),
 }
 
 impl Guess<'_> {
@@ -40,22 +44,32 @@ impl Guess<'_> {
     }
 
     pub fn has_chosen(self, text: &str) -> bool {
-        matches!(self, Self::Chosen(all) if all.binary_search(&text.as_ptr().addr()).is_ok())
+        matches!(self, Self::Chosen(all) | Self::Spoiled(all, _) if all.binary_search(&text.as_ptr().addr()).is_ok())
+    }
+
+    pub fn has_spoiled(self, text: &str) -> bool {
+        matches!(self, Self::Spoiled(_, address) if address == text.as_ptr().addr())
     }
 }
 
-/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the error of [`Guess::Text`].
+/// Calls `attempt`, which reads `texts`, until it succeeds or nothing is left to try. `first` is the result of [`Guess::Text`].
 /// `reads` counts the attempts, so that several searches in the same texts share one budget.
 #[cold]
 pub(crate) fn read<T>(
     texts: &[&str],
-    first: Error,
+    first: Result<T, Error>,
     reads: &mut usize,
     mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
+    let (first, error) = match first {
+        Ok(value) => (Some(value), Error::new("a text was refused")),
+        Err(error) => (None, error),
+    };
     let mut value = None;
-    search(texts, first, reads, &mut |guess| attempt(guess).map(|read| value = Some(read)))?;
-    Ok(value.expect("an attempt has succeeded"))
+    match search(texts, error, reads, &mut |guess| attempt(guess).map(|read| value = Some(read))) {
+        Ok(()) => Ok(value.expect("an attempt has succeeded")),
+        Err(error) => first.ok_or(error),
+    }
 }
 
 /// Not generic, so that it is compiled once.
@@ -80,7 +94,7 @@ fn search(
         }
         *reads += 1;
         let (read, mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
-        let Err(refusal) = read else { return Ok(()) };
+        let Err(refusal) = read else { return convert_unused(choices, mismatches, budget - *reads, attempt) };
         if !choices.learn(&mismatches) {
             break refusal;
         }
@@ -90,8 +104,35 @@ fn search(
     attempt(Guess::Number).map_err(|_| error)
 }
 
+/// After a read that has succeeded with these mismatches. Ends with a read of the best choices.
+fn convert_unused(
+    mut choices: Choices,
+    mut mismatches: VecDeque<Mismatch>,
+    reads: usize,
+    attempt: &mut dyn FnMut(Guess<'_>) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let scalars = |all: &VecDeque<_>| all.iter().filter(|it| matches!(it, Mismatch::Scalar(_))).count();
+    let (mut used, mut has_read) = (BTreeSet::new(), false);
+    for _ in 0..reads / 2 {
+        let mut refused = mismatches.iter().filter_map(|mismatch| choices.undecided(*mismatch));
+        let Some((address, group)) = refused.find(|(_, group)| !used.contains(group)) else { break };
+        has_read = true;
+        let mut next = choices.clone();
+        if attempt(Guess::Spoiled(&choices.numbers(), address)).is_ok()
+            && next.convert(address)
+            && let (Ok(()), left) = mismatch::during(|| attempt(Guess::Chosen(&next.numbers())))
+            && scalars(&left) <= scalars(&mismatches)
+        {
+            (choices, mismatches) = (next, left);
+        } else {
+            used.insert(group);
+        }
+    }
+    if has_read { attempt(Guess::Chosen(&choices.numbers())) } else { Ok(()) }
+}
+
 /// What the failed reads have shown.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Choices {
     /// In the order of their addresses.
     candidates: Vec<Candidate>,
@@ -110,6 +151,13 @@ impl Choices {
             self.known.get(&it.address).copied().unwrap_or_else(|| self.converted_groups(it).next().is_some())
         };
         self.candidates.iter().filter(is_number).map(|it| it.address).collect()
+    }
+
+    /// The address and the narrowest group of a refused text that was never converted.
+    fn undecided(&self, mismatch: Mismatch) -> Option<(usize, Group)> {
+        let Mismatch::Text { address } = mismatch else { return None };
+        let at = self.candidates.binary_search_by_key(&address, |it| it.address).ok()?;
+        Some((address, self.candidates[at].groups().next()?)).filter(|_| !self.known.contains_key(&address))
     }
 
     fn converted_groups(&self, of: &Candidate) -> impl Iterator<Item = Group> {

@@ -17,7 +17,7 @@ use serde::{
 };
 
 use crate::{
-    Any, Copy, Error, Form, members,
+    Any, Copy, Error, Form, members, mismatch,
     parameters::Parameters,
     parse,
     read::Reader,
@@ -144,12 +144,12 @@ pub fn unpack_for<T>(
         seed.clone().deserialize(Arguments { members: &members, guess, compact, may_buffer: &may_buffer })
     };
     let mut reads = 0;
-    let mut guessing = |compact| match read(Guess::Text, compact) {
-        Err(first) if may_buffer.get() => {
+    let mut guessing = |compact| match mismatch::watched(|| read(Guess::Text, compact)) {
+        (first, true) if may_buffer.get() => {
             let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
             resolve::read(&texts, first, &mut reads, |guess| read(guess, compact))
         }
-        read => read,
+        (read, _) => read,
     };
     // Results have the compact form of a type, and callers send them back.
     guessing(false).or_else(|first| guessing(true).map_err(|_| first))

@@ -117,6 +117,28 @@ fn equal_ids_in_variants_of_an_untagged_enum_come_back() {
 }
 
 #[test]
+fn a_flattened_option_keeps_its_large_numbers() {
+    let flat = |item: u64| Flat { price: 1, rest: Some(Order::Give { item, to: item.to_string() }) };
+    comes_back(&flat(LONG));
+    comes_back(&Vec::from_iter((LONG..LONG + 300).map(flat)));
+    comes_back(&(Order::Give { item: LONG, to: "5".into() }, flat(LONG)));
+}
+
+#[test]
+fn a_text_that_a_later_variant_uses_stays_text() {
+    #[derive(Serialize, Deserialize, Debug)]
+    #[serde(untagged)]
+    enum Who {
+        Id(u64),
+        Name(String),
+        Labelled { id: u64, label: String },
+        Named { id: String },
+        Nobody {},
+    }
+    comes_back(&[Who::Name(LONG.to_string()), Who::Named { id: LONG.to_string() }]);
+}
+
+#[test]
 fn long_lists_and_maps_come_back() {
     let ids = || (LONG..LONG + 300).map(|id| (id, id.to_string()));
     let swap = |(to, item): (u64, _)| Order::Swap { item, to: to.cast_signed() };

@@ -16,6 +16,7 @@ use crate::{
 /// the path, apart from list indices; their name or index; that of their container; only their depth.
 const QUORUMS: [usize; 4] = [2, 3, 6, 12];
 
+#[derive(Clone)]
 pub(super) struct Candidate {
     pub address: usize,
     pub value: Scalar,
