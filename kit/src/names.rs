@@ -25,6 +25,8 @@ const KEY_BYTES: usize = 6 * NAME_CHARS;
 const MAX_MARKS: usize = 6;
 /// The zero-width non-joiner and joiner, which Persian and Sinhala need.
 const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
+/// What stands between Tibetan syllables, and between the parts of a foreign name in Japanese or Chinese.
+const DOTS: [char; 3] = ['\u{f0b}', '\u{30fb}', '\u{b7}'];
 /// Results of one search.
 const PAGE_NAMES: usize = 50;
 
@@ -87,6 +89,8 @@ fn is_word(word: &str) -> bool {
     let may_follow = |(before, c)| {
         if JOINERS.contains(&c) {
             canonical_combining_class(before) == VIRAMA || is_arabic(before)
+        } else if DOTS.contains(&c) {
+            !DOTS.contains(&before)
         } else {
             is_letter(c) || is_combining_mark(c)
         }

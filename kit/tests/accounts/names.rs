@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test(start_paused = true)]
 async fn words_of_many_scripts_are_names() {
     let cluster = start(describe).await;
-    let words = "योद्धा ผู้กล้า น้ำแข็ง தமிழ் যোদ্ধা မြန်မာ ខ្មែរ བསྒྲུབས Cafe\u{301} 龍騎士 ㅋㅋ ශ්\u{200d}රී جنگ\u{200c}جو";
+    let words = "योद्धा ผู้กล้า น้ำแข็ง தமிழ் যোদ্ধা မြန်မာ ខ្មែរ བསྒྲུབས བཀྲ་ཤིས ジョン・ス Cafe\u{301} 龍騎士 ㅋㅋ ශ්\u{200d}රී جنگ\u{200c}جو";
     for name in words.split(' ') {
         let (player, named) = (cluster.player(0), || json!({ "name": name }));
         let user =
