@@ -101,7 +101,10 @@ async fn a_program_pages_through_states_and_rows_and_erases_without_reminders() 
     assert_eq!(hero(1).count_the_rich().await.unwrap(), 1);
     let mut small = heroes.states::<u8>("gold");
     assert_eq!(small.next_page().await, Ok(Some(vec![(Key::Int(1), 5)])));
-    assert!(matches!(small.next_page().await, Err(DataError::Invalid(why)) if why.contains("game.Hero/2")));
+    let Err(DataError::Invalid(why)) = small.next_page().await else { panic!("2000 is no u8") };
+    assert!(why.contains("game.Hero/2") && !why.contains("2000"), "a value may be secret: {why}");
+    let why = heroes.rows::<u64, u8>(1, "bag").next_page().await.unwrap_err().to_string();
+    assert!(!why.contains("item"), "{why}");
     assert_eq!(small.next_page().await, Ok(Some(vec![(Key::Int(3), 7)])));
     assert_eq!(small.next_page().await, Ok(None));
 

@@ -83,6 +83,14 @@ impl Source {
     }
 }
 
+/// Quotes nothing of the value. It may be secret, and a node that does not host its type cannot tell.
+fn misfit(error: &millet_json::Error) -> String {
+    match error.missing() {
+        Some(missing) => format!("a value lacks the field {}", missing.field),
+        None => "a value is of another type; milletctl data export shows it".into(),
+    }
+}
+
 /// See [`StoredGrains::states`]. Each state is of one instant; different states need not be of the same one.
 pub struct StatePages<T> {
     source: Source,
@@ -116,8 +124,9 @@ impl<T: Serialize + DeserializeOwned> StatePages<T> {
                     return Ok(Some(states));
                 }
                 self.from = Some(Bound::Excluded(state.key.clone()));
-                let unreadable =
-                    |e| DataError::Invalid(format!("state {:?} of {ty}/{}: {e}", self.name, state.key));
+                let unreadable = |e| {
+                    DataError::Invalid(format!("state {:?} of {ty}/{}: {}", self.name, state.key, misfit(&e)))
+                };
                 states.extend(value.map_err(unreadable)?.map(|loaded| (state.key, loaded.value)));
             }
             self.from.take_if(|_| !page.has_more);
@@ -158,7 +167,7 @@ impl<K: RowKey, V: Serialize + DeserializeOwned> RowPages<K, V> {
         let mut rows = Vec::new();
         for (key, value) in stored {
             let key = K::from_stored(&key).ok_or_else(|| invalid("a key is of another type"))?;
-            rows.push((key, millet_json::load(&value).map_err(|e| invalid(&e.to_string()))?.value));
+            rows.push((key, millet_json::load(&value).map_err(|e| invalid(&misfit(&e)))?.value));
         }
         self.reader = Some(reader);
         Ok(Some(rows).filter(|rows| !rows.is_empty()))
