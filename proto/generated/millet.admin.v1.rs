@@ -5150,9 +5150,9 @@ pub struct ImportWorkRequest {
     /// Also replaces reminders of the same name.
     #[prost(bool, tag = "4")]
     pub overwrite: bool,
-    /// Also stores work that this cluster has had before.
-    #[prost(bool, tag = "5")]
-    pub rerun: bool,
+    /// Above 0, also stores work that this cluster has had before, unless a rerun of this or a higher number has stored it.
+    #[prost(uint32, tag = "5")]
+    pub rerun: u32,
     /// The same for all requests of one pass, which have one record in the audit.
     #[prost(string, tag = "6")]
     pub operation_id: ::prost::alloc::string::String,

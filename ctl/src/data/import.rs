@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io::{self, Seek as _},
+    num::NonZeroU32,
     path::PathBuf,
 };
 
@@ -43,9 +44,10 @@ pub struct Import {
     /// Also replaces states, tables and reminders that are stored with other values.
     #[arg(long)]
     overwrite: bool,
-    /// Also stores reminders and messages that may have run in this cluster, so that they run again.
-    #[arg(long)]
-    rerun: bool,
+    /// Also stores reminders and messages that may have run in this cluster, so that they run again. They do so once
+    /// for each N, which makes a retry safe.
+    #[arg(long, value_name = "N", num_args = 0..=1, require_equals = true, default_missing_value = "1")]
+    rerun: Option<NonZeroU32>,
     /// Also stores what a grain does not declare or cannot load.
     #[arg(long)]
     unread: bool,
@@ -78,9 +80,12 @@ impl Import {
         let mut sum = self.states(session, &file, true).await?;
         if let Some(work) = &mut sum.work {
             *work = self.work(session, &file, ImportPass::Check, &sum.without_work).await?;
-            if self.overwrite && sum.written > 0 && work.finished > 0 {
-                let what = "reminders or messages of this file have run since an earlier import, and --overwrite would undo their effects";
-                let next = "leave --overwrite out to finish that import, or add --rerun to run them again";
+            if self.overwrite && sum.written > 0 && work.finished + work.skipped > 0 {
+                let what = "reminders or messages of this file have run in this cluster, and --overwrite would undo their effects";
+                let rerun = self.rerun().saturating_add(1);
+                let next = format!(
+                    "leave --overwrite out to finish an import, or use --rerun={rerun} to run them again"
+                );
                 return Err(Trouble::new(Exit::Conflict, what, next));
             }
         }
@@ -107,6 +112,11 @@ impl Import {
         Ok(self.answer(sum))
     }
 
+    fn rerun(&self) -> u32 {
+        self.rerun.map_or(0, NonZeroU32::get)
+    }
+
+    /// The work of `kept` grains is only counted.
     async fn work(
         &self,
         session: &Session,
@@ -114,10 +124,17 @@ impl Import {
         pass: ImportPass,
         kept: &Grains,
     ) -> Result<work::Imported, Trouble> {
-        let (overwrite, rerun) = (self.overwrite, self.rerun);
+        let (overwrite, rerun) = (self.overwrite, self.rerun());
         let ask = ImportWorkRequest { pass: pass.into(), overwrite, rerun, ..Default::default() };
         let trouble = |status| self.trouble(session, &status, (pass != ImportPass::Check).then_some(PAUSED));
-        work::import(session, file, ask, kept, &trouble).await
+        let mut sum = work::import(session, file, ask, Part::WorkExcept(kept), &trouble).await?;
+        if !kept.is_empty() {
+            let ask = ImportWorkRequest { pass: ImportPass::Check.into(), ..Default::default() };
+            let left = work::import(session, file, ask, Part::WorkOf(kept), &trouble).await?;
+            (sum.unchanged, sum.finished) = (sum.unchanged + left.unchanged, sum.finished + left.finished);
+            sum.skipped += left.written + left.skipped;
+        }
+        Ok(sum)
     }
 
     async fn states(&self, session: &Session, file: &File, dry_run: bool) -> Result<Sum, Trouble> {
@@ -140,8 +157,9 @@ impl Import {
             sum.kept += done.kept.len() as u64;
             sum.first_kept
                 .extend(done.kept.iter().take(NAMED - sum.first_kept.len()).map(|name| shown(Some(name))));
-            sum.without_work
-                .extend(done.kept.into_iter().filter(|_| !self.rerun).map(|name| (name.r#type, name.key)));
+            sum.without_work.extend(
+                done.kept.into_iter().filter(|_| self.rerun.is_none()).map(|name| (name.r#type, name.key)),
+            );
             let verb = if dry_run { "checked" } else { "stored" };
             progress.show(&format!("{verb} {}", lines.progress()));
         }

@@ -32,10 +32,9 @@ pub(super) type Grains = BTreeSet<(String, String)>;
 /// The lines that a pass sends.
 pub(super) enum Part<'a> {
     States,
-    /// Reminders and messages.
-    Work {
-        except: &'a Grains,
-    },
+    /// The reminders and messages of all grains but these.
+    WorkExcept(&'a Grains),
+    WorkOf(&'a Grains),
 }
 
 /// One pass over a file.
@@ -104,7 +103,11 @@ impl<'a> Lines<'a> {
 
     fn is_in_part(&mut self, line: &str) -> bool {
         let Some(grain) = grain_of_work(line) else { return matches!(self.part, Part::States) };
-        let is_in_part = matches!(self.part, Part::Work { except } if !except.contains(&grain));
+        let is_in_part = match self.part {
+            Part::States => false,
+            Part::WorkExcept(grains) => !grains.contains(&grain),
+            Part::WorkOf(grains) => grains.contains(&grain),
+        };
         self.omitted_count += u64::from(!is_in_part);
         is_in_part
     }

@@ -10,7 +10,7 @@ use millet_proto::admin::{ExportWorkRequest, ImportPass, ImportWorkRequest};
 use serde::Serialize;
 use tonic::{Code, Status};
 
-use super::lines::{Grains, Lines, Part, consume};
+use super::lines::{Lines, Part, consume};
 use crate::{
     exit::Trouble,
     progress::{Progress, patiently},
@@ -31,7 +31,7 @@ pub(super) struct Exported {
     digest: u64,
 }
 
-/// The sums of `ImportWorkResponse`. The lines of kept grains count as skipped.
+/// The sums of `ImportWorkResponse`.
 #[derive(Default, Serialize)]
 pub(super) struct Imported {
     pub(super) written: u64,
@@ -76,16 +76,16 @@ pub(super) async fn export(
     Ok(Some(Exported { digest: digest.finish(), ..sum }))
 }
 
-/// Makes the pass that `ask` names, over all work in the file but that of the `kept` grains.
+/// Makes the pass that `ask` names, over this part of the file.
 pub(super) async fn import(
     session: &Session,
     file: &File,
     mut ask: ImportWorkRequest,
-    kept: &Grains,
+    part: Part<'_>,
     trouble: &dyn Fn(Status) -> Trouble,
 ) -> Result<Imported, Trouble> {
     let (mut data, mut progress, mut sum) = (session.data().await?, Progress::begin(), Imported::default());
-    let mut lines = Lines::new(file, Part::Work { except: kept }).map_err(trouble)?;
+    let mut lines = Lines::new(file, part).map_err(trouble)?;
     let verb = match ask.pass() {
         ImportPass::Unspecified | ImportPass::Check => "checked",
         ImportPass::Store => "stored",
@@ -100,7 +100,7 @@ pub(super) async fn import(
         (sum.finished, sum.skipped) = (sum.finished + done.finished, sum.skipped + done.skipped);
         progress.show(&format!("{verb} reminders and messages in {}", lines.progress()));
     }
-    Ok(Imported { skipped: sum.skipped + lines.omitted_count, ..sum })
+    Ok(sum)
 }
 
 /// Splits `TYPE[/KEY]`.

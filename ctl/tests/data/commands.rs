@@ -237,6 +237,7 @@ async fn a_cluster_moves_to_postgres_under_calls_and_another_one_adopts_its_data
     until_async("the member knows the types, and refuses a wrong owner", refuses, LIMIT).await;
     heir.run(&format!("store adopt {}", owner.lines().next().unwrap()), 0, "done").await;
     assert!(content(&heir.run("data export game.Hero", 0, "").await) == content(&exported));
-    heir.run("data erase game.Hero/1", 0, "rows 4200, messages 0, reminders 2").await;
+    // One row is the receipt of the rerun.
+    heir.run("data erase game.Hero/1", 0, "rows 4201, messages 0, reminders 2").await;
     heir.stop(0).await;
 }

@@ -106,7 +106,7 @@ async fn export(cluster: &Cluster) -> String {
 async fn import(cluster: &Cluster, id: &str, mut lines: &str, which: Pass) -> Result<u64, DataError> {
     let (node, mut token, mut written) = (cluster.node(0).runtime().detached(), String::new(), 0);
     while !lines.is_empty() {
-        let options = WorkOptions { pass: which, overwrite: false, rerun: false };
+        let options = WorkOptions { pass: which, overwrite: false, rerun: 0 };
         let done =
             millet_data::import_work(&node, (lines, &token), id, &|_| Some(KeyKind::Int), options).await?;
         (lines, token, written) = (&lines[done.taken_bytes..], done.token, written + done.counts.written);
@@ -210,6 +210,7 @@ async fn an_overdue_reminder_waits_for_the_start_and_bad_work_is_refused_by_line
 
     for (which, run_count) in [(Pass::Store, 0), (Pass::Start, 1)] {
         import(&new, "new", lines, which).await.unwrap();
+        assert!(!export(&new).await.contains(r#""parked":true"#), "a copy would keep the pause");
         let (notes, rings) = read(&new, 1).await;
         assert_eq!((notes.len(), rings.len()), (run_count, run_count));
     }

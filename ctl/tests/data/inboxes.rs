@@ -70,6 +70,23 @@ impl Realm {
         until_async(line, is_shown, LIMIT).await;
     }
 
+    /// Hero 2 has 79 coins, and its three parked bills in the file `all` have run.
+    async fn retry_imports(&self) {
+        let (path, gold) =
+            (self.dir.path().join("all"), r#"{"type":"game.Hero","key":"2","state":"gold","value":0}"#);
+        let all = fs::read_to_string(&path).expect("the export");
+        let bills =
+            all.lines().filter(|line| line.contains(r#""key":"2","#) && line.contains(r#""parked":true"#));
+        fs::write(path, Vec::from_iter(bills.chain([gold])).join("\n")).expect("written");
+        self.run("data import all", 6, "3 finished, 0 skipped").await;
+        for (rerun, gold) in [("data import all --rerun", 58), ("data import all --rerun=2", 37)] {
+            self.run(rerun, 7, "messages: 3 written").await;
+            self.run("inbox retry game.Hero/2 --parked", 0, "run again: 3").await;
+            until_async("hero 2 has paid", async || self.earn(2, 0, 0).await.0 == gold, LIMIT).await;
+            self.run(rerun, 6, "0 written, 0 unchanged, 3 finished").await;
+        }
+    }
+
     /// Works off what [`in_debt`](Self::in_debt) has left.
     async fn settle(&self) {
         self.until_metric(r#"millet_inbox_parked_messages{type="game.Hero"} 73"#).await;
@@ -103,6 +120,7 @@ impl Realm {
         self.run("data export --to all.jsonl", 0, "0 reminders, 2 messages").await;
         self.run("data erase game.Hero/2", 0, "messages 1").await;
         self.run("data erase game.Hero/1", 0, "states 3, rows 2, messages 1").await;
+        self.run("data import all.jsonl --overwrite", 6, "use --rerun=1").await;
         self.run("data import all.jsonl --rerun", 0, "2 grains written").await;
         self.run("data list game.Hero --limit 1", 0, "born,gold,millet.requests\n").await;
         self.call(REDEEM, 0, "5").await;
@@ -184,5 +202,6 @@ async fn an_export_carries_all_that_lasts_to_postgres_and_back() {
     realm.run("data import all", 0, "0 written, 73 unchanged, 3 finished").await;
     realm.earn(1, 1, 0).await;
     realm.run("data import all --overwrite", 6, "would undo their effects").await;
+    realm.retry_imports().await;
     realm.stop(0).await;
 }

@@ -38,9 +38,14 @@ impl StoredPage {
     pub fn decode(key: u64, state: &[u8], wanted: &Wanted) -> Result<Self, String> {
         let table: Table = serde_json::from_slice(state).map_err(|e| e.to_string())?;
         let rows = table.rows.iter().filter(|row| wanted.matches(&row.id));
+        let reminders = rows.map(|row| {
+            let mut reminder = table.export(row);
+            reminder.parked &= !table.suspects.is_paused(&row.id);
+            (row.id.clone(), reminder)
+        });
         Ok(Self {
             era: table.era().filter(|_| ROOTS.contains(&key)),
-            reminders: rows.map(|row| (row.id.clone(), table.export(row))).collect(),
+            reminders: reminders.collect(),
             children: table
                 .children
                 .iter()
@@ -118,11 +123,10 @@ pub async fn find(out: &Detached, id: &Id) -> Result<Option<Portable>, PlatformE
 pub async fn import(
     out: &Detached,
     id: Id,
-    mut reminder: Portable,
+    reminder: Portable,
     is_paused: bool,
 ) -> Result<(), PlatformError> {
-    reminder.parked |= is_paused;
-    let args = ImportArgs { id, reminder };
+    let args = ImportArgs { id, reminder, is_paused };
     for key in args.id.path() {
         if ask::<Import>(out, key, &args).await? == Changed::Done {
             return Ok(());

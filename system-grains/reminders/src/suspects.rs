@@ -46,6 +46,9 @@ struct Suspect {
     until_ms: u64,
     is_running: bool,
     parked_series: Option<u64>,
+    /// It is parked only until its import ends.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_paused: bool,
 }
 
 /// Whether a death at this time still counts.
@@ -64,6 +67,10 @@ impl<I: Clone + PartialEq> Suspects<I> {
 
     pub fn is_parked(&self, series: u64) -> bool {
         self.0.iter().any(|(_, suspect)| suspect.parked_series == Some(series))
+    }
+
+    pub fn is_paused(&self, id: &I) -> bool {
+        self.0.iter().any(|(own, suspect)| own == id && suspect.is_paused)
     }
 
     /// Comes before each try. `death_ms` is when the last death was seen.
@@ -116,9 +123,9 @@ impl<I: Clone + PartialEq> Suspects<I> {
     }
 
     /// Parks a reminder that is imported.
-    pub fn park(&mut self, id: &I, series: u64) {
+    pub fn park(&mut self, id: &I, series: u64, is_paused: bool) {
         self.clear(id);
-        self.0.push((id.clone(), Suspect { parked_series: Some(series), ..Suspect::default() }));
+        self.0.push((id.clone(), Suspect { parked_series: Some(series), is_paused, ..Suspect::default() }));
     }
 
     pub fn clear(&mut self, id: &I) {

@@ -78,8 +78,8 @@ impl<'a> Piece<'a> {
         options: WorkOptions,
     ) -> Result<Plan<'a>, DataError> {
         let identities = Vec::from_iter(self.entries.iter().map(|entry| entry.work.identity()));
-        let receipts = Receipts::read(self.store, self.grain, held).await?;
-        let known = receipts.among(self.store, self.grain, &identities).await?;
+        let mut receipts = Receipts::read(self.store, self.grain, held).await?;
+        receipts.look_up(self.store, self.grain, &identities).await?;
         let (inbox, mut seen) = (self.inbox(u64::MAX).await?, BTreeSet::new());
         let (counts, work, new_receipts) = Default::default();
         let mut plan = Plan { counts, work, receipts, new_receipts, is_paused: inbox.is_paused() };
@@ -94,11 +94,11 @@ impl<'a> Piece<'a> {
                     None => Found::Nothing,
                 },
             };
-            let has_receipt = known.contains(&identity);
+            let has_receipt = plan.receipts.has(identity, options.rerun);
             let verdict = options.judge(found, has_receipt, *is_own);
             plan.counts.count(verdict);
             plan.work.extend((verdict == Verdict::Written).then_some(work));
-            plan.new_receipts.extend((!has_receipt && !is_own).then_some(identity));
+            plan.new_receipts.extend((!has_receipt && (!is_own || options.rerun > 0)).then_some(identity));
         }
         Ok(plan)
     }
@@ -122,7 +122,11 @@ impl<'a> Piece<'a> {
         }
         if self.store.has_tables() {
             let taken = Vec::from_iter((!sent.is_empty()).then_some(NO_MESSAGE));
-            let part = plan.receipts.adding(held, &plan.new_receipts).with_sent(sent).with_taken(taken);
+            let part = plan
+                .receipts
+                .adding(held, &plan.new_receipts, options.rerun)
+                .with_sent(sent)
+                .with_taken(taken);
             self.store.commit(Commit::new(vec![part])?).await?;
         }
         Ok(plan.counts)

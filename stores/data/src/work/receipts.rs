@@ -1,7 +1,8 @@
 //! A grain's table of the work that imports have given it. A message is stored in one commit with its receipt, so a
-//! retried import knows it even after it has run. The table goes when the grain is erased.
+//! retried import knows it even after it has run. A receipt holds the number of its rerun, or 0.
+//! The table goes when the grain is erased.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -18,6 +19,8 @@ const READS: usize = 32;
 pub(super) struct Receipts {
     version: Version,
     row_count: u64,
+    /// Those that were looked up and found, each with its rerun.
+    found: BTreeMap<u128, u32>,
 }
 
 impl Receipts {
@@ -39,35 +42,42 @@ impl Receipts {
             }
             (Some(TableHeader::Void), None) | (None, _) => (stored.version, 0),
         };
-        Ok(Self { version, row_count })
+        Ok(Self { version, row_count, found: BTreeMap::new() })
     }
 
-    /// Those of the identities that have a receipt.
-    pub(super) async fn among(
-        &self,
+    /// Reads the receipts of these identities.
+    pub(super) async fn look_up(
+        &mut self,
         store: &dyn StateStore,
         grain: &GrainId,
         identities: &[u128],
-    ) -> Result<BTreeSet<u128>, StoreError> {
-        let mut found = BTreeSet::new();
+    ) -> Result<(), StoreError> {
         if self.row_count == 0 {
-            return Ok(found);
+            return Ok(());
         }
         for identities in identities.chunks(READS) {
             let range =
                 |identity| RowRange { start: key(identity), limit: 1, ..RowRange::all(grain, RECEIPTS) };
             let reads = Vec::from_iter(identities.iter().map(|identity| store.rows(range(*identity))));
             for (page, &identity) in try_join_all(reads).await?.into_iter().zip(identities) {
-                found.extend(page.rows.items.iter().any(|row| row.0 == key(identity)).then_some(identity));
+                let row = page.rows.items.into_iter().find(|row| row.0 == key(identity));
+                self.found
+                    .extend(row.map(|(_, rerun)| (identity, serde_json::from_slice(&rerun).unwrap_or(0))));
             }
         }
-        Ok(found)
+        Ok(())
     }
 
-    /// The part of a commit that adds receipts which the table lacks.
-    pub(super) fn adding(&self, held: Held<'_>, identities: &BTreeSet<u128>) -> Part {
-        let header = TableHeader::Rows(self.row_count + identities.len() as u64).encode();
-        let rows = identities.iter().map(|identity| (key(*identity), Some(Bytes::from_static(b"null"))));
+    /// Whether this rerun or a later one has had the work, which was looked up.
+    pub(super) fn has(&self, identity: u128, rerun: u32) -> bool {
+        self.found.get(&identity).is_some_and(|last| *last >= rerun)
+    }
+
+    /// The part of a commit that writes receipts for identities which were looked up.
+    pub(super) fn adding(&self, held: Held<'_>, identities: &BTreeSet<u128>, rerun: u32) -> Part {
+        let new_count = identities.iter().filter(|identity| !self.found.contains_key(identity)).count();
+        let header = TableHeader::Rows(self.row_count + new_count as u64).encode();
+        let rows = identities.iter().map(|identity| (key(*identity), Some(rerun.to_string().into())));
         Part::new(held.write(RECEIPTS, self.version), Change::Save(header)).with_rows(rows.collect())
     }
 }

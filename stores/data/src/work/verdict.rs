@@ -21,8 +21,8 @@ pub struct WorkOptions {
     pub pass: Pass,
     /// Also replaces reminders of the same name.
     pub overwrite: bool,
-    /// Also stores work that this cluster has had before.
-    pub rerun: bool,
+    /// Above 0, also stores work that this cluster has had before, but only once for each number.
+    pub rerun: u32,
 }
 
 /// Counts reminders and messages.
@@ -57,13 +57,13 @@ pub(super) enum Verdict {
 }
 
 impl WorkOptions {
-    /// `is_own`: this cluster has exported the line.
+    /// `has_receipt`: of this rerun or a later one. `is_own`: this cluster has exported the line.
     pub(super) fn judge(self, found: Found, has_receipt: bool, is_own: bool) -> Verdict {
         match found {
             Found::Same => Verdict::Unchanged,
             Found::Other if !self.overwrite => Verdict::Unchanged,
-            Found::Nothing | Found::Other if has_receipt && !self.rerun => Verdict::Finished,
-            Found::Nothing | Found::Other if is_own && !self.rerun => Verdict::Skipped,
+            Found::Nothing | Found::Other if has_receipt => Verdict::Finished,
+            Found::Nothing | Found::Other if is_own && self.rerun == 0 => Verdict::Skipped,
             Found::Nothing | Found::Other => Verdict::Written,
         }
     }

@@ -187,13 +187,19 @@ impl Page {
 
     /// Sets or replaces a reminder as an export has it, and stores that.
     #[idempotent]
-    async fn import(&mut self, ctx: &Ctx<Self>, id: Id, reminder: Portable) -> Result<Changed, String> {
+    async fn import(
+        &mut self,
+        ctx: &Ctx<Self>,
+        id: Id,
+        reminder: Portable,
+        is_paused: bool,
+    ) -> Result<Changed, String> {
         if self.table.sends_on(self.key, &id) {
             return Ok(Changed::Below);
         }
         self.inherit_era(ctx).await?;
         self.ask_parent(ctx, reminder.timing.due_ms).await?;
-        let changed = self.table.import(self.key, &id, reminder, now_ms(ctx));
+        let changed = self.table.import(self.key, &id, reminder, is_paused, now_ms(ctx));
         self.table.save(ctx).await.map_err(|e| e.to_string())?;
         self.agenda.renewed(&Job::Remind(id));
         self.run(ctx);

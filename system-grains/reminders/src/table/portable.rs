@@ -58,7 +58,7 @@ impl Table {
     }
 
     /// Sets or replaces a reminder on the page `key`. Any activation may change it afterwards.
-    pub fn import(&mut self, key: u64, id: &Id, reminder: Portable, now_ms: u64) -> Changed {
+    pub fn import(&mut self, key: u64, id: &Id, reminder: Portable, is_paused: bool, now_ms: u64) -> Changed {
         let Portable { call, timing, series: original, version, repeats_errors, ids_by_callee, parked } =
             reminder;
         self.rows.retain(|row| row.id != *id);
@@ -71,8 +71,8 @@ impl Table {
             if ids_by_callee {
                 self.by_callee.insert(time);
             }
-            if parked {
-                self.suspects.park(id, series);
+            if parked || is_paused {
+                self.suspects.park(id, series, !parked);
             }
         }
         changed
