@@ -2,12 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     ops::Range,
     path::Path,
 };
 
 use anyhow::Result;
+use millet_testkit::free_addresses;
 
 use super::name;
 use crate::{
@@ -43,19 +44,11 @@ pub struct Layout {
 impl Layout {
     /// `apart`: every node in a network namespace of its own; else free ports on loopback.
     pub fn new(apart: bool) -> Result<Self> {
-        // Every port stays bound until all are chosen, so that none is chosen twice.
-        let mut held = Vec::new();
-        let mut at = |port| -> Result<Vec<SocketAddr>> {
-            let address = |i| {
-                if apart {
-                    return Ok(SocketAddr::from((netns::own(i), port)));
-                }
-                let listener = TcpListener::bind("127.0.0.1:0")?;
-                let address = listener.local_addr()?;
-                held.push(listener);
-                Ok(address)
-            };
-            (0..NODES).map(address).collect()
+        let at = |port| -> Result<Vec<SocketAddr>> {
+            if apart {
+                return Ok((0..NODES).map(|i| (netns::own(i), port).into()).collect());
+            }
+            free_addresses(NODES).iter().map(|address| Ok(address.parse()?)).collect()
         };
         Ok(Self { apart, peers: at(PEER)?, apis: at(API)?, admins: at(ADMIN)?, gateways: at(GATEWAY)? })
     }
