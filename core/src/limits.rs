@@ -25,9 +25,12 @@ pub const API_MESSAGE_BYTES: usize = 1024 * 1024;
 pub const STATE_BYTES: usize = 4 * 1024 * 1024;
 /// The values, rows and messages of one commit together: `TooLarge`. With the rest of its batch it must fit into a log entry of 8 MiB.
 pub const COMMIT_BYTES: usize = 6 * 1024 * 1024;
-/// The states in one commit: `Invalid`. Bounds what their names and keys add to a log entry.
+/// The states in a commit of one grain, and the grains of a transaction: `Invalid`.
+/// Bounds what their names and keys add to a log entry.
 /// Replicas check the limits of a commit when they read their log, so a change of one needs a feature level.
 pub const COMMIT_PARTS: usize = 256;
+/// The states in a commit of several grains: `Invalid`. Builds up to 0.1.1 take only [`COMMIT_PARTS`].
+pub const TRANSACTION_PARTS: usize = 2 * COMMIT_PARTS;
 /// The changed rows of one commit: `Invalid`. Bounds how long other commits wait for it.
 pub const COMMIT_ROWS: usize = 10_000;
 /// The messages that one commit sends and takes: `Invalid`. As [`COMMIT_ROWS`].

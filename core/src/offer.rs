@@ -13,6 +13,13 @@ use crate::{
 /// Begins the name of every declared offer: `millet.offer.TYPE_ID.SPREAD.PREFERRED.OLDEST.NEWEST`.
 const PREFIX: &str = "millet.offer.";
 
+/// Every host of grains makes an offer for this name. Its newest version says what the host's build of Millet can do.
+#[doc(hidden)]
+pub const BUILD_MARKER: &str = "millet.Inboxes";
+/// From this version of [`BUILD_MARKER`] on, a host follows a change of a type's number of shards (D6).
+#[doc(hidden)]
+pub const FOLLOWS_SHARDS: u32 = 3;
+
 /// How a caller that does not have a type's code chooses among its hosts. Declared names hold these numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Spread {

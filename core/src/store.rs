@@ -168,6 +168,9 @@ pub trait StateStore: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Stored, StoreError>>;
 
     /// Raises one floor for all keys of a shard; called once by its owner before its first activation.
+    ///
+    /// From then on the store refuses every lower generation of the type, in all shards. A type's number of shards can
+    /// change only in stores that do this (D6).
     fn open_shard<'a>(
         &'a self,
         ty: &'a GrainType,

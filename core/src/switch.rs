@@ -1,6 +1,8 @@
 //! The rules that the proof can switch off. [`crate::control`] explains the switch and exports them.
 
 /// A rule that can be switched off; named as in docs/guarantees.md where it has a number.
+///
+/// It serves Millet's own proof, and grows with every release. Programs must not depend on its variants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
 pub enum Rule {
@@ -42,7 +44,7 @@ pub enum Rule {
     OwnTurn,
     /// The log syncs before it answers.
     LogSync,
-    /// A member keeps its vote and the machine its grants over a restart.
+    /// Grants go on rising after a restart.
     EpochKept,
     /// Snowflake ids stop with the session.
     SnowflakeSession,
@@ -180,11 +182,17 @@ pub enum Rule {
     T16,
     /// After a node's death, the try of stored work is counted in the store before it runs.
     T17,
+    /// A type's number of shards changes only when no living session holds one.
+    D6Revoke,
+    /// The first floor of a generation fences all shards of the earlier ones.
+    D6Floor,
+    /// A shard is claimed only in the generation in which its number was computed.
+    D6Claim,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 88] = [
+    pub const ALL: [Rule; 91] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -273,6 +281,9 @@ impl Rule {
         Rule::T15,
         Rule::T16,
         Rule::T17,
+        Rule::D6Revoke,
+        Rule::D6Floor,
+        Rule::D6Claim,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

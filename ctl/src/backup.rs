@@ -50,7 +50,13 @@ async fn fetch(
     members: &mut MembersClient<Link>,
     out: &mut File,
 ) -> Result<io::Result<u64>, Trouble> {
-    let lost = |status: Status| Trouble::of_read(&status, &session.admin);
+    let lost = |status: Status| match (status.code(), Trouble::of_read(&status, &session.admin)) {
+        (tonic::Code::Unimplemented, trouble) => Trouble {
+            next: "name the admin listener of a metadata member, not of a worker".into(),
+            ..trouble
+        },
+        (_, trouble) => trouble,
+    };
     let ask = wire::BackupRequest { cluster: String::new() };
     let mut pieces = members.backup(ask).await.map_err(lost)?.into_inner();
     let is_terminal = io::stderr().is_terminal();

@@ -9,6 +9,7 @@ use std::{
 use clap::{Args, Subcommand, ValueEnum};
 use millet_proto::admin::{
     CheckLeasesResponse, GetStateHashesRequest, GetStateHashesResponse, GetStatusResponse, Health,
+    UnownedShards,
 };
 use serde_json::json;
 
@@ -24,8 +25,14 @@ use crate::{
 /// What to look at.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Nodes, members and leaders: critical if something does not answer its calls.
-    Cluster(Look),
+    /// Nodes, members, leaders and shards: critical if something does not answer its calls.
+    Cluster {
+        #[command(flatten)]
+        look: Look,
+        /// Sharded types, separated by commas, that the program no longer has: their shards need no owner.
+        #[arg(long, value_name = "TYPE", value_delimiter = ',')]
+        retired: Vec<String>,
+    },
     /// The metadata store: leaders, voters, lag, and whether members at one revision have one state.
     Meta {
         #[command(flatten)]
@@ -45,12 +52,15 @@ pub enum Command {
 /// Between two tries to reach a node.
 const AGAIN: Duration = Duration::from_secs(1);
 
+/// Shards get their owners within a metadata failover, so they are looked at again for at least this long.
+const UNTIL_OWNED: Duration = Duration::from_secs(3);
+
 /// In which form, and how patiently.
 #[derive(Args)]
 pub struct Look {
     #[arg(long, value_enum, default_value = "text")]
     format: Format,
-    /// Tries again for so many seconds where no node can be reached; else for those of MILLET_CHECK_WAIT_SECONDS, or none.
+    /// Tries again for so many seconds where no node can be reached or a shard has no owner; else for those of MILLET_CHECK_WAIT_SECONDS, or none.
     #[arg(long, value_name = "SECONDS")]
     wait: Option<u64>,
 }
@@ -113,7 +123,7 @@ impl Verdict {
 
 pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
     let (name, look) = match command {
-        Command::Cluster(look) => ("cluster", look),
+        Command::Cluster { look, .. } => ("cluster", look),
         Command::Meta { look, .. } => ("meta", look),
         Command::Leases(look) => ("leases", look),
     };
@@ -123,7 +133,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
     });
     let start = Instant::now();
     let found = loop {
-        let found = verdict(command, session).await;
+        let found = verdict(command, session, limit.saturating_sub(start.elapsed())).await;
         let is_nobody_there = found.as_ref().is_err_and(|trouble| trouble.exit == Exit::Unreachable);
         if !is_nobody_there || start.elapsed() + AGAIN > limit {
             break found;
@@ -140,9 +150,19 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
     Ok(show(name, &verdict, format, &session.form.output))
 }
 
-async fn verdict(command: &Command, session: &Session) -> Result<Verdict, Trouble> {
+async fn verdict(command: &Command, session: &Session, wait: Duration) -> Result<Verdict, Trouble> {
     match command {
-        Command::Cluster(_) => status::ask(session).await.map(|status| cluster(&status)),
+        Command::Cluster { retired, .. } => {
+            let start = Instant::now();
+            loop {
+                let mut status = status::ask(session).await?;
+                status.unowned.retain(|of| of.is_hosted || !retired.contains(&of.r#type));
+                if status.unowned.is_empty() || start.elapsed() >= wait.max(UNTIL_OWNED) {
+                    return Ok(cluster(&status));
+                }
+                tokio::time::sleep(AGAIN).await;
+            }
+        }
         Command::Meta { lag, leaving, .. } => {
             let named = variable::<String>("MILLET_CHECK_LEAVING")?.unwrap_or_default();
             let named = named.split(',').map(str::to_owned).filter(|addr| !addr.is_empty());
@@ -187,6 +207,7 @@ fn cluster(status: &GetStatusResponse) -> Verdict {
         found.push((Level::Critical, "no node answers".into()));
     }
     found.extend(members(status));
+    found.extend(status.unowned.iter().map(unowned));
     match status.health() {
         Health::Ok => {}
         Health::Degraded => found.push((Level::Warning, "the cluster is degraded".into())),
@@ -202,6 +223,19 @@ fn cluster(status: &GetStatusResponse) -> Verdict {
         ("revision", status.revision),
     ];
     Verdict::of(found, figures)
+}
+
+fn unowned(UnownedShards { r#type: ty, count, shards, is_hosted }: &UnownedShards) -> (Level, String) {
+    match is_hosted {
+        true => (
+            Level::Critical,
+            format!("{ty} has no owner for {count} of {shards} shards; milletctl stub list {ty}"),
+        ),
+        false => (
+            Level::Warning,
+            format!("no node hosts {ty}, so its shards have no owner; start one, or add --retired {ty}"),
+        ),
+    }
 }
 
 /// Leaders and voters.
@@ -367,6 +401,19 @@ mod tests {
         let mut frozen = healthy();
         frozen.nodes[0].valid_for_ms = 0;
         assert_eq!(cluster(&frozen).level, Level::Warning);
+    }
+
+    #[test]
+    fn a_shard_without_an_owner_fails_the_check() {
+        for (is_hosted, level) in [(true, Level::Critical), (false, Level::Warning)] {
+            let unowned = vec![UnownedShards { r#type: "game.Clan".into(), count: 1, shards: 4, is_hosted }];
+            let verdict = cluster(&GetStatusResponse { unowned, ..healthy() });
+            assert!(
+                verdict.level == level && verdict.findings[0].1.contains("game.Clan"),
+                "{:?}",
+                verdict.findings
+            );
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::{
     audit, bench, call, check, client, context, data, doctor, events,
     exit::{EXITS, Trouble},
     global::Global,
-    grain, inbox, lease, meta, node,
+    grain, history, inbox, job, lease, meta, node,
     output::Done,
     reminder, ring, room, sdk,
     session::Session,
@@ -60,6 +60,12 @@ pub enum Command {
     /// The messages of sends: which wait, which are parked; retrying and dropping them.
     #[command(subcommand)]
     Inbox(inbox::Command),
+    /// Jobs, which call one method on many grains, once each.
+    #[command(subcommand)]
+    Job(job::Command),
+    /// The changes of grains: who made them, what a grain had, and the way back.
+    #[command(subcommand)]
+    History(history::Command),
     /// Stored data: which grains have some; export, import and erasure.
     #[command(subcommand)]
     Data(data::Command),
@@ -117,6 +123,8 @@ impl Command {
             }
             Self::Client(client) => client.is_read(),
             Self::Reminder(reminder) => reminder.is_read(),
+            Self::Job(job) => job.is_read(),
+            Self::History(history) => history.is_read(),
             Self::Inbox(inbox) => inbox.is_read(),
             Self::Data(data) => matches!(data, data::Command::List { .. }),
             Self::Store(store) => matches!(store, store::Command::Status),
@@ -137,10 +145,12 @@ impl Command {
             Self::Grain(grain) => !grain.is_read(),
             Self::Client(client) => !client.is_read(),
             Self::Reminder(reminder) => !reminder.is_read(),
+            Self::Job(job) => !job.is_read(),
+            Self::History(history) => !history.is_read(),
             Self::Inbox(inbox) => !inbox.is_read(),
             Self::Stub(stub) => !stub.is_read(),
             Self::Meta(meta) => !meta.is_read(),
-            Self::Data(data) => matches!(data, data::Command::Import(_) | data::Command::Erase { .. }),
+            Self::Data(data) => !matches!(data, data::Command::List { .. } | data::Command::Export(_)),
             Self::Store(store) => !matches!(store, store::Command::Status),
             _ => false,
         }
@@ -160,6 +170,8 @@ impl Command {
             Self::Client(client) => client::run(client, session).await?.into(),
             Self::Room(room) => room::run(room, session).await?.into(),
             Self::Reminder(reminder) => reminder::run(reminder, session).await?.into(),
+            Self::Job(job) => job::run(job, session).await?.into(),
+            Self::History(history) => history::run(history, session).await?.into(),
             Self::Inbox(inbox) => inbox::run(inbox, session).await?.into(),
             Self::Data(data) => data::run(data, session).await?,
             Self::Store(store) => store::run(store, session).await?.into(),

@@ -82,6 +82,9 @@ impl Trouble {
             }
             Code::InvalidArgument | Code::OutOfRange => (Exit::Usage, "correct the argument that it names"),
             Code::Unauthenticated => (Exit::NotAllowed, "name a file with a good token: --token-file"),
+            Code::PermissionDenied if status.message().contains(" is secret: ") => {
+                (Exit::NotAllowed, "no role may see it here; use milletctl data export")
+            }
             Code::PermissionDenied => (Exit::NotAllowed, "ask for the right to do it"),
             Code::Aborted | Code::AlreadyExists => {
                 (Exit::Conflict, "nothing was done: read again, then decide again")

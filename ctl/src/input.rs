@@ -12,6 +12,19 @@ pub fn read(path: &Path, most: usize) -> std::io::Result<Vec<u8>> {
     text::at_most(most, File::open(path)?)
 }
 
+/// The lines of a file that lists grains, with their numbers. Blank ones are left out.
+pub fn list(path: &Path) -> Result<Vec<(usize, String)>, Trouble> {
+    const BYTES: usize = 256 * 1024 * 1024;
+    let bad = |what| {
+        Trouble::usage(what, "name a text file with one grain in each line").at(path.display().to_string())
+    };
+    let bytes = read(path, BYTES).map_err(|e| bad(e.to_string()))?;
+    let text = text::read(&bytes).map_err(|e| bad(format!("the list {e}")))?;
+    let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
+    let lines = Vec::from_iter(lines.map(|(number, line)| (number, line.to_owned())));
+    if lines.is_empty() { Err(bad("the list is empty".into())) } else { Ok(lines) }
+}
+
 /// The addresses of a list, as they are dialled.
 pub fn each(addresses: &str) -> impl Iterator<Item = &str> {
     addresses

@@ -12,7 +12,7 @@ use crate::{
     label::{self, Wanted},
     output::{Answer, Column, col, fields, tell, wide},
     session::Session,
-    status::{said, state, types},
+    status::{BUILD, files, node_columns, said, state, types},
     text::{count, millis, size, some, span, yes},
     write::{Confirmation, LIMIT, Write},
 };
@@ -92,6 +92,7 @@ const COLUMNS: &[Column<NodeState>] = &[
     wide("API", |n| n.api_addr.clone()),
     wide("TYPES", |n| n.types.join(",")),
     wide("LABELS", label::shown),
+    BUILD,
 ];
 
 /// A node as other commands take it.
@@ -105,7 +106,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let mut nodes = session.nodes().await?;
             let mut list = session.read(nodes.list_nodes(ListNodesRequest {})).await?;
             label::select(&mut list, labels)?;
-            let answer = Answer::list(&list, &list.nodes, COLUMNS, name);
+            let answer = Answer::list(&list, &list.nodes, node_columns(&list.nodes, COLUMNS), name);
             Ok(list.notes.iter().fold(answer, |answer, note| answer.note(note)))
         }
         Command::Show { node } => {
@@ -191,6 +192,7 @@ fn show(shown: &GetNodeResponse) -> String {
         ("id", n.id.to_string()),
         ("state", state(n)),
         ("version", n.version.clone()),
+        ("build", n.build.clone()),
         ("session", session_of(n)),
         ("metadata lag", said(n, n.lag.to_string())),
         ("member", some(n.member)),
@@ -204,10 +206,9 @@ fn show(shown: &GetNodeResponse) -> String {
         ("labels", label::shown(n)),
         ("shards", shown.shards.join(" ")),
     ]);
-    let types = types(&shown.types);
-    if !types.is_empty() {
+    for table in [files(std::slice::from_ref(n)), types(&shown.types)].iter().filter(|it| !it.is_empty()) {
         text.push('\n');
-        text.push_str(&types);
+        text.push_str(table);
     }
     let mut figures: Vec<(&str, String)> =
         shown.figures.iter().map(|(name, value)| (name.as_str(), value.to_string())).collect();

@@ -7,9 +7,9 @@ use millet_proto::{
     admin::{
         client_service_client::ClientServiceClient, cluster_service_client::ClusterServiceClient,
         data_service_client::DataServiceClient, grain_service_client::GrainServiceClient,
-        inbox_service_client::InboxServiceClient, node_service_client::NodeServiceClient,
-        placement_service_client::PlacementServiceClient, reminder_service_client::ReminderServiceClient,
-        store_service_client::StoreServiceClient,
+        history_service_client::HistoryServiceClient, inbox_service_client::InboxServiceClient,
+        node_service_client::NodeServiceClient, placement_service_client::PlacementServiceClient,
+        reminder_service_client::ReminderServiceClient, store_service_client::StoreServiceClient,
     },
     wire::members_client::MembersClient,
 };
@@ -154,6 +154,10 @@ impl Session {
 
     pub(crate) async fn reminders(&self) -> Result<ReminderServiceClient<Link>, Trouble> {
         Ok(ReminderServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    pub(crate) async fn history(&self) -> Result<HistoryServiceClient<Link>, Trouble> {
+        Ok(HistoryServiceClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     pub(crate) async fn inboxes(&self) -> Result<InboxServiceClient<Link>, Trouble> {

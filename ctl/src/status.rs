@@ -1,5 +1,7 @@
 //! `milletctl status`: the cluster on one screen.
 
+use std::collections::BTreeMap;
+
 use millet_proto::admin::{
     GetStatusRequest, GetStatusResponse, GroupState, Health, MemberState, NodeState, TypeCount,
 };
@@ -20,7 +22,12 @@ const NODES: &[Column<NodeState>] = &[
     col("ACTIVE", |n| said(n, n.activations.to_string())),
     col("QUARANTINED", |n| said(n, n.quarantined.to_string())),
     col("VERSION", |n| n.version.clone()),
+    BUILD,
 ];
+/// The last column of a table of nodes; see [`node_columns`].
+pub const BUILD: Column<NodeState> = col("BUILD", |n| n.build.clone());
+/// The digits of a hash that a table shows.
+const HASH_DIGITS: usize = 12;
 const GROUPS: &[Column<GroupState>] = &[
     col("GROUP", |g| g.name.clone()),
     col("LEADER", |g| if g.leader == 0 { "none".into() } else { format!("member {}", g.leader) }),
@@ -96,6 +103,7 @@ fn screen(status: &GetStatusResponse, colour: bool) -> String {
         Grid::of(&status.groups, GROUPS).plain(),
         Grid::of(&status.members, MEMBERS).plain(),
         nodes(status),
+        files(&status.nodes),
         Grid::of(&status.types, TYPES).plain(),
     ];
     let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
@@ -103,7 +111,33 @@ fn screen(status: &GetStatusResponse, colour: bool) -> String {
 }
 
 pub fn nodes(status: &GetStatusResponse) -> String {
-    Grid::of(&status.nodes, NODES).plain()
+    Grid::of(&status.nodes, node_columns(&status.nodes, NODES)).plain()
+}
+
+/// Leaves out the last column, [`BUILD`], if no node names its build.
+pub fn node_columns<'a>(nodes: &[NodeState], all: &'a [Column<NodeState>]) -> &'a [Column<NodeState>] {
+    &all[..all.len() - usize::from(nodes.iter().all(|node| node.build.is_empty()))]
+}
+
+/// A line for each content of a data file, with the nodes on which it is in force.
+pub fn files(nodes: &[NodeState]) -> String {
+    let mut contents = BTreeMap::<_, Vec<&str>>::new();
+    for node in nodes {
+        for file in &node.files {
+            contents.entry((&file.path, &file.sha256, file.problem.is_some())).or_default().push(&node.name);
+        }
+    }
+    let rows = contents.into_iter().map(|((path, sha256, is_refused), nodes)| {
+        let on_disk = if is_refused { "refused" } else { "same" };
+        [path.clone(), sha256.chars().take(HASH_DIGITS).collect(), on_disk.into(), nodes.join(",")]
+    });
+    const COLUMNS: &[Column<[String; 4]>] = &[
+        col("FILE", |row| row[0].clone()),
+        col("SHA256", |row| row[1].clone()),
+        col("DISK", |row| row[2].clone()),
+        col("NODES", |row| row[3].clone()),
+    ];
+    Grid::of(&rows.collect::<Vec<_>>(), COLUMNS).plain()
 }
 
 pub fn types(types: &[TypeCount]) -> String {

@@ -1,8 +1,9 @@
-//! `milletctl stub`: shards of sharded types; moving, pinning and evening them out.
+//! `milletctl stub`: shards of sharded types; moving, pinning and evening them out, and changing their number.
 
 use clap::{Args, Subcommand};
+use millet_core::limits;
 use millet_proto::admin::{
-    ListShardsRequest, MoveShardRequest, PinShardRequest, RebalanceShardsRequest, ShardInfo,
+    ListShardsRequest, MoveShardRequest, PinShardRequest, RebalanceShardsRequest, ReshardRequest, ShardInfo,
     UnpinShardRequest,
 };
 
@@ -49,6 +50,17 @@ pub enum Command {
         /// At most so many shards change nodes; the grains of each wait for a moment.
         #[arg(long, value_name = "N", default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=1024))]
         max_moves: u32,
+        #[command(flatten)]
+        write: Write,
+    },
+    /// Changes a type's number of shards. Its activations save and end, and its calls wait for a moment. No stored data
+    /// moves, and the running build keeps working.
+    Reshard {
+        #[arg(value_name = "TYPE")]
+        ty: String,
+        /// The new number.
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(limits::SHARDS)))]
+        shards: u32,
         #[command(flatten)]
         write: Write,
     },
@@ -137,6 +149,14 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
             let mut placement = session.placement().await?;
             let answer = write.send(session, &id, placement.rebalance_shards(ask)).await?;
             Ok(write.answer(&answer, answer.result.as_ref(), "shards"))
+        }
+        Command::Reshard { ty, shards, write } => {
+            let options = write.options(session, "")?;
+            let id = options.operation_id.clone();
+            let ask = ReshardRequest { r#type: ty.clone(), shards: *shards, options: Some(options) };
+            let mut placement = session.placement().await?;
+            let answer = write.send(session, &id, placement.reshard(ask)).await?;
+            Ok(write.answer(&answer, answer.result.as_ref(), ty))
         }
     }
 }

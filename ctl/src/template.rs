@@ -42,6 +42,7 @@ const HELLO: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../templates/hello/Cargo.toml.in")),
     ("Containerfile", include_str!("../templates/hello/Containerfile.in")),
     ("README.md", include_str!("../templates/hello/README.md.in")),
+    ("manifest.json", include_str!("../templates/hello/manifest.json")),
     ("src/main.rs", include_str!("../templates/hello/src/main.rs")),
     (".gitignore", "/target\n"),
     (".dockerignore", "target\n.git\n"),

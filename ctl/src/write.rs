@@ -87,10 +87,14 @@ impl Once {
         if !session.form.columns.is_empty() {
             return Err(Trouble::usage("a write's answer has no columns", "leave --columns out"));
         }
-        // std seeds its hashers from the system's entropy, and makes each differ.
-        let fresh = || format!("ctl-{:016x}", RandomState::new().hash_one(std::process::id()));
-        Ok(self.operation_id.clone().unwrap_or_else(fresh))
+        Ok(self.operation_id.clone().unwrap_or_else(fresh_id))
     }
+}
+
+/// An operation id that no other command has.
+pub fn fresh_id() -> String {
+    // std seeds its hashers from the system's entropy, and makes each differ.
+    format!("ctl-{:016x}", RandomState::new().hash_one(std::process::id()))
 }
 
 impl Write {

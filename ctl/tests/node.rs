@@ -53,7 +53,7 @@ async fn a_node_tells_how_it_is_and_is_not_drained_where_it_is_the_last() {
     assert_eq!(status["health"], "HEALTH_OK", "{status}");
     assert!(status["cluster"].as_str().is_some_and(|c| c.starts_with("realm")), "{status}");
     assert!(status["nodes"][0]["name"] == "n1" && status["nodes"][0]["answers"] == true, "{status}");
-    assert!(status["types"][0]["type"] == "test.Purse" && status["types"][0]["active"] == "1", "{status}");
+    assert!(status["types"][1]["type"] == "test.Purse" && status["types"][1]["active"] == "1", "{status}");
 
     let list = run(&["node", "list", "--no-headers", "-c", "node,state,active"]).await;
     let text = String::from_utf8_lossy(&list.stdout);

@@ -5,3 +5,10 @@
 #[allow(unexpected_cfgs, reason = "the project has features of its own")]
 #[path = "../templates/hello/src/main.rs"]
 mod hello;
+
+#[test]
+fn the_template_has_the_manifest_that_its_program_prints() {
+    let node =
+        millet::Node::builder().build_name("0.1.0").grain::<hello::Greeter>().grain::<hello::Guestbook>();
+    assert_eq!(node.manifest().unwrap().to_json() + "\n", include_str!("../templates/hello/manifest.json"));
+}

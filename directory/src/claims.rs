@@ -48,7 +48,7 @@ impl Owners for Directory {
     fn claim<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, Result<Claim, ErrorKind>> {
         Box::pin(async move {
             match self.shard_key(grain) {
-                Some(key) => self.claim_shard(&key).await,
+                Some((key, generation)) => self.claim_shard(&key, generation).await,
                 None if self.is_local(grain) => self.claim_local(grain),
                 None => self.claim_lease(grain).await,
             }
@@ -60,11 +60,11 @@ impl Owners for Directory {
     }
 
     fn claim_at(&self, grain: &GrainId, now: BootTime) -> Option<Claim> {
-        let Some(key) = self.shard_key(grain) else {
+        let Some((key, generation)) = self.shard_key(grain) else {
             return self.is_local(grain).then(|| self.claim_local(grain).ok()).flatten();
         };
         let session = self.session().filter(|session| session.valid_at(now))?;
-        self.open_claim(&key, session)
+        self.open_claim(&key, generation, session)
     }
 
     fn own_session(&self) -> Option<Arc<SessionLease>> {
@@ -150,6 +150,10 @@ impl Owners for Directory {
         forward::send_to(self, holder, envelope)
     }
 
+    fn shard_count(&self, ty: &GrainType) -> Option<u32> {
+        self.glance().shard_count(ty)
+    }
+
     fn is_pool(&self, ty: &GrainType) -> bool {
         matches!(self.wishes(&self.glance(), ty).0, Placement::Pool(_))
     }
@@ -222,7 +226,9 @@ impl Owners for Directory {
         let avoid = &[avoid, &[mine]].concat();
         // In a rollback no host has this build's newest version. One that shares an older version will do.
         let oldest = Some(self.glance().offer(mine, &grain.ty).versions.0);
-        [None, oldest].into_iter().find_map(|version| self.chosen(grain, Wish { avoid, version }).ok())
+        [None, oldest]
+            .into_iter()
+            .find_map(|version| self.chosen(grain, Wish { avoid, version, callers: &[] }).ok())
     }
 
     fn ask_node(&self, to: SessionId, call: NodeCall, within: Duration) -> BoxFuture<'static, Outcome> {
@@ -231,14 +237,16 @@ impl Owners for Directory {
 }
 
 impl Directory {
-    /// The shard of a grain of a sharded type, by the cluster's row, else by this build's declaration.
-    pub(crate) fn shard_key(&self, grain: &GrainId) -> Option<ShardKey> {
-        let declared = || self.types.get(&grain.ty).map(|t| t.decl.ownership);
-        let ownership = self.glance().type_row(&grain.ty).map(|row| row.ownership).or_else(declared)?;
+    /// The shard of a grain of a sharded type, and the generation in which that holds. Until the cluster's row is known,
+    /// it follows this build's declaration, in a generation that nobody is granted.
+    fn shard_key(&self, grain: &GrainId) -> Option<(ShardKey, u32)> {
+        let declared = || self.types.get(&grain.ty).map(|t| (t.decl.ownership, 0));
+        let (ownership, generation) =
+            self.glance().type_row(&grain.ty).map(|row| (row.ownership, row.generation)).or_else(declared)?;
         match ownership {
             Ownership::Leased => None,
             Ownership::Sharded { shards } => {
-                Some((grain.ty.clone(), hash::shard_of(hash::grain_hash(grain), shards.max(1))))
+                Some(((grain.ty.clone(), hash::shard_of(hash::grain_hash(grain), shards.max(1))), generation))
             }
         }
     }
@@ -248,7 +256,7 @@ impl Directory {
     ///
     /// Cancel safety: may be dropped at any time.
     pub async fn owner(&self, grain: &GrainId) -> Result<Option<Owner>, MetaError> {
-        if let Some((ty, shard)) = self.shard_key(grain) {
+        if let Some(((ty, shard), _)) = self.shard_key(grain) {
             let view = self.view();
             let held = view.shard_holder(&ty, shard);
             return Ok(held.map(|(s, grant)| Owner { session: s.id, grant, shard: Some(shard) }));
@@ -257,8 +265,8 @@ impl Directory {
         Ok(held.map(|Holder { session, grant, .. }| Owner { session, grant, shard: None }))
     }
 
-    fn open_claim(&self, key: &ShardKey, session: Arc<SessionLease>) -> Option<Claim> {
-        match self.shards.read().stage(key)? {
+    fn open_claim(&self, key: &ShardKey, generation: u32, session: Arc<SessionLease>) -> Option<Claim> {
+        match self.shards.read().stage_in(key, generation)? {
             (Stage::Open, grant) => Some(Claim { session, grant, shard: Some(key.1), previous: None }),
             (Stage::Opening | Stage::Closing, _) => None,
         }
@@ -283,16 +291,16 @@ impl Directory {
         Ok(Claim { session, grant, shard: None, previous: None })
     }
 
-    async fn claim_shard(&self, key: &ShardKey) -> Result<Claim, ErrorKind> {
+    async fn claim_shard(&self, key: &ShardKey, generation: u32) -> Result<Claim, ErrorKind> {
         let limit = self.deps.clock.boottime().after(CLAIM_PATIENCE);
         let mut changes = self.changes();
         loop {
             changes.mark_unchanged();
             let session = self.require_session()?;
-            if let Some(claim) = self.open_claim(key, session.clone()) {
+            if let Some(claim) = self.open_claim(key, generation, session.clone()) {
                 return Ok(claim);
             }
-            let stage = self.shards.read().stage(key).map(|(stage, _)| stage);
+            let stage = self.shards.read().stage_in(key, generation).map(|(stage, _)| stage);
             let now = self.deps.clock.boottime();
             match stage {
                 Some(Stage::Opening) if now < limit => tokio::select! {

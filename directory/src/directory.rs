@@ -35,6 +35,7 @@ use crate::{
     metadata::Meta,
     neighbours::{self, Deaths},
     owners::{HandedTo, Residents},
+    pauses::Pauses,
     peer::Peers,
     placement::{Known, Placement},
     session_figures::{SessionCounters, SessionFigures},
@@ -107,6 +108,7 @@ pub struct Directory {
     changes: AtomicU64,
     pub(crate) leases: Mutex<LeaseBook>,
     pub(crate) shards: RwLock<ShardBook>,
+    pub(crate) pauses: Pauses,
     pub(crate) routes: RouteCache,
     /// Releases and moves not yet sent; at most one per lease that this node held.
     pub(crate) releases: Mutex<VecDeque<HandBack>>,
@@ -162,6 +164,7 @@ impl Directory {
             changes: AtomicU64::new(0),
             leases: Mutex::default(),
             shards: RwLock::default(),
+            pauses: Pauses::default(),
             routes: RouteCache::new(limits::ROUTES),
             releases: Mutex::default(),
             release_queued: Notify::new(),

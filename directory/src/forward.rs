@@ -38,8 +38,11 @@ fn start<T>(
     let now = directory.deps.clock.boottime();
     if envelope.deadline > now
         && !sender_has_ended(&directory, &envelope)
-        && let Target::Peer { peer, grant } =
-            directory.locate(&envelope.target, Wish { avoid: &[], version }, now)
+        && let Target::Peer { peer, grant } = directory.locate(
+            &envelope.target,
+            Wish { avoid: &[], version, callers: envelope.chain.frames() },
+            now,
+        )
     {
         envelope.grant = grant;
         let sent = directory.deps.peers.call(&peer, &envelope);

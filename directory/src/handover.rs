@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use millet_core::{
-    BootTime, Grant, SessionId, SessionLease,
+    BootTime, GrainType, Grant, SessionId, SessionLease,
     control::{Point, reached},
     lease::MetaError,
     limits,
@@ -64,6 +64,13 @@ impl Directory {
             true => Ok(self.drained(until).await),
             false => Err("the drain was taken back"),
         }
+    }
+
+    /// Makes this node's calls to a sharded type wait until `until`, or until its generation ends. Calls that a grain of the
+    /// type waits for still pass. It replaces an earlier pause.
+    #[doc(hidden)]
+    pub fn pause(&self, ty: &GrainType, generation: u32, until: BootTime) {
+        self.pauses.set(ty, generation, until);
     }
 
     /// The node stops: from here on no drain is taken back.

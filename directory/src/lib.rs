@@ -25,6 +25,7 @@ pub mod metadata;
 pub mod neighbours;
 mod node_call;
 pub mod owners;
+mod pauses;
 pub mod peer;
 mod place;
 pub mod placement;

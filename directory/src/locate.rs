@@ -130,10 +130,15 @@ impl Directory {
                 grain.ty
             ));
         }
+        if self.pauses.has_any()
+            && self.pauses.holds(&grain.ty, grant.generation, wish.callers, &*self.deps.clock)
+        {
+            return Target::Wait(format!("the number of shards of {} is changing", grain.ty));
+        }
         if holder.id != mine {
             return Target::Peer { peer: holder, grant: Some(grant) };
         }
-        match self.shards.read().stage(&(grain.ty.clone(), shard)) {
+        match self.shards.read().stage_in(&(grain.ty.clone(), shard), grant.generation) {
             Some((Stage::Open, grant)) => Target::Here { grant: Some(grant) },
             Some((Stage::Opening, _)) => {
                 Target::Wait(format!("shard {shard} of {} is opening here", grain.ty))

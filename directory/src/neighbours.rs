@@ -3,7 +3,7 @@
 use millet_core::{
     GrainType,
     model::{SessionInfo, SessionState, TypeDecl},
-    offer::Offer,
+    offer::{BUILD_MARKER, FOLLOWS_SHARDS, Offer},
 };
 
 use crate::view::View;
@@ -22,7 +22,7 @@ pub struct Deaths {
 
 /// What a host of grains declares beside its types. It is an offer, so older builds pass it on unchanged.
 pub fn declaration() -> TypeDecl {
-    let offer = Offer { is_preferred: true, versions: (1, IDS_BY_CALLEE), ..Offer::default() };
+    let offer = Offer { is_preferred: true, versions: (1, FOLLOWS_SHARDS), ..Offer::default() };
     offer.declaration(&marker()).expect("it is not the default offer")
 }
 
@@ -43,5 +43,5 @@ pub(crate) fn was_serving(session: &SessionInfo) -> bool {
 }
 
 fn marker() -> GrainType {
-    GrainType::new("millet.Inboxes").expect("the name is valid")
+    GrainType::new(BUILD_MARKER).expect("the name is valid")
 }

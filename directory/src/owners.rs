@@ -166,6 +166,11 @@ pub trait Owners: Send + Sync + 'static {
         None
     }
 
+    /// The number of shards that the cluster has for a type, if it is known. The type's code may name a former one.
+    fn shard_count(&self, _ty: &GrainType) -> Option<u32> {
+        None
+    }
+
     /// Whether each call to this type may go to another worker.
     fn is_pool(&self, _ty: &GrainType) -> bool {
         false

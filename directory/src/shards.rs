@@ -82,6 +82,14 @@ impl ShardBook {
         self.slots.get(key).map(|s| (s.stage, s.grant))
     }
 
+    /// As [`ShardBook::stage`], for a shard that was computed from a key in this generation of its type. In another
+    /// generation the same number stands for other keys (D6).
+    #[inline]
+    pub fn stage_in(&self, key: &ShardKey, generation: u32) -> Option<(Stage, Grant)> {
+        sabotage!(D6Claim, return self.stage(key));
+        self.stage(key).filter(|(_, grant)| grant.generation == generation)
+    }
+
     /// Every shard here, with its stage.
     pub fn all(&self) -> impl Iterator<Item = (&ShardKey, Stage, Grant)> {
         self.slots.iter().map(|(key, slot)| (key, slot.stage, slot.grant))

@@ -136,7 +136,7 @@ impl<'d> Trip<'d> {
             let what = "the session that sends has ended".into();
             return Next::Done(fail(ErrorKind::Unavailable { what }));
         }
-        let wish = Wish { avoid: &self.avoid, version: self.version };
+        let wish = Wish { avoid: &self.avoid, version: self.version, callers: self.envelope.chain.frames() };
         match self.directory.locate(&self.envelope.target, wish, now) {
             Target::Refuse(kind) => Next::Done(fail(kind)),
             Target::Wait(why) => {
@@ -291,7 +291,7 @@ impl<'d> Trip<'d> {
     async fn move_first(&mut self, holder: SessionId, grant: Grant) -> Next {
         let (directory, grain) = (self.directory, self.envelope.target.clone());
         let avoid = &[&self.avoid[..], &[holder]].concat();
-        let moved = match directory.chosen(&grain, Wish { avoid, version: self.version }) {
+        let moved = match directory.chosen(&grain, Wish { avoid, version: self.version, callers: &[] }) {
             Err(why) => {
                 self.avoid.clear();
                 Err(why)

@@ -7,7 +7,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use millet_core::{
     GrainType, Grant, NodeId, Revision, SessionId, ShardId,
-    model::{Change, SessionInfo, SessionState, ShardState, TypeRow, ViewSnapshot, WatchEvent, Watched},
+    model::{
+        Change, Ownership, SessionInfo, SessionState, ShardState, TypeRow, ViewSnapshot, WatchEvent, Watched,
+    },
     sabotage,
 };
 use millet_core::{
@@ -110,6 +112,20 @@ impl View {
     /// The cluster's row of a type.
     pub fn type_row(&self, ty: &GrainType) -> Option<&TypeRow> {
         self.types.get(ty)
+    }
+
+    /// The number of shards of a sharded type.
+    pub fn shard_count(&self, ty: &GrainType) -> Option<u32> {
+        match self.type_row(ty)?.ownership {
+            Ownership::Leased => None,
+            Ownership::Sharded { shards } => Some(shards),
+        }
+    }
+
+    /// How many shards of a type have no living holder.
+    pub fn unowned_shards(&self, ty: &GrainType) -> u32 {
+        let all = 0..self.shard_count(ty).unwrap_or(0);
+        all.map(|n| u32::from(self.shard_holder(ty, ShardId(n)).is_none())).sum()
     }
 
     /// Every type's name, sorted; for messages.

@@ -1,6 +1,6 @@
 //! What one call asks of `locate` and `place`.
 
-use millet_core::{GrainType, SessionId};
+use millet_core::{Frame, GrainType, SessionId};
 
 use crate::view::View;
 
@@ -11,6 +11,8 @@ pub(crate) struct Wish<'a> {
     pub(crate) avoid: &'a [SessionId],
     /// The version of the interface that the call was written for, where that is not this build's.
     pub(crate) version: Option<u32>,
+    /// The grains that wait for the call.
+    pub(crate) callers: &'a [Frame],
 }
 
 impl Wish<'_> {

@@ -991,6 +991,88 @@ spec:
       secretName: tools
 
 ---
+# Source: millet/templates/build-check.yaml
+# Stops an upgrade whose build would break stored data or deployed clients. A failed Job stays, and its log has the findings.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: game-millet-build-check
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.2
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 3600
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: build-check
+        app.kubernetes.io/instance: game
+        app.kubernetes.io/name: millet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - command:
+        - my-game
+        - check
+        - --ca
+        - /tls/ca.crt
+        - --token-file
+        - /token/token
+        - --admin
+        - game-millet-admin.play.svc.cluster.local:7402
+        image: millet-realm:0.1.2
+        imagePullPolicy: IfNotPresent
+        name: build-check
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 500m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /tls
+          name: tls
+          readOnly: true
+        - mountPath: /token
+          name: token
+          readOnly: true
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      volumes:
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          secretName: game-millet-tls
+      - name: token
+        secret:
+          defaultMode: 288
+          secretName: tools
+
+---
 # Source: millet/templates/init.yaml
 # Stops an upgrade that would take the majority: exit 0 only if every member answers and has caught up, and none votes whose
 # pod is about to go.

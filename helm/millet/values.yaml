@@ -225,6 +225,9 @@ pod:
 # Before an upgrade a Job asks the running cluster whether it can bear one, and stops the upgrade if a member is away or behind, or votes whose pod is about to go. Skip it with `helm upgrade --no-hooks`.
 preUpgradeCheck: true
 
+# A command of your image that checks its build against the running cluster and its data before an upgrade, such as `[my-game, check]` (docs/changing.md). If it fails, the upgrade stops. Unless it has `--limit=0`, it needs the permission `operate`.
+buildCheck: []
+
 test:
   # The grain that `helm test` calls.
   grain: realm.Player/1

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Code, KitError, check_size};
 
 /// Kinds that one holder has. They are saved as one state.
-const HELD_KINDS: usize = 512;
+pub(crate) const HELD_KINDS: usize = 512;
 const KIND_BYTES: usize = 64;
 /// The largest integer that reaches JavaScript as a number.
 const MAX_AMOUNT: u64 = (1 << 53) - 1;

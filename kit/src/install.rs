@@ -25,11 +25,13 @@ use crate::{
         index::{KeepsIndex, ScoreIndex},
         rank,
     },
-    wallet::{Wallet, wallet},
+    wallet::{KeptEntries, Wallet, wallet},
 };
 
 /// A member gets the whole roster in one answer.
 const MAX_MEMBERS: usize = 500;
+/// A correction reads a whole ledger in one turn.
+const MAX_LEDGER_ENTRIES: u64 = 50_000;
 
 /// The services of a game: `Kit::new().board("wins", Board::sum()).gm().install(node)`. Give every node the same.
 #[derive(Clone, Default)]
@@ -42,6 +44,7 @@ pub struct Kit {
     gm_tokens: Vec<String>,
     shop_tokens: Vec<String>,
     score_tokens: Vec<String>,
+    ledger_entries: Option<u64>,
     has_wallets: bool,
     has_mail: bool,
     has_gm: bool,
@@ -79,6 +82,18 @@ impl Kit {
         Self { has_wallets: true, ..self }
     }
 
+    /// Keeps the newest so many entries in each wallet's ledger, instead of 5,000.
+    ///
+    /// # Panics
+    /// Outside 2 to 50,000.
+    pub fn ledger_entries(self, count: u64) -> Self {
+        assert!(
+            (2..=MAX_LEDGER_ENTRIES).contains(&count),
+            "a ledger keeps 2 to {MAX_LEDGER_ENTRIES} entries"
+        );
+        Self { ledger_entries: Some(count), ..self }
+    }
+
     /// Adds orgs of up to so many members, and wallets.
     ///
     /// # Panics
@@ -99,7 +114,7 @@ impl Kit {
         Self { has_gm: true, ..self.mail() }
     }
 
-    /// Lets the tokens with this name use the GM's tools, and a board's `import`, `remove` and `reset`.
+    /// Lets the tokens with this name use the GM's tools, the wallets' ledgers, and a board's `import`, `remove` and `reset`.
     pub fn gm_token(mut self, name: &str) -> Self {
         self.gm_tokens.push(name.to_owned());
         self
@@ -217,6 +232,11 @@ impl Kit {
         }
         if self.has_wallets {
             node = node.kit_grain::<Wallet>().open_to::<wallet::Redeem>(&shops);
+            node = node.open_to::<wallet::Ledger>(&gms).open_to::<wallet::Debt>(&gms);
+            node = node.open_to::<wallet::Reverse>(&gms).open_to::<wallet::Correct>(&gms);
+            if let Some(count) = self.ledger_entries {
+                node = node.resource(KeptEntries(count));
+            }
         }
         if self.data.has_orgs {
             node = node.resource(MaxMembers(self.max_members)).kit_grain::<Org>().kit_grain::<Member>();

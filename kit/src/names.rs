@@ -61,6 +61,16 @@ impl NameKeys {
         };
         Ok(Self { legacy: legacy.filter(|legacy| *legacy != normal), normal })
     }
+
+    /// The key for a name that is free. A node of 0.1.1 would not see the normal one, and give the name out again.
+    pub fn into_new(self, ctx: &Ctx<impl Grain>) -> String {
+        self.legacy.filter(|_| ctx.detached().has_old_nodes()).unwrap_or(self.normal)
+    }
+}
+
+/// Whether a text that is no name could be the key of one: normalization makes `1⁄2` of `½`.
+pub(crate) fn may_be_key(text: &str) -> bool {
+    text.len() <= KEY_BYTES && Key::text(text).is_ok() && normal_form(text) == text
 }
 
 /// Checks a new name, and returns it composed (NFC), as it is stored and shown.

@@ -11,7 +11,7 @@ use millet_kit::{
     mail::{Letter, MailboxService},
     matchmaking::Mode,
     rank::{Board, RankService},
-    wallet::WalletService,
+    wallet::{Memo, WalletService},
 };
 
 pub fn describe(node: NodeBuilder) -> NodeBuilder {
@@ -98,8 +98,25 @@ impl Hero {
     #[transaction]
     async fn give(&mut self, ctx: &Ctx<Self>, to: String, goods: Goods) -> Result<(), CallError<KitError>> {
         Code::Invalid.unless(to != ctx.text_key(), "choose somebody else")?;
-        ctx.get::<WalletService>(ctx.key().clone()).debit(goods.clone()).await?;
-        ctx.get::<WalletService>(Key::text(&to)?).credit(goods).await
+        let gift = |party: &str| Memo::new("gift").party(party);
+        ctx.get::<WalletService>(ctx.key().clone()).debit_for(goods.clone(), gift(&to)).await?;
+        ctx.get::<WalletService>(Key::text(&to)?).credit_for(goods, gift(ctx.text_key())).await
+    }
+
+    #[transaction]
+    async fn redeem_all(&mut self, ctx: &Ctx<Self>, count: u64) -> Result<(), CallError<KitError>> {
+        for user in 0..count {
+            ctx.get::<WalletService>(key(&user.to_string())).redeem("order".into(), gold(1)).await?;
+        }
+        Ok(())
+    }
+
+    #[transaction]
+    async fn pay_all(&mut self, ctx: &Ctx<Self>, count: u64, amount: u64) -> Result<(), CallError<KitError>> {
+        for user in 0..count {
+            ctx.get::<WalletService>(key(&user.to_string())).credit(gold(amount)).await?;
+        }
+        Ok(())
     }
 }
 

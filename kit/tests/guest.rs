@@ -10,36 +10,20 @@ use millet::{
     rt::runtime::GrainFilter,
     testing::*,
 };
-use millet_kit::{accounts::*, mail::*, matchmaking::*, org::*, rank::*, wallet::*};
+use millet_kit::accounts::{AccountService, LoginService};
 use serde_json::Value;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use crate::{accounts::device, game::*};
+use crate::{
+    accounts::device,
+    game::*,
+    reach::{Route, all_routes},
+};
 
 /// The default of `node.client_packets_per_second` is 200.
 const PAUSE: Duration = Duration::from_millis(5);
 /// Each route is called so often between two measurements, which takes about five seconds.
 const ROUNDS: usize = 24;
-
-struct Route {
-    service: &'static str,
-    method: &'static str,
-    /// If the client chooses the key.
-    key: Option<KeyKind>,
-    arguments: &'static [&'static str],
-}
-
-fn routes<S: Service>() -> Vec<Route> {
-    let route = |(at, method): (usize, &'static str)| {
-        let key = match format!("{:?}", S::CLIENT.iter().find(|(name, _)| *name == method)?.1).as_str() {
-            "Any" => Some(S::KEYS),
-            "Open" | "Own" => None,
-            _ => return None,
-        };
-        Some(Route { service: S::NAME, method, key, arguments: S::ARGUMENTS[at] })
-    };
-    S::METHODS.iter().map(|method| method.name).enumerate().filter_map(route).collect()
-}
 
 struct Guest {
     player: Player,
@@ -49,7 +33,7 @@ struct Guest {
 
 impl Guest {
     /// Calls with a key, name and secret that are new. False at the bound of answers, and if `kit.Login` refuses.
-    async fn call(&mut self, Route { service, method, key, arguments }: &Route) -> bool {
+    async fn call(&mut self, Route { service, method, mark, keys, arguments }: &Route) -> bool {
         self.call_count += 1;
         let n = self.call_count;
         let argument = |name: &&str| match *name {
@@ -66,7 +50,7 @@ impl Guest {
             "role" => json!("officer"),
             _ => panic!("give the guest a value for {name} of {service}.{method}"),
         };
-        let key = match key {
+        let key = match (mark == "Any").then_some(keys) {
             None => String::new(),
             Some(KeyKind::Text) => format!("/{}{n}", ["none", "weekly:"][n % 2]),
             Some(_) => format!("/{n}"),
@@ -77,6 +61,18 @@ impl Guest {
         let Err(failure) = self.player.call(&route, args).await else { return true };
         assert!(["refused", "Overloaded", "other_user"].contains(&&*failure.error), "{route}: {failure:?}");
         failure.error != "Overloaded" && *service != LoginService::NAME
+    }
+
+    /// Repeats these routes until the first one reaches its limit.
+    async fn exhaust(&mut self, route: &Route, between: Option<&Route>) {
+        let first = self.call_count;
+        while self.call(route).await {
+            assert!(self.call_count < first + 3_000, "{} has no limit", route.method);
+            if let Some(between) = between {
+                self.call(between).await;
+            }
+        }
+        assert!(self.call_count > first + 500, "{} is refused before its limit", route.method);
     }
 
     async fn call_all(&mut self, routes: &[Route]) {
@@ -137,34 +133,20 @@ impl Kept {
 #[tokio::test(start_paused = true)]
 async fn stored_bytes_and_activations_stop_growing_under_a_guest_who_calls_every_route() {
     let cluster = Cluster::start_at(thursday(), 1, describe).await.unwrap();
-    let services = [
-        routes::<LoginService>,
-        routes::<AccountService>,
-        routes::<RankService>,
-        routes::<WalletService>,
-        routes::<MailboxService>,
-        routes::<MemberService>,
-        routes::<SeekerService>,
-    ];
-    let (routes, mut kept) = (Vec::from_iter(services.iter().flat_map(|routes| routes())), Kept::default());
+    let (routes, mut kept) = (all_routes(), Kept::default());
     let mut guest = Guest { player: cluster.player(0), pace: interval(PAUSE), call_count: 0 };
     guest.pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     guest.player.call("kit.Login.device", device("g")).await.unwrap();
+    let route = |method| routes.iter().find(|route| route.method == method).unwrap();
+    // First, because `change_password_and_unlink` closes the window for links.
+    guest.call(route("link_password")).await;
+    guest.exhaust(route("link_device"), Some(route("unlink_devices"))).await;
     guest.call_all(&routes).await;
     kept.measure(&cluster).await;
 
     // Calling all routes in turn would take minutes to reach these limits.
-    let route = |method| routes.iter().find(|route| route.method == method).unwrap();
-    for (method, between) in
-        [("kick", None), ("claim", None), ("find", None), ("link_device", Some("unlink_devices"))]
-    {
-        let last = guest.call_count + 3_000;
-        while guest.call(route(method)).await {
-            assert!(guest.call_count < last, "{method} has no limit");
-            if let Some(method) = between {
-                guest.call(route(method)).await;
-            }
-        }
+    for method in ["kick", "claim", "find"] {
+        guest.exhaust(route(method), None).await;
     }
     guest.call_all(&routes).await;
     let (activations, bytes) = kept.measure(&cluster).await;

@@ -8,6 +8,7 @@ mod faults;
 mod game;
 mod gm;
 mod guest;
+mod ledger;
 mod mail;
 mod matcher;
 mod matchmaking;

@@ -138,3 +138,29 @@ async fn an_ended_org_is_erased_but_not_the_next_one_of_its_name() {
     cluster.skip(DAY).await;
     assert_eq!(ada.details().await.unwrap().name, "Owls");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_user_founds_500_orgs_and_no_more_on_a_later_day() {
+    let cluster = Cluster::start_at(thursday(), 1, describe).await.unwrap();
+    let [ada, bob] = ["ada", "bob"].map(|user| cluster.get::<MemberService>(key(user)));
+    bob.found("Bears".into()).await.unwrap();
+    assert_eq!(code(ada.found("Bears".into()).await), Code::Conflict);
+    for _ in 0..500 {
+        ada.found("Owls".into()).await.unwrap();
+        ada.leave().await.unwrap();
+    }
+    cluster.skip(Duration::from_secs(2 * 24 * 3600)).await;
+    assert_eq!(code(ada.found("Larks".into()).await), Code::Limit);
+    ada.apply("Bears".into()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_org_is_found_by_a_key_that_is_no_name() {
+    let cluster = start(describe).await;
+    let [ada, bob] = ["ada", "bob"].map(|user| cluster.get::<MemberService>(key(user)));
+    ada.found("Owls ½".into()).await.unwrap();
+    let org = ada.membership().await.unwrap().unwrap().org;
+    assert_eq!(bob.summary(org.clone()).await.unwrap().leader, "ada");
+    assert_eq!(code(bob.apply("<b>".into()).await), Code::Invalid);
+    bob.apply(org).await.unwrap();
+}

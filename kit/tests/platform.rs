@@ -41,3 +41,12 @@ async fn a_games_method_passes_on_a_bad_key_and_refuses_as_the_kit_does() {
 fn a_method_for_every_token_cannot_be_kept_for_some() {
     _ = Node::builder().open_to::<hero::Caller>(&["shop"]);
 }
+
+#[test]
+fn a_manifest_shows_the_states_of_every_type_of_the_kit() {
+    let manifest = describe(Node::builder()).manifest().unwrap();
+    let report = millet::manifest::compare(&manifest, &manifest).unwrap();
+    println!("{report}");
+    assert!(report.is_safe() && report.findings().all(|found| !found.subject.ends_with(" states")));
+    assert!(manifest.to_json().contains("kit.Wallet"));
+}

@@ -1,18 +1,34 @@
 //! What clients can call. A new route must be added here on purpose.
 
-use millet::{core::Service, testing::*};
+use millet::{
+    core::{KeyKind, Service},
+    testing::*,
+};
 use millet_kit::{accounts::*, gm::*, mail::*, matchmaking::*, org::*, rank::*, wallet::*};
 
 use crate::game::*;
 
-fn routes<S: Service>(mark: &str) -> Vec<String> {
-    let marked = S::CLIENT.iter().filter(|(_, has)| format!("{has:?}") == mark);
-    let methods = Vec::from_iter(marked.map(|(method, _)| *method));
-    Vec::from_iter((!methods.is_empty()).then(|| format!("{}: {}", S::NAME, methods.join(" "))))
+/// A method that clients can call.
+pub struct Route {
+    pub service: &'static str,
+    pub method: &'static str,
+    /// Who may call it: `Open`, `Any` or `Own`.
+    pub mark: String,
+    pub keys: KeyKind,
+    pub arguments: &'static [&'static str],
 }
 
-#[test]
-fn clients_have_only_these_routes() {
+fn routes<S: Service>() -> Vec<Route> {
+    let route = |(method, &arguments): (&'static str, _)| {
+        let mark = format!("{:?}", S::CLIENT.iter().find(|(name, _)| *name == method)?.1);
+        let is_route = ["Open", "Any", "Own"].contains(&&*mark);
+        is_route.then_some(Route { service: S::NAME, method, mark, keys: S::KEYS, arguments })
+    };
+    S::METHODS.iter().map(|method| method.name).zip(S::ARGUMENTS).filter_map(route).collect()
+}
+
+/// The routes of the kit's public services.
+pub fn all_routes() -> Vec<Route> {
     let services = [
         routes::<LoginService>,
         routes::<AccountService>,
@@ -26,7 +42,18 @@ fn clients_have_only_these_routes() {
         routes::<QueueService>,
         routes::<GmService>,
     ];
-    let marked = |mark| services.map(|routes| routes(mark)).concat();
+    services.iter().flat_map(|routes| routes()).collect()
+}
+
+#[test]
+fn clients_have_only_these_routes() {
+    let marked = |mark: &str| {
+        let routes = Vec::from_iter(all_routes().into_iter().filter(|route| route.mark == mark));
+        Vec::from_iter(routes.chunk_by(|a, b| a.service == b.service).map(|routes| {
+            let methods = Vec::from_iter(routes.iter().map(|route| route.method));
+            format!("{}: {}", routes[0].service, methods.join(" "))
+        }))
+    };
     assert_eq!(marked("Open"), ["kit.Login: by_device device register password"]);
     let any = [
         "kit.Login: link_device add_device link_password change_password change_password_and_unlink",
@@ -36,7 +63,7 @@ fn clients_have_only_these_routes() {
     assert_eq!(marked("Any"), any);
     let own = [
         "kit.Account: profile rename devices unlink_device unlink_devices",
-        "kit.Wallet: balance",
+        "kit.Wallet: balance debt",
         "kit.Mailbox: list mark_read claim delete",
         "kit.Member: membership search summary details found apply accept kick set_role leave deposit pay_out",
         "kit.Seeker: status find leave",

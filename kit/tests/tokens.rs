@@ -71,11 +71,16 @@ async fn tokens_decide_who_acts_and_who_logs_in() {
 
 async fn only_named_tokens_and_the_role_destroy_act(node: &Node) {
     let (by, gms) = (json!({ "operator": "eve", "reason": "7" }), "back-office ann");
+    let grants = json!({ "cause": "grant", "change": gold(1), "from_ms": 0, "until_ms": 1_u64 << 50 });
     for (path, args, wanted) in [
         ("kit.Gm/0/grant", json!({ "by": by, "user": "bob", "goods": gold(1) }), gms),
         ("kit.Gm/0/audit", json!({ "user": null, "before": null }), gms),
         ("kit.Gm/0/carry_out", json!({ "id": 1, "after_board": null }), ""),
         ("kit.Wallet/bob/redeem", json!({ "receipt": "r", "goods": gold(1) }), "shop ann"),
+        ("kit.Wallet/bob/ledger", json!({}), gms),
+        ("kit.Wallet/bob/debt", json!({}), gms),
+        ("kit.Wallet/bob/correct", json!({ "wrong": grants, "instead": {}, "reason": "7" }), gms),
+        ("kit.Wallet/bob/credit_for", json!({ "goods": gold(1), "memo": { "cause": "quest" } }), ""),
         ("kit.Rank/rating/submit_once", json!({ "id": "1", "user": "bob", "score": 1 }), "game-server ann"),
         ("kit.Rank/rating/import", json!({ "scores": [["bob", 1]] }), gms),
         ("kit.Rank/rating/remove", json!({ "user": "bob" }), gms),
@@ -88,6 +93,10 @@ async fn only_named_tokens_and_the_role_destroy_act(node: &Node) {
         }
         assert_eq!(admitted.join(" "), wanted, "{path}");
     }
+    let (path, args) = ("kit.Wallet/bob/reverse", json!({ "id": 1, "reason": "7" }));
+    assert_eq!(call(node, &listed("shop"), path, &args).await, None);
+    let ledger = call(node, &listed("ann"), "kit.Wallet/bob/ledger", &json!({})).await.unwrap();
+    assert_eq!([&ledger[0]["memo"]["party"], &ledger[1]["memo"]["party"]], ["back-office", "shop"]);
     let log = until_ok("the log", async || node.get::<GmService>(GM).audit(None, None).await, LIMIT).await;
     let names = Vec::from_iter(log.iter().map(|record| (&*record.by.operator, record.token.as_deref())));
     assert_eq!(names, [("eve", Some("ann")), ("eve", Some("back-office"))]);

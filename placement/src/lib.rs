@@ -16,4 +16,4 @@ pub mod shards;
 pub use plan::{Forecast, Hosted, forecast};
 pub use policy::{Ask, Candidate, GrainPolicy, Policy};
 pub use ring::Ring;
-pub use shards::{Move, Placement, cap, join, place, rebalance};
+pub use shards::{Move, Placement, cap, join, place, place_evenly, rebalance};

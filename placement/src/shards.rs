@@ -62,7 +62,32 @@ pub fn place(
     owners: &[Option<NodeId>],
     elsewhere: &BTreeMap<NodeId, usize>,
 ) -> Vec<Placement> {
+    fill(ring, type_id, owners, elsewhere, owners.len())
+}
+
+/// As [`place`], but leaves no node below `floor(s/n)` where that is possible. For a new table under load: [`join`]
+/// would move shards again that have only just opened.
+pub fn place_evenly(
+    ring: &Ring,
+    type_id: u64,
+    owners: &[Option<NodeId>],
+    elsewhere: &BTreeMap<NodeId, usize>,
+) -> Vec<Placement> {
+    let share = owners.len() / ring.nodes().len().max(1);
+    let reserved = counts(ring, owners).values().map(|count| share.max(*count)).sum();
+    fill(ring, type_id, owners, elsewhere, owners.len().saturating_sub(reserved))
+}
+
+/// At most `spare` shards go to nodes that have their share.
+fn fill(
+    ring: &Ring,
+    type_id: u64,
+    owners: &[Option<NodeId>],
+    elsewhere: &BTreeMap<NodeId, usize>,
+    mut spare: usize,
+) -> Vec<Placement> {
     let mut counts = counts(ring, owners);
+    let share = owners.len() / counts.len().max(1);
     let cap = cap(owners.len(), ring.nodes().len());
     let load = |node: &NodeId| elsewhere.get(node).copied().unwrap_or_default();
     let mut plan = Vec::new();
@@ -74,10 +99,11 @@ pub fn place(
         let to = if owners.len() == 1 {
             candidates.min_by_key(load)
         } else {
-            candidates.find(|node| counts[node] < cap)
+            candidates.find(|node| counts[node] < if spare > 0 { cap } else { share })
         };
         debug_assert!(to.is_some() || ring.is_empty(), "the cap leaves room for every shard");
         let Some(to) = to else { break };
+        spare -= usize::from(counts[&to] >= share);
         counts.entry(to).and_modify(|count| *count += 1);
         plan.push(Placement { shard, to });
     }

@@ -73,6 +73,9 @@ pub struct GetStatusResponse {
     /// Lease rows as the member that was asked has applied them; absent where no member answered.
     #[prost(uint64, optional, tag = "10")]
     pub leases: ::core::option::Option<u64>,
+    /// The types that have shards without an owner. That is normal for a moment after a crash.
+    #[prost(message, repeated, tag = "20")]
+    pub unowned: ::prost::alloc::vec::Vec<UnownedShards>,
 }
 impl ::prost::Name for GetStatusResponse {
     const NAME: &'static str = "GetStatusResponse";
@@ -82,6 +85,29 @@ impl ::prost::Name for GetStatusResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.GetStatusResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnownedShards {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// So many of its `shards` have no owner.
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+    #[prost(uint32, tag = "3")]
+    pub shards: u32,
+    /// Whether a running node has the type in its program.
+    #[prost(bool, tag = "4")]
+    pub is_hosted: bool,
+}
+impl ::prost::Name for UnownedShards {
+    const NAME: &'static str = "UnownedShards";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.UnownedShards".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.UnownedShards".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -192,6 +218,11 @@ pub struct NodeState {
     /// what it waits for if it is not ready, in words for people
     #[prost(string, tag = "22")]
     pub waits_for: ::prost::alloc::string::String,
+    /// The name that the program has given its build; empty: none.
+    #[prost(string, tag = "23")]
+    pub build: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "24")]
+    pub files: ::prost::alloc::vec::Vec<DataFileState>,
 }
 impl ::prost::Name for NodeState {
     const NAME: &'static str = "NodeState";
@@ -201,6 +232,28 @@ impl ::prost::Name for NodeState {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.NodeState".into()
+    }
+}
+/// A file that a node reloads: a data file of the program, or a gateway's rules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataFileState {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    /// Of the content that is in force, in hexadecimal digits.
+    #[prost(string, tag = "2")]
+    pub sha256: ::prost::alloc::string::String,
+    /// Why the file on disk is refused; absent: it is the one in force.
+    #[prost(string, optional, tag = "3")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DataFileState {
+    const NAME: &'static str = "DataFileState";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.DataFileState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.DataFileState".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5051,6 +5104,9 @@ pub struct ImportDataRequest {
     /// Only checks and counts.
     #[prost(bool, tag = "7")]
     pub dry_run: bool,
+    /// `overwrite` also lowers counters and sequences of ids.
+    #[prost(bool, tag = "8")]
+    pub rewind: bool,
 }
 impl ::prost::Name for ImportDataRequest {
     const NAME: &'static str = "ImportDataRequest";
@@ -5078,6 +5134,12 @@ pub struct ImportDataResponse {
     /// Grains that have other values, and keep them.
     #[prost(message, repeated, tag = "5")]
     pub kept: ::prost::alloc::vec::Vec<GrainName>,
+    /// Counters would have gone down, and stay as they are.
+    #[prost(bool, tag = "6")]
+    pub counters_kept: bool,
+    /// As `TYPE STATE`, in a dry run: what would be overwritten in some grain, although a replacement would leave it.
+    #[prost(string, repeated, tag = "7")]
+    pub rewound: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for ImportDataResponse {
     const NAME: &'static str = "ImportDataResponse";
@@ -5087,6 +5149,143 @@ impl ::prost::Name for ImportDataResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.ImportDataResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceGrainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    /// All lines of its states and tables. Without any, the grain becomes empty.
+    #[prost(string, tag = "2")]
+    pub lines: ::prost::alloc::string::String,
+    /// The number of the first line in its file, for errors.
+    #[prost(uint64, tag = "3")]
+    pub first_line: u64,
+    /// Also replaces the states that never go back, and stored answers.
+    #[prost(bool, tag = "4")]
+    pub rewind: bool,
+    /// Also stores what the grain does not declare or cannot load.
+    #[prost(bool, tag = "5")]
+    pub unread: bool,
+    /// The same for all requests of one import, which have one record in the audit.
+    #[prost(string, tag = "6")]
+    pub operation_id: ::prost::alloc::string::String,
+    /// Only checks and compares.
+    #[prost(bool, tag = "7")]
+    pub dry_run: bool,
+}
+impl ::prost::Name for ReplaceGrainRequest {
+    const NAME: &'static str = "ReplaceGrainRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReplaceGrainRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReplaceGrainRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplaceGrainResponse {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    /// The first 200. Without any, nothing is written.
+    #[prost(message, repeated, tag = "2")]
+    pub differences: ::prost::alloc::vec::Vec<Difference>,
+    /// How many more there are.
+    #[prost(uint64, tag = "3")]
+    pub omitted: u64,
+    /// The states and tables that differ from the lines, and stay because they never go back.
+    #[prost(string, repeated, tag = "4")]
+    pub not_rewound: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ReplaceGrainResponse {
+    const NAME: &'static str = "ReplaceGrainResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReplaceGrainResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReplaceGrainResponse".into()
+    }
+}
+/// One value that differs between two versions of a grain. Long texts are cut, and end with an ellipsis.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Difference {
+    /// The name of the state or table.
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    /// The row's key as an export writes it. Empty for a state.
+    #[prost(string, tag = "2")]
+    pub row: ::prost::alloc::string::String,
+    /// Where in the value, as in `.stats.level`. Empty for all of it.
+    #[prost(string, tag = "3")]
+    pub path: ::prost::alloc::string::String,
+    /// JSON. Absent if there was no such value.
+    #[prost(string, optional, tag = "4")]
+    pub old: ::core::option::Option<::prost::alloc::string::String>,
+    /// JSON. Absent if there is no such value afterwards.
+    #[prost(string, optional, tag = "5")]
+    pub new: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only `state` is given.
+    #[prost(bool, tag = "6")]
+    pub secret: bool,
+}
+impl ::prost::Name for Difference {
+    const NAME: &'static str = "Difference";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.Difference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.Difference".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RenameTypeRequest {
+    #[prost(string, tag = "1")]
+    pub old: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub new: ::prost::alloc::string::String,
+    /// The keys of at most 64 grains to remove under the old name. Without any, it only checks.
+    #[prost(string, repeated, tag = "3")]
+    pub remove: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The same for all requests of one rename, which have one record in the audit.
+    #[prost(string, tag = "4")]
+    pub operation_id: ::prost::alloc::string::String,
+    /// With `remove`: that of the check before the export. What a later host of the old type has written is not removed.
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
+}
+impl ::prost::Name for RenameTypeRequest {
+    const NAME: &'static str = "RenameTypeRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RenameTypeRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RenameTypeRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RenameTypeResponse {
+    /// The pages whose `era` an import of the renamed reminders must raise.
+    #[prost(message, repeated, tag = "1")]
+    pub reminder_roots: ::prost::alloc::vec::Vec<GrainName>,
+    /// A metadata revision in which no node hosts the old type.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// Of a check: a grain of the old type has history, which is removed with it.
+    #[prost(bool, tag = "3")]
+    pub has_history: bool,
+}
+impl ::prost::Name for RenameTypeResponse {
+    const NAME: &'static str = "RenameTypeResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RenameTypeResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RenameTypeResponse".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5432,6 +5631,57 @@ pub mod data_service_client {
                 .insert(GrpcMethod::new("millet.admin.v1.DataService", "ImportData"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes a grain's states and tables what its lines say, in one commit. Its activation ends first.
+        pub async fn replace_grain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceGrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/ReplaceGrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "ReplaceGrain"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks that a type can be renamed, and removes grains under the old name once they were imported under the new one.
+        /// No node may host the old type, and the node that is asked must host the new one.
+        pub async fn rename_type(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RenameTypeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenameTypeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.DataService/RenameType",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.DataService", "RenameType"));
+            self.inner.unary(req, path, codec).await
+        }
         /// The next lines of stored work: reminders and messages. No grain is activated.
         pub async fn export_work(
             &mut self,
@@ -5544,6 +5794,23 @@ pub mod data_service_server {
             request: tonic::Request<super::ImportDataRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ImportDataResponse>,
+            tonic::Status,
+        >;
+        /// Makes a grain's states and tables what its lines say, in one commit. Its activation ends first.
+        async fn replace_grain(
+            &self,
+            request: tonic::Request<super::ReplaceGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceGrainResponse>,
+            tonic::Status,
+        >;
+        /// Checks that a type can be renamed, and removes grains under the old name once they were imported under the new one.
+        /// No node may host the old type, and the node that is asked must host the new one.
+        async fn rename_type(
+            &self,
+            request: tonic::Request<super::RenameTypeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RenameTypeResponse>,
             tonic::Status,
         >;
         /// The next lines of stored work: reminders and messages. No grain is activated.
@@ -5768,6 +6035,96 @@ pub mod data_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportDataSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/ReplaceGrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplaceGrainSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::ReplaceGrainRequest>
+                    for ReplaceGrainSvc<T> {
+                        type Response = super::ReplaceGrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplaceGrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::replace_grain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplaceGrainSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.DataService/RenameType" => {
+                    #[allow(non_camel_case_types)]
+                    struct RenameTypeSvc<T: DataService>(pub Arc<T>);
+                    impl<
+                        T: DataService,
+                    > tonic::server::UnaryService<super::RenameTypeRequest>
+                    for RenameTypeSvc<T> {
+                        type Response = super::RenameTypeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RenameTypeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as DataService>::rename_type(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RenameTypeSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -6852,6 +7209,1192 @@ pub mod inbox_service_server {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Job {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub method: ::prost::alloc::string::String,
+    #[prost(enumeration = "JobState", tag = "4")]
+    pub state: i32,
+    /// Its grains. Without a list it is an estimate, until the last one is found.
+    #[prost(uint64, tag = "5")]
+    pub total: u64,
+    #[prost(uint64, tag = "6")]
+    pub succeeded: u64,
+    /// Calls that are sent, and not known to have ended.
+    #[prost(uint64, tag = "7")]
+    pub under_way: u64,
+    /// Calls whose message is parked.
+    #[prost(uint64, tag = "8")]
+    pub failed: u64,
+    /// Calls a second, at most.
+    #[prost(uint32, tag = "9")]
+    pub rate: u32,
+    #[prost(uint64, tag = "10")]
+    pub started_ms: u64,
+    /// Why it has paused itself, or cannot send.
+    #[prost(string, tag = "11")]
+    pub problem: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Job {
+    const NAME: &'static str = "Job";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.Job".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.Job".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StartJobRequest {
+    /// 1 to 64 letters, digits, dots, dashes and underscores.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub method: ::prost::alloc::string::String,
+    /// A JSON object, for the grains that have no arguments of their own.
+    #[prost(string, tag = "4")]
+    pub arguments_json: ::prost::alloc::string::String,
+    /// Calls all stored grains of the type, and has no list.
+    #[prost(bool, tag = "5")]
+    pub all: bool,
+    /// The length of the whole list. With `all`, an estimate that is only shown.
+    #[prost(uint64, tag = "6")]
+    pub total: u64,
+    /// How many grains of the list come before these.
+    #[prost(uint64, tag = "7")]
+    pub offset: u64,
+    /// At most 1,000.
+    #[prost(message, repeated, tag = "8")]
+    pub targets: ::prost::alloc::vec::Vec<JobTarget>,
+    /// Calls a second, 1 to 10,000.
+    #[prost(uint32, tag = "9")]
+    pub rate: u32,
+    /// It pauses itself when more calls than these have failed.
+    #[prost(uint64, tag = "10")]
+    pub max_failures: u64,
+    /// The same for all requests of one start, which have one record in the audit.
+    #[prost(string, tag = "11")]
+    pub operation_id: ::prost::alloc::string::String,
+    /// Only checks method, keys and arguments.
+    #[prost(bool, tag = "12")]
+    pub dry_run: bool,
+}
+impl ::prost::Name for StartJobRequest {
+    const NAME: &'static str = "StartJobRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.StartJobRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.StartJobRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobTarget {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// A JSON object. Empty: those of the job.
+    #[prost(string, tag = "2")]
+    pub arguments_json: ::prost::alloc::string::String,
+}
+impl ::prost::Name for JobTarget {
+    const NAME: &'static str = "JobTarget";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.JobTarget".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.JobTarget".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartJobResponse {
+    /// Absent in a dry run.
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<Job>,
+}
+impl ::prost::Name for StartJobResponse {
+    const NAME: &'static str = "StartJobResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.StartJobResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.StartJobResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetJobRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GetJobRequest {
+    const NAME: &'static str = "GetJobRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetJobRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetJobRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetJobResponse {
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<Job>,
+}
+impl ::prost::Name for GetJobResponse {
+    const NAME: &'static str = "GetJobResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.GetJobResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.GetJobResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeJobRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(enumeration = "JobChange", tag = "2")]
+    pub change: i32,
+    /// Calls a second from now on.
+    #[prost(uint32, optional, tag = "3")]
+    pub rate: ::core::option::Option<u32>,
+}
+impl ::prost::Name for ChangeJobRequest {
+    const NAME: &'static str = "ChangeJobRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ChangeJobRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ChangeJobRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeJobResponse {
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<Job>,
+}
+impl ::prost::Name for ChangeJobResponse {
+    const NAME: &'static str = "ChangeJobResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ChangeJobResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ChangeJobResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListJobFailuresRequest {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The last key of the answer before.
+    #[prost(string, optional, tag = "2")]
+    pub after: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ListJobFailuresRequest {
+    const NAME: &'static str = "ListJobFailuresRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListJobFailuresRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListJobFailuresRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListJobFailuresResponse {
+    /// Empty at the end.
+    #[prost(message, repeated, tag = "1")]
+    pub failures: ::prost::alloc::vec::Vec<JobFailure>,
+}
+impl ::prost::Name for ListJobFailuresResponse {
+    const NAME: &'static str = "ListJobFailuresResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListJobFailuresResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListJobFailuresResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobFailure {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    /// Of the last try.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+impl ::prost::Name for JobFailure {
+    const NAME: &'static str = "JobFailure";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.JobFailure".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.JobFailure".into()
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobState {
+    Unspecified = 0,
+    /// A part of its list is missing. It has called nobody.
+    Loading = 1,
+    Running = 2,
+    Paused = 3,
+    Cancelled = 4,
+    /// Every call has succeeded or failed.
+    Done = 5,
+}
+impl JobState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_STATE_UNSPECIFIED",
+            Self::Loading => "JOB_STATE_LOADING",
+            Self::Running => "JOB_STATE_RUNNING",
+            Self::Paused => "JOB_STATE_PAUSED",
+            Self::Cancelled => "JOB_STATE_CANCELLED",
+            Self::Done => "JOB_STATE_DONE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_STATE_LOADING" => Some(Self::Loading),
+            "JOB_STATE_RUNNING" => Some(Self::Running),
+            "JOB_STATE_PAUSED" => Some(Self::Paused),
+            "JOB_STATE_CANCELLED" => Some(Self::Cancelled),
+            "JOB_STATE_DONE" => Some(Self::Done),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum JobChange {
+    Unspecified = 0,
+    Pause = 1,
+    Resume = 2,
+    Cancel = 3,
+    /// Runs the failed calls again, and resumes.
+    Retry = 4,
+}
+impl JobChange {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "JOB_CHANGE_UNSPECIFIED",
+            Self::Pause => "JOB_CHANGE_PAUSE",
+            Self::Resume => "JOB_CHANGE_RESUME",
+            Self::Cancel => "JOB_CHANGE_CANCEL",
+            Self::Retry => "JOB_CHANGE_RETRY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "JOB_CHANGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "JOB_CHANGE_PAUSE" => Some(Self::Pause),
+            "JOB_CHANGE_RESUME" => Some(Self::Resume),
+            "JOB_CHANGE_CANCEL" => Some(Self::Cancel),
+            "JOB_CHANGE_RETRY" => Some(Self::Retry),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod job_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Jobs, which call one method on many grains, once each. docs/operate/jobs.md is the manual.
+    /// `DataService.ListStored` of the type `millet.Job` lists their ids.
+    #[derive(Debug, Clone)]
+    pub struct JobServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl JobServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> JobServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> JobServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            JobServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Stores a job, or the next part of its list. It runs when its list is whole. A retry changes nothing.
+        /// It reaches methods that are closed to outside callers.
+        pub async fn start_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.JobService/StartJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.JobService", "StartJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// How far a job is.
+        pub async fn get_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.JobService/GetJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.JobService", "GetJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Pauses, resumes or cancels a job, or retries its failed calls.
+        pub async fn change_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.JobService/ChangeJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.JobService", "ChangeJob"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The next grains whose call has failed, with their errors.
+        pub async fn list_job_failures(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobFailuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobFailuresResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.JobService/ListJobFailures",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.JobService", "ListJobFailures"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod job_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with JobServiceServer.
+    #[async_trait]
+    pub trait JobService: std::marker::Send + std::marker::Sync + 'static {
+        /// Stores a job, or the next part of its list. It runs when its list is whole. A retry changes nothing.
+        /// It reaches methods that are closed to outside callers.
+        async fn start_job(
+            &self,
+            request: tonic::Request<super::StartJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartJobResponse>,
+            tonic::Status,
+        >;
+        /// How far a job is.
+        async fn get_job(
+            &self,
+            request: tonic::Request<super::GetJobRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetJobResponse>, tonic::Status>;
+        /// Pauses, resumes or cancels a job, or retries its failed calls.
+        async fn change_job(
+            &self,
+            request: tonic::Request<super::ChangeJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeJobResponse>,
+            tonic::Status,
+        >;
+        /// The next grains whose call has failed, with their errors.
+        async fn list_job_failures(
+            &self,
+            request: tonic::Request<super::ListJobFailuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobFailuresResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Jobs, which call one method on many grains, once each. docs/operate/jobs.md is the manual.
+    /// `DataService.ListStored` of the type `millet.Job` lists their ids.
+    #[derive(Debug)]
+    pub struct JobServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> JobServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for JobServiceServer<T>
+    where
+        T: JobService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.JobService/StartJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::StartJobRequest>
+                    for StartJobSvc<T> {
+                        type Response = super::StartJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::start_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartJobSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.JobService/GetJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetJobSvc<T: JobService>(pub Arc<T>);
+                    impl<T: JobService> tonic::server::UnaryService<super::GetJobRequest>
+                    for GetJobSvc<T> {
+                        type Response = super::GetJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::get_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetJobSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.JobService/ChangeJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeJobSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ChangeJobRequest>
+                    for ChangeJobSvc<T> {
+                        type Response = super::ChangeJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::change_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeJobSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.JobService/ListJobFailures" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListJobFailuresSvc<T: JobService>(pub Arc<T>);
+                    impl<
+                        T: JobService,
+                    > tonic::server::UnaryService<super::ListJobFailuresRequest>
+                    for ListJobFailuresSvc<T> {
+                        type Response = super::ListJobFailuresResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobFailuresRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as JobService>::list_job_failures(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListJobFailuresSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for JobServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.JobService";
+    impl<T> tonic::server::NamedService for JobServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListManifestsRequest {}
+impl ::prost::Name for ListManifestsRequest {
+    const NAME: &'static str = "ListManifestsRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListManifestsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListManifestsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListManifestsResponse {
+    /// As JSON.
+    #[prost(string, repeated, tag = "1")]
+    pub manifests: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For each node that has given none, its name and the reason.
+    #[prost(string, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ListManifestsResponse {
+    const NAME: &'static str = "ListManifestsResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListManifestsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListManifestsResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod manifest_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// What the nodes' builds store and serve. docs/changing.md describes manifests.
+    #[derive(Debug, Clone)]
+    pub struct ManifestServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ManifestServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ManifestServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ManifestServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ManifestServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Each different manifest once. They have names and shapes, and no values.
+        pub async fn list_manifests(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListManifestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListManifestsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.ManifestService/ListManifests",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.ManifestService", "ListManifests"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod manifest_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ManifestServiceServer.
+    #[async_trait]
+    pub trait ManifestService: std::marker::Send + std::marker::Sync + 'static {
+        /// Each different manifest once. They have names and shapes, and no values.
+        async fn list_manifests(
+            &self,
+            request: tonic::Request<super::ListManifestsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListManifestsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// What the nodes' builds store and serve. docs/changing.md describes manifests.
+    #[derive(Debug)]
+    pub struct ManifestServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ManifestServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ManifestServiceServer<T>
+    where
+        T: ManifestService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.ManifestService/ListManifests" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListManifestsSvc<T: ManifestService>(pub Arc<T>);
+                    impl<
+                        T: ManifestService,
+                    > tonic::server::UnaryService<super::ListManifestsRequest>
+                    for ListManifestsSvc<T> {
+                        type Response = super::ListManifestsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListManifestsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ManifestService>::list_manifests(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListManifestsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ManifestServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.ManifestService";
+    impl<T> tonic::server::NamedService for ManifestServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetOwnerRequest {
     #[prost(message, optional, tag = "1")]
     pub name: ::core::option::Option<GrainName>,
@@ -7090,6 +8633,9 @@ pub struct ListShardsResponse {
     /// What could not be told.
     #[prost(string, repeated, tag = "3")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If the request names a type: the numbers of shards that it has had. A program may declare any of them.
+    #[prost(uint32, repeated, tag = "20")]
+    pub former_counts: ::prost::alloc::vec::Vec<u32>,
 }
 impl ::prost::Name for ListShardsResponse {
     const NAME: &'static str = "ListShardsResponse";
@@ -7340,6 +8886,41 @@ impl ::prost::Name for RebalanceShardsResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.admin.v1.RebalanceShardsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReshardRequest {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// 1 to 65,536.
+    #[prost(uint32, tag = "2")]
+    pub shards: u32,
+    #[prost(message, optional, tag = "3")]
+    pub options: ::core::option::Option<WriteOptions>,
+}
+impl ::prost::Name for ReshardRequest {
+    const NAME: &'static str = "ReshardRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReshardRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReshardRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReshardResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+}
+impl ::prost::Name for ReshardResponse {
+    const NAME: &'static str = "ReshardResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ReshardResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ReshardResponse".into()
     }
 }
 /// Generated client implementations.
@@ -7706,6 +9287,31 @@ pub mod placement_service_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Changes a type's number of shards. Its activations end, and its calls wait meanwhile.
+        pub async fn reshard(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReshardRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReshardResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.PlacementService/Reshard",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.PlacementService", "Reshard"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7803,6 +9409,11 @@ pub mod placement_service_server {
             tonic::Response<super::RebalanceShardsResponse>,
             tonic::Status,
         >;
+        /// Changes a type's number of shards. Its activations end, and its calls wait meanwhile.
+        async fn reshard(
+            &self,
+            request: tonic::Request<super::ReshardRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReshardResponse>, tonic::Status>;
     }
     /// Leases and shards: who holds what, since when, and what a change would move.
     #[derive(Debug)]
@@ -8318,6 +9929,51 @@ pub mod placement_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RebalanceShardsSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.PlacementService/Reshard" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReshardSvc<T: PlacementService>(pub Arc<T>);
+                    impl<
+                        T: PlacementService,
+                    > tonic::server::UnaryService<super::ReshardRequest>
+                    for ReshardSvc<T> {
+                        type Response = super::ReshardResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReshardRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as PlacementService>::reshard(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReshardSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10063,6 +11719,1023 @@ pub mod client_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millet.admin.v1.ClientService";
     impl<T> tonic::server::NamedService for ClientServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// An instant in a grain's history.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryPoint {
+    #[prost(oneof = "history_point::Point", tags = "1, 2")]
+    pub point: ::core::option::Option<history_point::Point>,
+}
+/// Nested message and enum types in `HistoryPoint`.
+pub mod history_point {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Point {
+        /// After all changes of this millisecond since 1970.
+        #[prost(uint64, tag = "1")]
+        TimeMs(u64),
+        /// Just before the change with this number.
+        #[prost(uint64, tag = "2")]
+        Before(u64),
+    }
+}
+impl ::prost::Name for HistoryPoint {
+    const NAME: &'static str = "HistoryPoint";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.HistoryPoint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.HistoryPoint".into()
+    }
+}
+/// All that is given must fit. Both times count as inside.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeFilter {
+    #[prost(string, optional, tag = "1")]
+    pub method: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    pub build: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub state: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "4")]
+    pub from_ms: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "5")]
+    pub to_ms: ::core::option::Option<u64>,
+}
+impl ::prost::Name for ChangeFilter {
+    const NAME: &'static str = "ChangeFilter";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ChangeFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ChangeFilter".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListChangesRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<ChangeFilter>,
+    #[prost(message, optional, tag = "3")]
+    pub page: ::core::option::Option<Page>,
+}
+impl ::prost::Name for ListChangesRequest {
+    const NAME: &'static str = "ListChangesRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListChangesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListChangesRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListChangesResponse {
+    /// May be empty although more follow.
+    #[prost(message, repeated, tag = "1")]
+    pub changes: ::prost::alloc::vec::Vec<HistoryEntry>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// 0: the type has no history
+    #[prost(uint64, tag = "3")]
+    pub retention_ms: u64,
+}
+impl ::prost::Name for ListChangesResponse {
+    const NAME: &'static str = "ListChangesResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ListChangesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ListChangesResponse".into()
+    }
+}
+/// A change, or a gap, which has no causes. A gap after the last change has no number and no time.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HistoryEntry {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(uint64, tag = "2")]
+    pub time_ms: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub causes: ::prost::alloc::vec::Vec<ChangeCause>,
+    #[prost(string, tag = "4")]
+    pub build: ::prost::alloc::string::String,
+    /// The same in all grains of a transaction.
+    #[prost(string, tag = "5")]
+    pub transaction: ::prost::alloc::string::String,
+    /// The states and tables that have changed.
+    #[prost(string, repeated, tag = "6")]
+    pub states: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of them whose earlier values are not known.
+    #[prost(string, repeated, tag = "7")]
+    pub gaps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Up to 32 other grains that the transaction has changed, as TYPE/KEY.
+    #[prost(string, repeated, tag = "8")]
+    pub partners: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Up to 32 grains that the commit has sent to.
+    #[prost(string, repeated, tag = "9")]
+    pub receivers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for HistoryEntry {
+    const NAME: &'static str = "HistoryEntry";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.HistoryEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.HistoryEntry".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeCause {
+    #[prost(string, tag = "1")]
+    pub method: ::prost::alloc::string::String,
+    /// The grain that has called it, as TYPE/KEY.
+    #[prost(string, tag = "2")]
+    pub caller: ::prost::alloc::string::String,
+    /// The grain that has sent it.
+    #[prost(string, tag = "3")]
+    pub sender: ::prost::alloc::string::String,
+    /// The player whose request has led to it.
+    #[prost(string, tag = "4")]
+    pub user: ::prost::alloc::string::String,
+    /// For a write-behind or manual state: when the first such turn ended.
+    #[prost(uint64, tag = "5")]
+    pub since_ms: u64,
+}
+impl ::prost::Name for ChangeCause {
+    const NAME: &'static str = "ChangeCause";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ChangeCause".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ChangeCause".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindChangedRequest {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<ChangeFilter>,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "3")]
+    pub token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FindChangedRequest {
+    const NAME: &'static str = "FindChangedRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.FindChangedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.FindChangedRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindChangedResponse {
+    /// May be empty although more follow.
+    #[prost(message, repeated, tag = "1")]
+    pub grains: ::prost::alloc::vec::Vec<ChangedGrain>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+    /// Grains whose history lacks a part of the time, so that it may lack such changes.
+    #[prost(message, repeated, tag = "3")]
+    pub incomplete: ::prost::alloc::vec::Vec<GrainName>,
+    /// The methods of all changes in that time.
+    #[prost(string, repeated, tag = "4")]
+    pub methods: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Their builds.
+    #[prost(string, repeated, tag = "5")]
+    pub builds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for FindChangedResponse {
+    const NAME: &'static str = "FindChangedResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.FindChangedResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.FindChangedResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangedGrain {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// How many changes fit.
+    #[prost(uint64, tag = "3")]
+    pub changes: u64,
+    /// The number of the first of them.
+    #[prost(uint64, tag = "4")]
+    pub first_change: u64,
+    #[prost(uint64, tag = "5")]
+    pub first_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub last_ms: u64,
+}
+impl ::prost::Name for ChangedGrain {
+    const NAME: &'static str = "ChangedGrain";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ChangedGrain".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ChangedGrain".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShowPastRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(message, optional, tag = "2")]
+    pub at: ::core::option::Option<HistoryPoint>,
+    /// Only this state or table.
+    #[prost(string, optional, tag = "3")]
+    pub state: ::core::option::Option<::prost::alloc::string::String>,
+    /// The `next_token` of the answer before.
+    #[prost(string, tag = "4")]
+    pub token: ::prost::alloc::string::String,
+    /// The same for all requests of one reading, which have one record in the audit.
+    #[prost(string, tag = "5")]
+    pub operation_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ShowPastRequest {
+    const NAME: &'static str = "ShowPastRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ShowPastRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ShowPastRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ShowPastResponse {
+    /// May be empty although more follow.
+    #[prost(message, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<PastValue>,
+    /// empty: that was all
+    #[prost(string, tag = "2")]
+    pub next_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ShowPastResponse {
+    const NAME: &'static str = "ShowPastResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.ShowPastResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.ShowPastResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PastValue {
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    /// The key of a table's row, as a JSON list.
+    #[prost(string, tag = "2")]
+    pub row: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub json: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PastValue {
+    const NAME: &'static str = "PastValue";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.PastValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.PastValue".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiffPastRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(message, optional, tag = "2")]
+    pub from: ::core::option::Option<HistoryPoint>,
+    /// Without it: now.
+    #[prost(message, optional, tag = "3")]
+    pub to: ::core::option::Option<HistoryPoint>,
+    /// Only this state or table.
+    #[prost(string, optional, tag = "4")]
+    pub state: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DiffPastRequest {
+    const NAME: &'static str = "DiffPastRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.DiffPastRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.DiffPastRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiffPastResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub differences: ::prost::alloc::vec::Vec<Difference>,
+    /// So many more were left out.
+    #[prost(uint64, tag = "2")]
+    pub omitted: u64,
+}
+impl ::prost::Name for DiffPastResponse {
+    const NAME: &'static str = "DiffPastResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.DiffPastResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.DiffPastResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RestoreGrainRequest {
+    #[prost(message, optional, tag = "1")]
+    pub name: ::core::option::Option<GrainName>,
+    #[prost(message, optional, tag = "2")]
+    pub at: ::core::option::Option<HistoryPoint>,
+    #[prost(message, optional, tag = "3")]
+    pub options: ::core::option::Option<WriteOptions>,
+    /// Also if a dry run has `others` or `with_receipts`.
+    #[prost(bool, tag = "4")]
+    pub one_sided: bool,
+    /// Refused unless this is the number of the grain's last change.
+    #[prost(uint64, optional, tag = "5")]
+    pub if_change: ::core::option::Option<u64>,
+}
+impl ::prost::Name for RestoreGrainRequest {
+    const NAME: &'static str = "RestoreGrainRequest";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RestoreGrainRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RestoreGrainRequest".into()
+    }
+}
+/// All but `result` are filled only by a dry run.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RestoreGrainResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<WriteResult>,
+    /// From the present values to the restored ones.
+    #[prost(message, repeated, tag = "2")]
+    pub differences: ::prost::alloc::vec::Vec<Difference>,
+    /// So many more were left out.
+    #[prost(uint64, tag = "3")]
+    pub omitted: u64,
+    /// The states that stay as they are: secret ones, and those that never go back.
+    #[prost(string, repeated, tag = "4")]
+    pub kept: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Grains that have shared a transaction or send since then, as TYPE/KEY.
+    #[prost(string, repeated, tag = "5")]
+    pub others: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "6")]
+    pub last_change: u64,
+    /// The changes that are undone although their stored answer, or their part in a kept state, stays.
+    #[prost(uint64, repeated, tag = "7")]
+    pub with_receipts: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for RestoreGrainResponse {
+    const NAME: &'static str = "RestoreGrainResponse";
+    const PACKAGE: &'static str = "millet.admin.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.admin.v1.RestoreGrainResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.admin.v1.RestoreGrainResponse".into()
+    }
+}
+/// Generated client implementations.
+pub mod history_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The changes of grains whose type has history; see docs/history.md. Only a restore ends an activation.
+    #[derive(Debug, Clone)]
+    pub struct HistoryServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl HistoryServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> HistoryServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> HistoryServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            HistoryServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// A grain's changes with their causes, the newest first. It has no values.
+        pub async fn list_changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListChangesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.HistoryService/ListChanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.HistoryService", "ListChanges"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The next grains of a type that have such changes, in the order of their keys.
+        pub async fn find_changed(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindChangedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindChangedResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.HistoryService/FindChanged",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.HistoryService", "FindChanged"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// The next states and rows of a grain as they were.
+        pub async fn show_past(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ShowPastRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ShowPastResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.HistoryService/ShowPast",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.HistoryService", "ShowPast"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// What has changed in a grain between two points.
+        pub async fn diff_past(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiffPastRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffPastResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.HistoryService/DiffPast",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.admin.v1.HistoryService", "DiffPast"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Puts a grain back, in one commit. A dry run shows the difference and the other grains.
+        pub async fn restore_grain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RestoreGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreGrainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.admin.v1.HistoryService/RestoreGrain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("millet.admin.v1.HistoryService", "RestoreGrain"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod history_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with HistoryServiceServer.
+    #[async_trait]
+    pub trait HistoryService: std::marker::Send + std::marker::Sync + 'static {
+        /// A grain's changes with their causes, the newest first. It has no values.
+        async fn list_changes(
+            &self,
+            request: tonic::Request<super::ListChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListChangesResponse>,
+            tonic::Status,
+        >;
+        /// The next grains of a type that have such changes, in the order of their keys.
+        async fn find_changed(
+            &self,
+            request: tonic::Request<super::FindChangedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindChangedResponse>,
+            tonic::Status,
+        >;
+        /// The next states and rows of a grain as they were.
+        async fn show_past(
+            &self,
+            request: tonic::Request<super::ShowPastRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ShowPastResponse>,
+            tonic::Status,
+        >;
+        /// What has changed in a grain between two points.
+        async fn diff_past(
+            &self,
+            request: tonic::Request<super::DiffPastRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffPastResponse>,
+            tonic::Status,
+        >;
+        /// Puts a grain back, in one commit. A dry run shows the difference and the other grains.
+        async fn restore_grain(
+            &self,
+            request: tonic::Request<super::RestoreGrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RestoreGrainResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The changes of grains whose type has history; see docs/history.md. Only a restore ends an activation.
+    #[derive(Debug)]
+    pub struct HistoryServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> HistoryServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for HistoryServiceServer<T>
+    where
+        T: HistoryService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.admin.v1.HistoryService/ListChanges" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListChangesSvc<T: HistoryService>(pub Arc<T>);
+                    impl<
+                        T: HistoryService,
+                    > tonic::server::UnaryService<super::ListChangesRequest>
+                    for ListChangesSvc<T> {
+                        type Response = super::ListChangesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListChangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HistoryService>::list_changes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListChangesSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.HistoryService/FindChanged" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindChangedSvc<T: HistoryService>(pub Arc<T>);
+                    impl<
+                        T: HistoryService,
+                    > tonic::server::UnaryService<super::FindChangedRequest>
+                    for FindChangedSvc<T> {
+                        type Response = super::FindChangedResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindChangedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HistoryService>::find_changed(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindChangedSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.HistoryService/ShowPast" => {
+                    #[allow(non_camel_case_types)]
+                    struct ShowPastSvc<T: HistoryService>(pub Arc<T>);
+                    impl<
+                        T: HistoryService,
+                    > tonic::server::UnaryService<super::ShowPastRequest>
+                    for ShowPastSvc<T> {
+                        type Response = super::ShowPastResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ShowPastRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HistoryService>::show_past(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ShowPastSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.HistoryService/DiffPast" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiffPastSvc<T: HistoryService>(pub Arc<T>);
+                    impl<
+                        T: HistoryService,
+                    > tonic::server::UnaryService<super::DiffPastRequest>
+                    for DiffPastSvc<T> {
+                        type Response = super::DiffPastResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiffPastRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HistoryService>::diff_past(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiffPastSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.admin.v1.HistoryService/RestoreGrain" => {
+                    #[allow(non_camel_case_types)]
+                    struct RestoreGrainSvc<T: HistoryService>(pub Arc<T>);
+                    impl<
+                        T: HistoryService,
+                    > tonic::server::UnaryService<super::RestoreGrainRequest>
+                    for RestoreGrainSvc<T> {
+                        type Response = super::RestoreGrainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RestoreGrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as HistoryService>::restore_grain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RestoreGrainSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for HistoryServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.admin.v1.HistoryService";
+    impl<T> tonic::server::NamedService for HistoryServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

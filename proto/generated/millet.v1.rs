@@ -7305,6 +7305,48 @@ impl ::prost::Name for SteeredRebalance {
         "/millet.v1.SteeredRebalance".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SteerReshardRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub forwarded: bool,
+    #[prost(string, tag = "3")]
+    pub r#type: ::prost::alloc::string::String,
+    /// The generation that is to end.
+    #[prost(uint32, tag = "4")]
+    pub generation: u32,
+    #[prost(uint32, tag = "5")]
+    pub shards: u32,
+    #[prost(bool, tag = "6")]
+    pub only_check: bool,
+}
+impl ::prost::Name for SteerReshardRequest {
+    const NAME: &'static str = "SteerReshardRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.SteerReshardRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.SteerReshardRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SteeredReshard {
+    /// The change is under way, or done.
+    #[prost(bool, tag = "1")]
+    pub has_begun: bool,
+}
+impl ::prost::Name for SteeredReshard {
+    const NAME: &'static str = "SteeredReshard";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.SteeredReshard".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.SteeredReshard".into()
+    }
+}
 /// Generated client implementations.
 pub mod steer_client {
     #![allow(
@@ -7500,6 +7542,25 @@ pub mod steer_client {
             req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Rebalance"));
             self.inner.unary(req, path, codec).await
         }
+        /// Begins to change a type's number of shards. Answers when that is committed; any leader then goes on with it.
+        pub async fn reshard(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SteerReshardRequest>,
+        ) -> std::result::Result<tonic::Response<super::SteeredReshard>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static("/millet.v1.Steer/Reshard");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("millet.v1.Steer", "Reshard"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7545,6 +7606,11 @@ pub mod steer_server {
             tonic::Response<super::SteeredRebalance>,
             tonic::Status,
         >;
+        /// Begins to change a type's number of shards. Answers when that is committed; any leader then goes on with it.
+        async fn reshard(
+            &self,
+            request: tonic::Request<super::SteerReshardRequest>,
+        ) -> std::result::Result<tonic::Response<super::SteeredReshard>, tonic::Status>;
     }
     /// What nodes ask of the leader of the metadata store on behalf of an administrator. Any member may be asked;
     /// it passes on to the leader. Refusals are FAILED_PRECONDITION with the reason.
@@ -7843,6 +7909,51 @@ pub mod steer_server {
                     };
                     Box::pin(fut)
                 }
+                "/millet.v1.Steer/Reshard" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReshardSvc<T: Steer>(pub Arc<T>);
+                    impl<
+                        T: Steer,
+                    > tonic::server::UnaryService<super::SteerReshardRequest>
+                    for ReshardSvc<T> {
+                        type Response = super::SteeredReshard;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SteerReshardRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Steer>::reshard(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReshardSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -8023,7 +8134,7 @@ pub struct InspectActRequest {
     pub session: u64,
     #[prost(uint64, tag = "3")]
     pub timeout_ms: u64,
-    #[prost(oneof = "inspect_act_request::Act", tags = "4, 5, 6, 7, 8")]
+    #[prost(oneof = "inspect_act_request::Act", tags = "4, 5, 6, 7, 8, 20")]
     pub act: ::core::option::Option<inspect_act_request::Act>,
 }
 /// Nested message and enum types in `InspectActRequest`.
@@ -8104,6 +8215,27 @@ pub mod inspect_act_request {
             "/millet.v1.InspectActRequest.Undrain".into()
         }
     }
+    /// Before a type's number of shards changes: holds new calls to it back, and ends its activations.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Pause {
+        #[prost(string, tag = "1")]
+        pub r#type: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "2")]
+        pub generation: u32,
+        /// Only whether this node and its stores can follow the change.
+        #[prost(bool, tag = "3")]
+        pub only_check: bool,
+    }
+    impl ::prost::Name for Pause {
+        const NAME: &'static str = "Pause";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.InspectActRequest.Pause".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.InspectActRequest.Pause".into()
+        }
+    }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Act {
         #[prost(message, tag = "4")]
@@ -8116,6 +8248,8 @@ pub mod inspect_act_request {
         Drain(Drain),
         #[prost(message, tag = "8")]
         Undrain(Undrain),
+        #[prost(message, tag = "20")]
+        Pause(Pause),
     }
 }
 impl ::prost::Name for InspectActRequest {
@@ -8237,6 +8371,9 @@ pub struct InspectPinsResponse {
     /// When a node lost its last label, whichever it was.
     #[prost(uint64, tag = "5")]
     pub cleared: u64,
+    /// The numbers of shards that types had before they were changed.
+    #[prost(message, repeated, tag = "20")]
+    pub former_counts: ::prost::alloc::vec::Vec<inspect_pins_response::FormerCount>,
 }
 /// Nested message and enum types in `InspectPinsResponse`.
 pub mod inspect_pins_response {
@@ -8285,6 +8422,23 @@ pub mod inspect_pins_response {
         }
         fn type_url() -> ::prost::alloc::string::String {
             "/millet.v1.InspectPinsResponse.Labels".into()
+        }
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct FormerCount {
+        #[prost(string, tag = "1")]
+        pub r#type: ::prost::alloc::string::String,
+        #[prost(uint32, tag = "2")]
+        pub shards: u32,
+    }
+    impl ::prost::Name for FormerCount {
+        const NAME: &'static str = "FormerCount";
+        const PACKAGE: &'static str = "millet.v1";
+        fn full_name() -> ::prost::alloc::string::String {
+            "millet.v1.InspectPinsResponse.FormerCount".into()
+        }
+        fn type_url() -> ::prost::alloc::string::String {
+            "/millet.v1.InspectPinsResponse.FormerCount".into()
         }
     }
 }
@@ -8435,6 +8589,23 @@ impl ::prost::Name for InspectExportWorkRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/millet.v1.InspectExportWorkRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InspectStartJobRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub request: ::core::option::Option<super::admin::v1::StartJobRequest>,
+}
+impl ::prost::Name for InspectStartJobRequest {
+    const NAME: &'static str = "InspectStartJobRequest";
+    const PACKAGE: &'static str = "millet.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "millet.v1.InspectStartJobRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/millet.v1.InspectStartJobRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9657,6 +9828,30 @@ pub mod inspect_data_client {
                 .insert(GrpcMethod::new("millet.v1.InspectData", "ExportWork"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn start_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectStartJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::StartJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectData/StartJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectData", "StartJob"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn inbox(
             &mut self,
             request: impl tonic::IntoRequest<super::InspectInboxRequest>,
@@ -9722,6 +9917,13 @@ pub mod inspect_data_server {
             request: tonic::Request<super::InspectExportWorkRequest>,
         ) -> std::result::Result<
             tonic::Response<super::super::admin::v1::ExportWorkResponse>,
+            tonic::Status,
+        >;
+        async fn start_job(
+            &self,
+            request: tonic::Request<super::InspectStartJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::StartJobResponse>,
             tonic::Status,
         >;
         async fn inbox(
@@ -9974,6 +10176,51 @@ pub mod inspect_data_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ExportWorkSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/millet.v1.InspectData/StartJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartJobSvc<T: InspectData>(pub Arc<T>);
+                    impl<
+                        T: InspectData,
+                    > tonic::server::UnaryService<super::InspectStartJobRequest>
+                    for StartJobSvc<T> {
+                        type Response = super::super::admin::v1::StartJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectStartJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectData>::start_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartJobSvc(inner);
                         let codec = crate::codec::Bounded::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -10828,6 +11075,307 @@ pub mod inspect_console_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "millet.v1.InspectConsole";
     impl<T> tonic::server::NamedService for InspectConsoleServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod inspect_manifest_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// As Inspect, for ManifestService. A node asks before it has a session.
+    #[derive(Debug, Clone)]
+    pub struct InspectManifestClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl InspectManifestClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> InspectManifestClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InspectManifestClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            InspectManifestClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        pub async fn manifest(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListManifestsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Bounded::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/millet.v1.InspectManifest/Manifest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("millet.v1.InspectManifest", "Manifest"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod inspect_manifest_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with InspectManifestServer.
+    #[async_trait]
+    pub trait InspectManifest: std::marker::Send + std::marker::Sync + 'static {
+        async fn manifest(
+            &self,
+            request: tonic::Request<super::InspectNodeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::admin::v1::ListManifestsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// As Inspect, for ManifestService. A node asks before it has a session.
+    #[derive(Debug)]
+    pub struct InspectManifestServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> InspectManifestServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for InspectManifestServer<T>
+    where
+        T: InspectManifest,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/millet.v1.InspectManifest/Manifest" => {
+                    #[allow(non_camel_case_types)]
+                    struct ManifestSvc<T: InspectManifest>(pub Arc<T>);
+                    impl<
+                        T: InspectManifest,
+                    > tonic::server::UnaryService<super::InspectNodeRequest>
+                    for ManifestSvc<T> {
+                        type Response = super::super::admin::v1::ListManifestsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectNodeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as InspectManifest>::manifest(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ManifestSvc(inner);
+                        let codec = crate::codec::Bounded::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for InspectManifestServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "millet.v1.InspectManifest";
+    impl<T> tonic::server::NamedService for InspectManifestServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -52,7 +52,7 @@ fn generate(out: &Path) -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "common",
     "meta",
     "raft",
@@ -67,6 +67,7 @@ const FILES: [&str; 19] = [
     "millet/admin/v1/cluster",
     "millet/admin/v1/node",
     "millet/admin/v1/grain",
+    "millet/admin/v1/history",
     "millet/admin/v1/placement",
     "millet/admin/v1/reminder",
     "millet/admin/v1/inbox",

@@ -28,6 +28,7 @@ use crate::{
         binding::{Binding, Deliver},
         rings,
     },
+    declared::{Declared, Program},
     deps::{Bindings, Deps},
     hosts::AnyHost,
     metrics::stats::Counters,
@@ -52,12 +53,14 @@ pub struct RuntimeDeps {
 pub struct RuntimeBuilder {
     deps: RuntimeDeps,
     types: Vec<Registered>,
+    declared: Vec<Declared>,
     resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     stores: HashMap<String, Arc<dyn StateStore>>,
     site: Site,
     mailbox_bytes: usize,
     hooks: Vec<Box<dyn TurnHook>>,
     slow_turn: Option<Duration>,
+    build_name: Arc<str>,
 }
 
 struct Registered {
@@ -114,12 +117,14 @@ impl RuntimeBuilder {
         Self {
             deps,
             types: Vec::new(),
+            declared: Vec::new(),
             resources: HashMap::new(),
             stores: HashMap::new(),
             site: Site::default(),
             mailbox_bytes: limits::MAILBOX_BYTES,
             hooks: Vec::new(),
             slow_turn: None,
+            build_name: Arc::default(),
         }
     }
 
@@ -151,12 +156,21 @@ impl RuntimeBuilder {
         self
     }
 
+    /// Names the build of the program.
+    #[must_use]
+    pub fn build_name(mut self, name: &str) -> Self {
+        self.build_name = name.into();
+        self
+    }
+
     /// Hosts grains of type `G`.
     #[must_use]
     pub fn grain<G: Grain>(mut self) -> Self {
+        let options = G::options();
+        self.declared.push(Declared::of::<G>(options.clone()));
         self.types.push(Registered {
             service: ServiceInfo::of::<G::Service>(),
-            options: G::options(),
+            options,
             migrates: G::MIGRATES,
             install: install::<G>,
         });
@@ -216,6 +230,18 @@ impl RuntimeBuilder {
         self.hosted().map(|r| r.service).collect()
     }
 
+    /// What the types declare, with the resources and stores given so far.
+    #[doc(hidden)]
+    pub fn program(&self) -> Program {
+        Program::new(&self.declared, &self.resources, &self.stores)
+    }
+
+    /// One of the resources given so far.
+    #[doc(hidden)]
+    pub fn given<T: 'static>(&self) -> Option<&T> {
+        self.resources.get(&TypeId::of::<T>())?.downcast_ref()
+    }
+
     /// The stores given so far, by name: the directory opens shards in them.
     pub fn stores(&self) -> Vec<(String, Arc<dyn StateStore>)> {
         self.stores.iter().map(|(n, s)| (n.clone(), s.clone())).collect()
@@ -248,6 +274,7 @@ impl RuntimeBuilder {
             ),
             hooks: Hooks::new(self.hooks, clock.clone()),
             slow_turn: self.slow_turn,
+            build_name: self.build_name,
             room: is_bounded.then(|| Room::new(site.max_activations.unwrap_or(u64::MAX))),
             site,
             arrivals: Default::default(),
@@ -266,6 +293,7 @@ impl RuntimeBuilder {
             backlog: Backlog::new(self.mailbox_bytes),
             ring_searches: Semaphore::new(rings::SEARCHES),
             bindings: OnceLock::new(),
+            declared_slots: OnceLock::new(),
             spawner,
         });
         if let Some(on_drop) = deps.resources.values().find_map(|any| any.downcast_ref::<OnDrop>()) {
@@ -280,6 +308,12 @@ impl RuntimeBuilder {
                 tracing::info!(%ty, requires = r.options.requires, "this node calls the type and does not host it");
                 continue;
             }
+            r.options
+                .check_history(
+                    deps.commits.store().is_ok(),
+                    deps.resources.values().map(|any| &**any as &dyn Any),
+                )
+                .map_err(|why| BuildError::BadType { ty: ty.to_string(), why })?;
             services.push(r.service);
             (r.install)(ty, r.options, &deps, &mut hosts, &mut bindings);
         }
@@ -291,6 +325,11 @@ impl RuntimeBuilder {
         }
         let runtime =
             Arc::new(Runtime { deps, hosts, bindings, services, expected_loads: Default::default() });
+        let weak = Arc::downgrade(&runtime);
+        runtime
+            .deps
+            .declared_slots
+            .get_or_init(|| Box::new(move |grain| weak.upgrade()?.slots_for_scan(grain)));
         upkeep::start(&runtime);
         Ok(runtime)
     }

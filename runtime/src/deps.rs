@@ -10,8 +10,9 @@ use std::{
     },
 };
 
+use millet_commit::fields::slots::Slot;
 use millet_core::{
-    BootTime, Clock, RequestId,
+    BootTime, Clock, GrainId, RequestId,
     store::StateStore,
     world::{Entropy, Spawner},
 };
@@ -42,6 +43,7 @@ pub(crate) struct Deps {
     pub(crate) counters: Counters,
     pub(crate) hooks: Option<Arc<crate::hooks::run::Hooks>>,
     pub(crate) slow_turn: Option<std::time::Duration>,
+    pub(crate) build_name: Arc<str>,
     pub(crate) site: Site,
     /// `None` on a node without bounds.
     pub(crate) room: Option<Arc<Room>>,
@@ -58,7 +60,11 @@ pub(crate) struct Deps {
     pub(crate) ring_searches: Semaphore,
     /// One set per stripe. Weak, so that they are dropped with the runtime.
     pub(crate) bindings: OnceLock<Vec<Weak<Bindings>>>,
+    /// `Runtime::slots_for_scan`, for code that has no runtime.
+    pub(crate) declared_slots: OnceLock<Box<DeclaredSlots>>,
 }
+
+type DeclaredSlots = dyn Fn(&GrainId) -> Option<Result<Vec<Arc<Slot>>, String>> + Send + Sync;
 
 impl Deps {
     /// Milliseconds since this runtime's start; wraps after 49 days, used for differences only.

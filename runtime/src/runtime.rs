@@ -5,14 +5,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::join};
 use millet_core::{
     BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
-    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits, store::StateStore,
+    NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits, model::Ownership,
+    store::StateStore,
 };
 use millet_directory::{Answers, Residents};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::{
-    Detached, GrainRef, Hosted, Many, Routed, RuntimeStats, To, TypeFigures,
+    Detached, EndReason, GrainRef, Hosted, Many, Routed, RuntimeStats, To, TypeFigures,
     activation::cold::EndGuard,
     calling::{binding::Binding, routed, wait::late},
     deps::{Bindings, Deps},
@@ -117,6 +118,11 @@ impl Runtime {
         &self.deps.site.labels
     }
 
+    /// The name that the program has given its build; empty if it has given none.
+    pub fn build_name(&self) -> &str {
+        &self.deps.build_name
+    }
+
     /// The services hosted here.
     pub fn services(&self) -> &[ServiceInfo] {
         &self.services
@@ -153,7 +159,10 @@ impl Runtime {
     /// Ends the leased grains of the types that migrate, or of the others. Returns how many are left at `until`.
     pub(crate) async fn drain_types(&self, migrating: bool, until: BootTime) -> usize {
         let drain = |guard: &EndGuard| {
-            self.hosts.all().filter(|host| host.migrates() == migrating).for_each(|host| host.drain(guard));
+            let leased = self.hosts.all().filter(|host| host.options().ownership == Ownership::Leased);
+            leased
+                .filter(|host| host.migrates() == migrating)
+                .for_each(|host| host.end_all(EndReason::Drain, guard));
         };
         self.ended(until, drain).await
     }

@@ -1,6 +1,7 @@
 //! The `millet` binary: a node that is a member of the metadata store and hosts no grains, and the tools to
 //! make a cluster of such nodes, or a new one of what is left of an old one.
 
+mod export;
 mod offline;
 
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};
@@ -55,6 +56,8 @@ enum Command {
     /// Backups and recovery, on files: `milletctl meta` has what works on a cluster that runs.
     #[command(subcommand)]
     Meta(offline::Meta),
+    /// Writes the grains of a backup as JSON Lines, for `milletctl data import`. No cluster and no grain runs.
+    Export(export::Export),
     /// Prints every setting with its default and reason; with a file: the settings in force.
     Config {
         /// A TOML file.
@@ -78,6 +81,7 @@ fn main() -> ExitCode {
         Command::Run { command, .. } => return launch(&command),
         Command::Init { members, config, ensure } => (block_on_or_end(init(members, config, ensure)), 2),
         Command::Meta(command) => (block_on_or_end(offline::run(command)), 1),
+        Command::Export(export) => (block_on_or_end(export.run()), 1),
         Command::Config { config: None } => {
             print!("{}", reference());
             (Ok(()), 1)

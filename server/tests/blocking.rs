@@ -14,7 +14,7 @@ use millet_testkit::{
 };
 use parking_lot::{Condvar, Mutex};
 
-use crate::cluster::{Cluster, CounterService, LIMIT, builder, settings};
+use crate::cluster::{Cluster, CounterService, LIMIT, builder, counter, settings};
 
 static DRIVER_HANGS: Mutex<bool> = Mutex::new(true);
 static DRIVER_RETURNS: Condvar = Condvar::new();
@@ -22,6 +22,9 @@ static QUERIES: AtomicUsize = AtomicUsize::new(0);
 
 /// Stands for a synchronous database driver.
 fn query() {
+    // The task that is next on a node's first thread would stay held up with it, and may be a connection. That is a known
+    // limit (docs/operate/stuck-turn.md), so an empty task takes that place.
+    drop(tokio::spawn(async {}));
     QUERIES.fetch_add(1, Ordering::Relaxed);
     DRIVER_RETURNS.wait_while(&mut DRIVER_HANGS.lock(), |hangs| *hangs);
 }
@@ -100,7 +103,8 @@ async fn a_driver_that_hangs_in_many_grains_ends_no_node_and_stops_no_other_type
     for first in 0..3 {
         for n in 0..3 {
             let counter = nodes[(first + n) % 3].get::<CounterService>(first as u64);
-            assert_eq!(counter.add(1).await, Ok(n as u64 + 1));
+            let patient = (*counter).clone().with_deadline(LIMIT);
+            assert_eq!(patient.call::<counter::Add>(counter::AddArgs { n: 1 }).await, Ok(n as u64 + 1));
         }
     }
     assert_eq!((queries(), sessions()), (THREADS, before));

@@ -3,6 +3,7 @@
 mod abuse;
 mod admin;
 mod api;
+mod backups;
 mod blocking;
 mod clients;
 mod cluster;
@@ -10,6 +11,7 @@ mod commits;
 mod conformance;
 mod counters;
 mod decoders;
+mod deploys;
 mod edge;
 mod floods;
 mod grains;

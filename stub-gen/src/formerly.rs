@@ -1,7 +1,8 @@
 //! `#[formerly(coins)] gold: u64`: a parameter's former names.
 //!
 //! The first one stays its name on the wire, in stored calls and in fingerprints, so older builds still read it. The
-//! others and the name in the source are accepted too.
+//! others and the name in the source are accepted too. A method with `#[formerly(reward)]` has that name
+//! everywhere but in Rust.
 
 use proc_macro2::Ident;
 use syn::{Attribute, Error, FnArg, Token, ext::IdentExt as _, parse::ParseStream};
@@ -52,6 +53,19 @@ pub(crate) fn read(signature: &syn::Signature, fields: &[(Ident, syn::Type)]) ->
     Ok(all)
 }
 
+/// A method's name on the wire, if it is not the one in the source.
+pub(crate) fn of_method(attributes: &[Attribute]) -> syn::Result<Option<String>> {
+    let mut marks = attributes.iter().filter(|attribute| is_mark(attribute));
+    let Some(mark) = marks.next() else { return Ok(None) };
+    match (mark.parse_args_with(Ident::parse_any), marks.next()) {
+        (Ok(name), None) => Ok(Some(name.unraw().to_string())),
+        _ => Err(Error::new_spanned(
+            mark,
+            "write one #[formerly(first_name)]: only a method's first name travels",
+        )),
+    }
+}
+
 fn marks(input: &FnArg) -> impl Iterator<Item = &Attribute> {
     let (FnArg::Receiver(syn::Receiver { attrs, .. }) | FnArg::Typed(syn::PatType { attrs, .. })) = input;
     attrs.iter().filter(|attribute| is_mark(attribute))
@@ -72,6 +86,16 @@ fn names(input: &FnArg, name: &Ident) -> syn::Result<Names> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_method_has_one_former_name_which_no_other_has() {
+        for (mark, says) in [("a, b", "write one #[formerly(first_name)]"), ("sell", "two methods `sell`")] {
+            let rest = "(&self, c: &Ctx<Self>) {}";
+            let block = format!("impl Shop {{ #[formerly({mark})] async fn buy{rest} async fn sell{rest} }}");
+            let code = crate::grain::try_expand(quote::quote!(name = "Shop"), block.parse().unwrap());
+            assert!(code.expect_err(mark).to_string().contains(says), "{mark}");
+        }
+    }
+
     #[test]
     fn every_misuse_of_a_former_name_names_its_fix() {
         for (parameters, says) in [

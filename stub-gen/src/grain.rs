@@ -52,7 +52,7 @@ pub fn try_expand(attribute: TokenStream, item: TokenStream) -> syn::Result<Toke
 }
 
 /// What may stand on a method, beside the marks of [`attributes`].
-const MARKS: [&str; 4] = ["client", "idempotent", "outside", "view"];
+const MARKS: [&str; 5] = ["client", "formerly", "idempotent", "outside", "view"];
 
 /// Takes our own marks off the methods.
 fn strip(block: &mut ItemImpl) {
@@ -201,11 +201,11 @@ fn method(ty: &Ident, item: &ImplItem) -> syn::Result<Marked> {
     };
     let (result, error) = output(&returned)?;
     let signature = Signature { returned, names: formerly::read(sig, &args)? };
-    let wire = name.to_string().trim_start_matches("r#").to_owned();
+    let own = name.to_string().trim_start_matches("r#").to_owned();
     let is_marked = |mark| f.attrs.iter().any(|a| a.path().is_ident(mark));
     let method = Method {
-        marker: ir::ident(&ir::camel(&wire), name.span())?,
-        name: wire,
+        marker: ir::ident(&ir::camel(&own), name.span())?,
+        name: formerly::of_method(&f.attrs)?.unwrap_or(own),
         function: name.clone(),
         args: Args::Fields(args),
         result,

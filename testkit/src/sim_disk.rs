@@ -299,7 +299,10 @@ impl Change {
     fn apply(&self, to: &mut Vec<u8>) {
         match self {
             Self::Write(at, bytes) => put(to, *at, bytes),
-            Self::Len(n) => to.resize(*n, 0),
+            Self::Len(n) => {
+                grow(to, *n);
+                to.truncate(*n);
+            }
         }
     }
 
@@ -324,10 +327,17 @@ impl Change {
 
 fn put(to: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     let end = at + bytes.len();
-    if to.len() < end {
-        to.resize(end, 0);
-    }
+    grow(to, end);
     to[at..end].copy_from_slice(bytes);
+}
+
+/// Appends zeros up to `len`. Without optimization, `Vec::resize` writes them one by one.
+fn grow(file: &mut Vec<u8>, len: usize) {
+    static ZEROS: [u8; 1 << 16] = [0; _];
+    file.reserve(len.saturating_sub(file.len()));
+    while file.len() < len {
+        file.extend_from_slice(&ZEROS[..ZEROS.len().min(len - file.len())]);
+    }
 }
 
 fn small(n: u64) -> usize {

@@ -10,6 +10,8 @@ mod clock;
 pub mod dial;
 pub mod disk;
 mod fatal;
+#[doc(hidden)]
+pub mod file_status;
 mod heap;
 #[doc(hidden)]
 pub mod in_process;

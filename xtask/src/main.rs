@@ -36,8 +36,9 @@ const USAGE: [&str; 15] = [
        cargo xtask features
        cargo xtask paths [--save]
        cargo xtask torture [--seconds N] [--only FAULT] [--seed S] [--bank | --all] [--dist] [--json] [--keep]
-       cargo xtask torture --controls [--bank | --players | --all]
+       cargo xtask torture --controls [--quick | --bank | --players | --all]
        cargo xtask bank [--accounts N] [--seconds N] [--store URL] [--seed S] [--json] [--keep]
+       cargo xtask bad-deploy [--players N] [--store URL | --postgres] [--control NAME] [--seed S] [--json] [--keep]
        cargo xtask sbom",
     tables::USAGE,
     chart::USAGE,
@@ -71,6 +72,7 @@ fn main() -> ExitCode {
         ["tidy", "--save"] => tidy::write(&root()).and_then(|()| tidy::report(&root())),
         ["torture", options @ ..] => torture::run(&root(), options),
         ["bank", options @ ..] => torture::bank(&root(), options),
+        ["bad-deploy", options @ ..] => torture::bad_deploy(&root(), options),
         ["bench", options @ ..] => bench::run(&root(), options),
         ["fuzz", options @ ..] => fuzz::run(&root(), options),
         ["chart", options @ ..] => chart::run(&root(), options),

@@ -1,5 +1,6 @@
-//! `cargo xtask torture` and `cargo xtask bank`: build the torture binary in the profile that tests share, and run a
+//! `cargo xtask torture`, `bank` and `bad-deploy`: build the torture binary in the profile that tests share, and run a
 //! driver with the options given. The driver says which there are: `cargo xtask torture --help`.
+//! `--controls --quick` runs only the first control.
 //! `cargo xtask torture --dist` builds the profile that ships, which a long run needs to read all its grains in time.
 
 use std::{
@@ -13,10 +14,11 @@ use millet_process::succeeds;
 use crate::cargo;
 
 /// The rule that is switched off, the faults that show it, for how many seconds, and the invariant that must break.
-const CONTROLS: [(&str, &str, &str, &str); 3] = [
+const CONTROLS: [(&str, &str, &str, &str); 4] = [
     ("R23", "reset_links", "5", "I2"),
     ("Remind", "kill_worker", "15", "I6"),
     ("G8", "kill_worker", "10", "I1"),
+    ("D6Revoke", "reshard", "5", "I3"),
 ];
 /// The same with the bank's load.
 const BANK_CONTROLS: [(&str, &str, &str, &str); 4] = [
@@ -46,6 +48,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
     };
     let (controls, load) = match options[..] {
         ["--controls"] => (&CONTROLS[..], None),
+        ["--controls", "--quick"] => (&CONTROLS[..1], None),
         ["--controls", "--bank"] | ["--bank", "--controls"] => (&BANK_CONTROLS[..], Some("--bank")),
         ["--controls", "--players"] | ["--players", "--controls"] => (&PLAYER_CONTROLS[..], None),
         ["--controls", "--all"] | ["--all", "--controls"] => (&KIT_CONTROLS[..], Some("--all")),
@@ -70,7 +73,17 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
 
 /// Runs the bank; true if it has had work and faults, and nothing was wrong.
 pub fn bank(root: &Path, options: &[&str]) -> Result<bool> {
+    drive(root, "bank", options)
+}
+
+/// Runs a bad build and its repair; true if all who were hit are found and every wallet is right.
+pub fn bad_deploy(root: &Path, options: &[&str]) -> Result<bool> {
+    cargo::build(&mut cargo::command(root), &["milletctl"], &crate::AS_TESTS)?;
+    drive(root, "bad-deploy", options)
+}
+
+fn drive(root: &Path, driver: &str, options: &[&str]) -> Result<bool> {
     let torture = cargo::executable(&mut cargo::command(root), "millet-torture", &crate::AS_TESTS)?;
     // Not `succeeds`, whose error shows the arguments: they may hold a password.
-    Ok(Command::new(torture).arg("bank").args(options).current_dir(root).status()?.success())
+    Ok(Command::new(torture).arg(driver).args(options).current_dir(root).status()?.success())
 }

@@ -75,7 +75,7 @@ impl Crowd {
     /// Adds clients that read, before the first message. `path` gives each its WebSocket's path.
     pub fn add(&self, users: Range<u64>, mut path: impl FnMut() -> Result<String>) -> Result<()> {
         for batch in Vec::from_iter(users).chunks(BATCH) {
-            let enter = |&user| Ok(self.enter(TcpSocket::new_v4()?, path()?, user));
+            let enter = |&user| Ok(self.enter(socket(user)?, path()?, user));
             let entering = batch.iter().map(enter).collect::<Result<Vec<_>>>()?;
             self.runtime.block_on(try_join_all(entering))?.into_iter().for_each(|client| self.listen(client));
         }
@@ -84,12 +84,11 @@ impl Crowd {
 
     /// Adds a client that stops reading once it is in the room, and returns its address.
     pub fn add_stalled(&self, user: u64, path: String) -> Result<SocketAddr> {
-        let tcp = TcpSocket::new_v4()?;
+        let tcp = socket(user)?;
         // With loopback's own sizes, the kernel would hide megabytes from the server.
         tcp.set_recv_buffer_size(4096)?;
         #[cfg(unix)]
         socket2::SockRef::from(&tcp).set_tcp_mss(1400)?;
-        tcp.bind(super::ANY_PORT.parse()?)?;
         let address = tcp.local_addr()?;
         let client = self.runtime.block_on(self.enter(tcp, path, user))?;
         self.runtime.spawn(async move {
@@ -127,8 +126,6 @@ impl Crowd {
             tcp.set_nodelay(true)?;
             // Its port is free for the next run at once.
             tcp.set_zero_linger()?;
-            // A gateway limits the logins of one address.
-            tcp.bind(([127, 0, user.to_le_bytes()[0], 1], 0).into())?;
             let tcp = tcp.connect(self.address).await?;
             let stream: Box<dyn Stream> = match &self.tls {
                 Some(tls) => Box::new(tls.connect("localhost".try_into()?, tcp).await?),
@@ -197,6 +194,13 @@ fn connector(pem: &str) -> Result<TlsConnector> {
     // Different people share no tickets.
     config.resumption = Resumption::disabled();
     Ok(Arc::new(config).into())
+}
+
+/// A socket with one of 256 addresses, since a gateway limits the logins of each.
+fn socket(user: u64) -> Result<TcpSocket> {
+    let tcp = TcpSocket::new_v4()?;
+    tcp.bind(([127, 0, user.to_le_bytes()[0], 1], 0).into())?;
+    Ok(tcp)
 }
 
 #[cfg(test)]

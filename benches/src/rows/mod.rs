@@ -33,6 +33,7 @@ pub const ROWS: &[Row] = &[
     remote::ROW_ONE,
     lease::ROW,
     state_write::ROW,
+    state_write::ROW_HISTORY,
     idle_cluster::ROW,
     failover::ROW,
     overload::ROW,

@@ -8,7 +8,7 @@ use crate::{
     host::Members,
     node::with_node,
     row::{Figures, Goal, Row, Side, Size},
-    stored::{Saved, SavedCounters},
+    stored::{HAS_HISTORY, Large, LargeCounters, Saved, SavedCounters},
 };
 
 /// Measures asks that each make one durable write.
@@ -25,6 +25,20 @@ pub const ROW: Row = Row {
         Goal::at_most("p50_us", 1.0).times("etcd"),
         Goal::at_most("one_p50_us", 1.0).times("etcd"),
     ],
+    peers: &[],
+    missing: &[],
+};
+
+/// Measures what history adds to a save.
+pub const ROW_HISTORY: Row = Row {
+    name: "state-history",
+    work: "As `state-write`, but 20,000 adds change one number in a state of 10 KB, whose type has history. Beside it \
+           the same type without",
+    sides: &[
+        Side::new("millet", |size| large(size, true)),
+        Side::new("no history", |size| large(size, false)),
+    ],
+    goals: &[Goal::at_most("cpu_us", 1.3).times("no history")],
     peers: &[],
     missing: &[],
 };
@@ -51,6 +65,19 @@ fn millet(size: Size) -> Result<Figures> {
         let figures = run(&target, size, &members.pids()).await?;
         let (sum, one) = (drive::total(&target, 0..GRAINS).await?, asks_of_one(size));
         let asked = drive::asked(CALLERS, asks(size)) + one + one.div_ceil(10);
+        ensure!(sum == asked, "the counters hold {sum} after {asked} adds of 1");
+        Ok(figures)
+    })
+}
+
+fn large(size: Size, has_history: bool) -> Result<Figures> {
+    HAS_HISTORY.store(has_history, std::sync::atomic::Ordering::Relaxed);
+    let (members, grains, asks) = (Members::three()?, size.of(GRAINS, CALLERS), size.of(20_000, 128));
+    with_node(members.worker("grains").grain::<Large>(), move |node| async move {
+        let target = LargeCounters(node);
+        drive::total(&target, 0..grains).await?;
+        let figures = drive::many(&target, CALLERS, grains, asks, &members.pids()).await?;
+        let (sum, asked) = (drive::total(&target, 0..grains).await?, drive::asked(CALLERS, asks));
         ensure!(sum == asked, "the counters hold {sum} after {asked} adds of 1");
         Ok(figures)
     })

@@ -15,6 +15,7 @@ const SHOWN: usize = 40;
 const NAMED: usize = 80;
 /// Steps that a message shows of each end of a long path. Texts of errors are cut, and the cause comes last.
 const ENDS: usize = 4;
+const TWICE: &str = "is there twice";
 
 /// What went wrong, and where.
 pub struct Error(Box<Inner>);
@@ -80,6 +81,11 @@ impl Error {
             }
         });
         self
+    }
+
+    /// Whether a field has two members.
+    pub(crate) fn is_twice(&self) -> bool {
+        matches!(&self.0.what, What::Said(what) if what.ends_with(TWICE))
     }
 
     /// The missing member, if that is what is wrong.
@@ -150,10 +156,13 @@ impl de::Error for Error {
         Self::new(what.to_string())
     }
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        crate::mismatch::record(&found);
+        crate::mismatch::record(&found, expected);
         Self::new(format!("expected {}, found {}", wanted(expected), shown(&found)))
     }
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        if let Unexpected::Bytes(_) = found {
+            crate::mismatch::record(&found, expected);
+        }
         let wanted = range(&expected.to_string()).unwrap_or_else(|| wanted(expected));
         Self::new(format!("expected {wanted}, found {}", shown(&found)))
     }
@@ -171,7 +180,7 @@ impl de::Error for Error {
         Self(Box::new(Inner { path: Vec::new(), what }))
     }
     fn duplicate_field(field: &'static str) -> Self {
-        Self::new(format!("field {field} is there twice"))
+        Self::new(format!("field {field} {TWICE}"))
     }
 }
 

@@ -5,7 +5,7 @@
 //! item of a list. Where it is not certain that the place is the same, it is dropped and told of:
 //!
 //! - an object is the same while its type writes the same fields and the same tags ([`crate::shape`]), and, if an
-//!   `Option` has it, the same first field;
+//!   `Option` has it, the same first field; if a map has it, the same `id`;
 //! - an item is the same if nothing in it has changed, or else by its first field, if no other item of the list
 //!   had or has that value there ([`Item`]).
 //!
@@ -17,11 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Form, Written,
+    digest::digest,
     raw::{Inside, Node, parse, same},
-    read::{Seen, read_with},
+    read::{Seen, read, read_with},
     roomy,
     shape::{Shapes, hash},
-    written,
+    variants, written,
 };
 
 /// Names that are tried one by one where some of them are read after all.
@@ -33,6 +34,8 @@ pub struct Kept {
     part: Option<Part>,
     /// Names of what has no certain place. They are told of when the value is saved without it.
     lost: BTreeSet<String>,
+    /// A field that was not stored, and an unknown member beside it.
+    renamed: Option<Box<(String, String)>>,
 }
 
 enum Part {
@@ -46,6 +49,8 @@ enum Part {
     },
     /// Items in which there are some.
     List(Vec<(Item, Part)>),
+    /// An unknown variant, or a plain list with one. It is put back while the type writes what has this `print`.
+    Variant { name: String, stored: String, print: u64 },
 }
 
 /// What tells an item from the others of its list, as the type writes them.
@@ -59,9 +64,14 @@ struct Item {
 }
 
 /// What is kept of `json`, from which `value` was read.
-pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(json: &str, value: &T) -> Option<Kept> {
+pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(
+    json: &str,
+    value: &T,
+    has_unknown_key: bool,
+) -> Option<Kept> {
     let passes = |places: &[usize]| read_with::<T>(json, Form::Stored, places, &mut Seen::default()).is_ok();
-    beyond(json, written(value, Form::Stored, false).ok()?, &passes)
+    let reads_the_same = |json: &str| matches!(read::<T>(json, Form::Stored), Ok(other) if digest(&other).ok() == digest(value).ok());
+    beyond(json, written(value, Form::Stored, false).ok()?, &passes, &reads_the_same, has_unknown_key)
 }
 
 /// The part of [`unread`] that is the same for all types. `passes` says whether the type passes over these places.
@@ -69,6 +79,8 @@ fn beyond(
     json: &str,
     Written { json: known, shapes }: Written,
     passes: &dyn Fn(&[usize]) -> bool,
+    reads_the_same: &dyn Fn(&str) -> bool,
+    has_unknown_key: bool,
 ) -> Option<Kept> {
     if known == json {
         return None;
@@ -76,28 +88,45 @@ fn beyond(
     let (stored, known) = (parse(json).ok()?, parse(&known).ok()?);
     let mut left = Vec::new();
     compare(&stored, &known, &mut left);
-    if left.is_empty() {
+    let variants = variants::unknown(json, &stored, &known, reads_the_same);
+    if left.is_empty() && variants.is_empty() {
         return None;
     }
-    left.sort_unstable();
     // A field may be read and not written, on purpose: to be dropped.
-    let mut places: Vec<usize> = left.iter().map(|(at, _)| *at).collect();
-    let mut lost = BTreeSet::new();
-    if !passes(&places) {
-        let names: BTreeSet<&str> = left.iter().map(|(_, name)| *name).collect();
-        let of = |name| left.iter().filter(move |(_, n)| *n == name).map(|(at, _)| *at);
-        lost.extend(names.iter().skip(TRIED).map(|name| (*name).to_owned()));
-        places = names
-            .into_iter()
-            .take(TRIED)
-            .map(|name| of(name).collect::<Vec<_>>())
-            .filter(|p| passes(p))
-            .flatten()
-            .collect();
-    }
-    let mut sorter = Sorter { places: places.into_iter().collect(), shapes, lost };
+    let (places, untried) = passed(&mut left, passes);
+    // So is a map's key that became the `#[serde(other)]` variant. Several may have merged, so none is put back.
+    let keys = left.iter().filter(|(at, _)| has_unknown_key && !places.contains(at)).map(|(_, name)| *name);
+    let lost = untried.into_iter().chain(keys).map(str::to_owned).collect();
+    let mut sorter = Sorter { places, variants, shapes, lost, renamed: None, aliased: Vec::new() };
     let (_, part) = sorter.part(&stored, &known);
-    (part.is_some() || !sorter.lost.is_empty()).then_some(Kept { part, lost: sorter.lost })
+    let Sorter { mut lost, renamed, mut aliased, .. } = sorter;
+    let (unread, _) = passed(&mut aliased, passes);
+    lost.extend(aliased.into_iter().filter(|(at, _)| unread.contains(at)).map(|(_, name)| name.to_owned()));
+    (part.is_some() || !lost.is_empty()).then_some(Kept { part, lost, renamed })
+}
+
+/// The places of those `members` that the type passes over, and the names that were not tried.
+fn passed<'a>(
+    members: &mut [(usize, &'a str)],
+    passes: &dyn Fn(&[usize]) -> bool,
+) -> (HashSet<usize>, Vec<&'a str>) {
+    members.sort_unstable();
+    let places: Vec<usize> = members.iter().map(|(at, _)| *at).collect();
+    if places.is_empty() || passes(&places) {
+        return (places.into_iter().collect(), Vec::new());
+    }
+    let mut names = members.iter().map(|(_, name)| *name).collect::<BTreeSet<_>>().into_iter();
+    let of = |name| Vec::from_iter(members.iter().filter(|(_, n)| *n == name).map(|(at, _)| *at));
+    let places = names.by_ref().take(TRIED).map(of).filter(|places| passes(places)).flatten().collect();
+    (places, names.collect())
+}
+
+/// All members in a value, by place and name.
+fn members_in<'a>(node: &'a Node<'_>, found: &mut Vec<(usize, &'a str)>) {
+    if let Inside::Object(members) = &node.inside {
+        found.extend(members.iter().map(|member| (member.value.at, &*member.name)));
+    }
+    node.children().for_each(|child| roomy(0, || members_in(child, found)));
 }
 
 /// Members of `stored` that `known` does not have, by place and name.
@@ -119,17 +148,21 @@ fn compare<'a>(stored: &'a Node<'_>, known: &Node<'_>, left: &mut Vec<(usize, &'
     }
 }
 
-struct Sorter {
+struct Sorter<'a> {
     places: HashSet<usize>,
+    variants: HashMap<usize, String>,
     shapes: Shapes,
     lost: BTreeSet<String>,
+    renamed: Option<Box<(String, String)>>,
+    /// Members in what is read under one name and written under another, or not at all.
+    aliased: Vec<(usize, &'a str)>,
 }
 
-impl Sorter {
+impl<'a> Sorter<'a> {
     /// What is kept, and whether both are the same value as far as both have it.
-    fn part(&mut self, stored: &Node<'_>, known: &Node<'_>) -> (bool, Option<Part>) {
+    fn part(&mut self, stored: &'a Node<'_>, known: &Node<'_>) -> (bool, Option<Part>) {
         match (&stored.inside, &known.inside) {
-            (Inside::Object(members), Inside::Object(_)) => {
+            (Inside::Object(members), Inside::Object(fields)) => {
                 let names = known.by_name();
                 let (mut own, mut inner, mut agree) = (Vec::new(), BTreeMap::new(), true);
                 for member in members {
@@ -137,13 +170,18 @@ impl Sorter {
                         None if self.places.contains(&member.value.at) => {
                             own.push((member.head.to_owned(), member.value.text.to_owned()));
                         }
-                        None => {}
+                        None => members_in(&member.value, &mut self.aliased),
                         Some(known) => {
                             let (same, part) = roomy(0, || self.part(&member.value, known));
                             agree &= same;
                             inner.extend(part.map(|part| (member.name.clone().into_owned(), part)));
                         }
                     }
+                }
+                if let (Some((head, _)), None) = (own.first(), &self.renamed) {
+                    let stored = stored.by_name();
+                    let missing = fields.iter().find(|field| !stored.contains_key(&*field.name));
+                    self.renamed = missing.map(|field| Box::new((field.name.to_string(), name(head).into())));
                 }
                 (agree, Part::object(own, inner, mark(known, &self.shapes)))
             }
@@ -161,7 +199,12 @@ impl Sorter {
                 }
                 (true, Part::list(parts, known, &self.shapes))
             }
-            _ => (same(stored.text, known.text), None),
+            _ => match self.variants.remove(&stored.at) {
+                Some(name) => {
+                    (true, Some(Part::Variant { name, stored: stored.text.into(), print: known.print }))
+                }
+                None => (same(stored.text, known.text), None),
+            },
         }
     }
 }
@@ -206,7 +249,10 @@ fn first(node: &Node<'_>, shapes: &Shapes) -> u64 {
 
 /// What an object has as long as it is the same one.
 fn mark(node: &Node<'_>, shapes: &Shapes) -> Option<u64> {
-    let mark = shapes.mark(node.at);
+    let mut mark = shapes.mark(node.at);
+    if shapes.is_entry(node.at) {
+        mark = Some(hash(&(mark, node.print_of("id"))));
+    }
     // Another may have come into an `Option`, as into a list of one.
     let comes_and_goes = shapes.is_some(node.at) && shapes.first(node.at).is_some();
     if comes_and_goes { Some(hash(&(mark, first(node, shapes)))) } else { mark }
@@ -220,8 +266,21 @@ impl Kept {
         names
     }
 
+    /// A field that got its default, and an unknown member beside it. They may be one field with two names.
+    pub fn renamed(&self) -> Option<&(String, String)> {
+        self.renamed.as_deref()
+    }
+
+    /// Adds names that the next save reports as dropped.
+    pub fn with_lost(mut kept: Option<Self>, names: BTreeSet<String>) -> Option<Self> {
+        if !names.is_empty() {
+            kept.get_or_insert_default().lost.extend(names);
+        }
+        kept
+    }
+
     /// The names of all that is not there if the value is saved without it.
-    pub(crate) fn all(&self) -> BTreeSet<&str> {
+    pub fn all(&self) -> BTreeSet<&str> {
         let mut names = self.names();
         names.extend(self.lost.iter().map(String::as_str));
         names
@@ -238,7 +297,7 @@ impl Kept {
         match (&self.part, parse(&written.json)) {
             (Some(part), Ok(node)) => {
                 let part = part.put_back(&node, &written.shapes, &mut back);
-                back.kept = part.map(|part| Self { part: Some(part), lost: BTreeSet::new() });
+                back.kept = part.map(|part| Self { part: Some(part), ..Self::default() });
             }
             _ => back.json.push_str(&written.json),
         }
@@ -278,6 +337,7 @@ impl Part {
                 inner.values().for_each(|part| part.names(names));
             }
             Self::List(items) => items.iter().for_each(|(_, part)| part.names(names)),
+            Self::Variant { name, .. } => _ = names.insert(name),
         }
     }
 
@@ -299,6 +359,8 @@ impl Part {
                         None => back.json.push_str(member.value.text),
                     }
                 }
+                let gone = inner.iter().filter(|(name, _)| !names.contains_key(name.as_str()));
+                gone.for_each(|(_, part)| part.names(&mut back.dropped));
                 let own: Vec<_> =
                     own.iter().filter(|(head, _)| !names.contains_key(name(head))).cloned().collect();
                 for (head, value) in &own {
@@ -307,6 +369,10 @@ impl Part {
                 }
                 back.json.push_str(if comma == "{" { "{}" } else { "}" });
                 Self::object(own, still, *wanted)
+            }
+            (Self::Variant { name, stored, print }, _) if *print == node.print => {
+                back.json.push_str(stored);
+                Some(Self::Variant { name: name.clone(), stored: stored.clone(), print: *print })
             }
             (Self::List(kept), Inside::List(nodes)) => {
                 let whole: HashMap<_, _> =

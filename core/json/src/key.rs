@@ -11,6 +11,7 @@ use serde::{
 use crate::{
     Error, Form, SOME,
     read::{Reader, out_of_range, visit_text, wide_in},
+    resolve::SPOILED,
     scan::{Number, number_in, odd_number},
     write::Writer,
 };
@@ -70,6 +71,9 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if self.reader.guess.has_spoiled(&self.text) {
+            return visitor.visit_bytes(SPOILED);
+        }
         if let Cow::Borrowed(text) = self.text
             && let Some(scalar) = scalar(text)
         {
@@ -140,7 +144,7 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     }
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         // The keys of a flattened map are buffered from here.
-        if self.reader.guess.has_chosen(&self.text) {
+        if self.reader.guess.has_chosen(&self.text) || self.reader.guess.has_spoiled(&self.text) {
             return self.deserialize_any(visitor);
         }
         visit_text(self.text, visitor)
@@ -157,9 +161,13 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _: &str,
-        _: &'static [&'static str],
+        variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        let seen = &mut self.reader.seen;
+        if seen.notes_variants && !variants.contains(&&*self.text) {
+            (seen.unread, seen.unknown_key) = (true, true);
+        }
         visitor.visit_enum(self.text.into_deserializer())
     }
 

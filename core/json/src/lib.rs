@@ -15,8 +15,9 @@
 //!
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
-//!   `shape`: which variant an object is.
-//! - `resolve` with `mismatch`: which texts stand for numbers; `quote`: long integers in JSON that others wrote.
+//!   `shape`: which variant an object is; `variants`: those that a type does not know; `twice`: a field under two names.
+//! - `known`: recognises a value that has moved; `versioned`: the form of a value with a version.
+//! - `resolve` with `mismatch`: which texts stand for numbers or bytes; `quote`: long integers in JSON that others wrote.
 //! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
 
 mod copy;
@@ -25,6 +26,7 @@ mod error;
 mod inside;
 mod keep;
 mod key;
+pub mod known;
 mod mismatch;
 pub mod named;
 pub mod parameters;
@@ -35,6 +37,9 @@ mod resolve;
 mod scan;
 mod shape;
 pub mod travel;
+mod twice;
+mod variants;
+pub mod versioned;
 mod write;
 
 use std::collections::BTreeSet;
@@ -148,10 +153,37 @@ pub struct Loaded<T> {
 /// With the path of the field that is wrong.
 pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loaded<T>, Error> {
     let json = std::str::from_utf8(json).map_err(|e| Error::new(format!("this is no JSON: {e}")))?;
-    let mut seen = Seen::default();
-    let value = read_with(json, Form::Stored, &[], &mut seen)?;
-    let kept = if seen.unread { keep::unread(json, &value) } else { None };
+    let mut seen = Seen { notes_variants: true, ..Seen::default() };
+    let value = match read_with(json, Form::Stored, &[], &mut seen) {
+        Ok(value) => value,
+        Err(error) => return load_conflicting(json, error),
+    };
+    let kept = if seen.unread { keep::unread(json, &value, seen.unknown_key) } else { None };
     Ok(Loaded { value, kept })
+}
+
+/// Reads a value whose only fault is a field under two of its names.
+#[cold]
+fn load_conflicting<T: Serialize + for<'de> Deserialize<'de>>(
+    json: &str,
+    error: Error,
+) -> Result<Loaded<T>, Error> {
+    let twice_at = |json: &str| {
+        let mut seen = Seen::default();
+        matches!(read_with::<T>(json, Form::Stored, &[], &mut seen), Err(e) if e.is_twice())
+            .then_some(seen.end)
+    };
+    let mut seen = Seen { notes_variants: true, ..Seen::default() };
+    if error.is_twice()
+        && let Some((json, names)) = twice::set_aside(json, &twice_at)
+        && let Ok(value) = read_with(&json, Form::Stored, &[], &mut seen)
+    {
+        return Ok(Loaded {
+            kept: Kept::with_lost(keep::unread(&json, &value, seen.unknown_key), names),
+            value,
+        });
+    }
+    Err(error)
 }
 
 /// A value as it is to be stored.

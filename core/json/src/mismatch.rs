@@ -4,10 +4,10 @@
 
 use std::{cell::RefCell, collections::VecDeque};
 
-use serde::de::Unexpected;
+use serde::de::{Expected, Unexpected};
 
 /// The last mismatches of a read that are kept. An untagged enum reports one for each variant.
-const MISMATCHES: usize = 64;
+const MISMATCHES: usize = 1 << 16;
 
 thread_local! {
     static RECORDED: RefCell<Option<VecDeque<Mismatch>>> = const { RefCell::new(None) };
@@ -18,6 +18,9 @@ thread_local! {
 pub(crate) enum Mismatch {
     Text { address: usize },
     Scalar(Scalar),
+    CharForByte,
+    BytesForText,
+    List { wants_text: bool },
 }
 
 /// What a text can stand for. Only a map's key stands for a boolean.
@@ -31,13 +34,17 @@ pub(crate) enum Scalar {
 
 /// Notes a value of the wrong kind, if [`during`] is running.
 #[cold]
-pub(crate) fn record(found: &Unexpected<'_>) {
+pub(crate) fn record(found: &Unexpected<'_>, expected: &dyn Expected) {
+    let wants_text = || expected.to_string().contains("string");
     let mismatch = match *found {
         Unexpected::Str(text) => Mismatch::Text { address: text.as_ptr().addr() },
         Unexpected::Unsigned(n) => Mismatch::Scalar(Scalar::Natural(n)),
         Unexpected::Signed(n) => Mismatch::Scalar(Scalar::Negative(n)),
         Unexpected::Float(n) => Mismatch::Scalar(Scalar::Float { bits: n.to_bits() }),
         Unexpected::Bool(b) => Mismatch::Scalar(Scalar::Bool(b)),
+        Unexpected::Char(_) if expected.to_string() == "u8" => Mismatch::CharForByte,
+        Unexpected::Seq => Mismatch::List { wants_text: wants_text() },
+        Unexpected::Bytes(_) if wants_text() => Mismatch::BytesForText,
         _ => return,
     };
     RECORDED.with_borrow_mut(|recorded| {

@@ -28,6 +28,22 @@ pub(crate) struct Member<'a> {
 }
 
 impl<'a> Node<'a> {
+    /// The values in an object or a list.
+    pub fn children(&self) -> impl Iterator<Item = &Node<'a>> {
+        let (members, items) = match &self.inside {
+            Inside::Object(members) => (&members[..], &[][..]),
+            Inside::List(items) => (&[][..], &items[..]),
+            Inside::Nothing => (&[][..], &[][..]),
+        };
+        members.iter().map(|member| &member.value).chain(items)
+    }
+
+    /// The `print` of an object's member, unless it is null.
+    pub fn print_of(&self, name: &str) -> Option<u64> {
+        let Inside::Object(members) = &self.inside else { return None };
+        members.iter().find(|m| m.name == name && m.value.text != "null").map(|m| m.value.print)
+    }
+
     /// The members of an object, by name.
     pub fn by_name(&self) -> HashMap<&str, &Node<'a>> {
         match &self.inside {

@@ -19,9 +19,9 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
     mismatch,
-    resolve::{self, Guess},
+    resolve::{self, Doubts, Guess, SPOILED, bytes},
     roomy,
-    scan::{Cursor, Number, number_in, odd_number},
+    scan::{Cursor, Number, is_base64, number_in, odd_number},
 };
 
 /// Reads one text.
@@ -40,7 +40,7 @@ pub(crate) struct Reader<'de> {
 }
 
 /// What was met on the way.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Seen {
     /// A text that the other guess takes for a number.
     pub doubtful: bool,
@@ -48,6 +48,22 @@ pub(crate) struct Seen {
     pub unread: bool,
     /// An integer beyond 64 bits that was read as text.
     pub large: bool,
+    /// A sent text that could stand for bytes.
+    pub base64: bool,
+    /// Set by the caller: an unknown variant counts as `unread`.
+    pub notes_variants: bool,
+    /// Such a variant was the key of a map.
+    pub unknown_key: bool,
+    /// Where the reading has ended.
+    pub end: usize,
+}
+
+impl Seen {
+    /// `has_refused`: the read has failed, or a type has refused a text on the way.
+    pub fn doubts(self, has_refused: bool) -> Option<Doubts> {
+        let (numbers, bytes) = (has_refused && self.unread, self.base64);
+        (numbers || bytes).then_some(Doubts { numbers, bytes })
+    }
 }
 
 /// A value from JSON.
@@ -64,24 +80,23 @@ pub(crate) fn read_with<T: for<'de> Deserialize<'de>>(
 ) -> Result<T, Error> {
     let mut once = |guess: Guess<'_>| {
         let mut reader = Reader::new(text, form, guess, unwanted);
+        reader.seen.notes_variants = seen.notes_variants;
         let value = T::deserialize(&mut reader).and_then(|value| reader.cursor.end().map(|()| value));
-        *seen = reader.seen;
-        (value, if form == Form::Sent { seen.unread } else { seen.doubtful })
+        *seen = Seen { end: reader.cursor.at, ..reader.seen };
+        (value, reader.seen)
     };
     if form == Form::Sent {
-        let mut may_buffer = false;
-        let first = mismatch::watched(|| {
+        let mut seen = Seen::default();
+        let (first, has_refused) = mismatch::watched(|| {
             let read;
-            (read, may_buffer) = once(Guess::Text);
+            (read, seen) = once(Guess::Text);
             read
         });
-        return match first {
-            (first, true) if may_buffer => resolve::read(&[text], first, &mut 0, |guess| once(guess).0),
-            (read, _) => read,
-        };
+        let Some(doubts) = seen.doubts(has_refused) else { return first };
+        return resolve::read(&[text], first, doubts, &mut 0, |guess| once(guess).0);
     }
     match once(Guess::Text) {
-        (Err(first), true) => once(Guess::Number).0.map_err(|_| first),
+        (Err(first), Seen { doubtful: true, .. }) => once(Guess::Number).0.map_err(|_| first),
         (read, _) => read,
     }
 }
@@ -171,8 +186,14 @@ impl<'de> Reader<'de> {
         let text = self.cursor.string()?;
         if let Cow::Borrowed(text) = text {
             if self.guess.has_spoiled(text) {
-                return visitor.visit_bytes(b"\xff");
+                return visitor.visit_bytes(SPOILED);
             }
+            if let Guess::Listed(lists) = self.guess
+                && lists.has(text)
+            {
+                return lists.visit(text, visitor);
+            }
+            self.seen.base64 = self.seen.base64 || self.form == Form::Sent && is_base64(text);
             let odd = odd_number(text);
             let number = if self.guess.has_chosen(text) { number_in(text) } else { self.long_number(text) };
             self.seen.doubtful |= odd.is_some() || number.is_some();
@@ -261,6 +282,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
                 return match self.cursor.number()? {
                     Number::Natural(n) => visitor.visit_u64(n),
                     Number::Negative(n) => visitor.visit_i64(n),
+                    Number::Large(text) if self.guess.has_spoiled(text) => visitor.visit_bytes(SPOILED),
                     // As a float it would lose digits.
                     Number::Large(text)
                         if self.form == Form::Sent
@@ -347,13 +369,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         match (self.cursor.peek()?, self.form) {
             (b'[', _) => self.list(visitor),
             (b'"', Form::Stored) => visitor.visit_byte_buf(self.cursor.string()?.into_owned().into_bytes()),
-            (b'"', Form::Sent) => {
-                let text = self.cursor.string()?;
-                match base64::prelude::BASE64_STANDARD.decode(&*text) {
-                    Ok(bytes) => visitor.visit_byte_buf(bytes),
-                    Err(e) => Err(Error::new(format!("expected bytes as base64: {e}"))),
-                }
-            }
+            (b'"', Form::Sent) => visitor.visit_byte_buf(bytes::decoded(&self.cursor.string()?)?),
             _ => Err(self.other(&visitor)),
         }
     }
@@ -437,11 +453,16 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _: &'static str,
-        _: &'static [&'static str],
+        variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.cursor.peek()? {
-            b'"' => visitor.visit_enum(self.cursor.string()?.into_deserializer()),
+            b'"' => {
+                let variant = self.cursor.string()?;
+                self.seen.unread =
+                    self.seen.unread || self.seen.notes_variants && !variants.contains(&&*variant);
+                visitor.visit_enum(variant.into_deserializer())
+            }
             b'{' => self.inside(|reader| {
                 let value = visitor.visit_enum(Variant(reader))?;
                 match reader.cursor.take(b'}')? {

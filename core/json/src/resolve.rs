@@ -6,12 +6,17 @@
 //! Texts in like places are converted together (`candidates`), so a long list does not take a read for each item.
 //!
 //! A flattened `Option` hides its refusal, and becomes `None`. So a refused text that nothing has used is converted too.
+//! When the numbers are known, `bytes` decides about base64.
 
+pub(crate) mod bytes;
 mod candidates;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use self::candidates::{Candidate, Group};
+use self::{
+    bytes::Lists,
+    candidates::{Candidate, Group},
+};
 use crate::{
     Error,
     mismatch::{self, Mismatch, Scalar},
@@ -23,8 +28,13 @@ const MIN_READS: usize = 8;
 const MAX_READS: usize = 128;
 /// Deciding about one text takes as long as reading about so many bytes.
 const CANDIDATE_BYTES: usize = 16;
+/// A failed read is blamed on one of its last mismatches.
+const BLAMED: usize = 64;
 /// How often one text changes between text and number. It ends as a number, so that an error names the next fault.
 const MAX_CHANGES: usize = 5;
+
+/// What [`Guess::Spoiled`] puts in place of a text.
+pub(crate) const SPOILED: &[u8] = b"\xff";
 
 /// What a text is taken for that looks like a number, where a type takes anything.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,6 +46,18 @@ pub(crate) enum Guess<'a> {
     Chosen(&'a [usize]),
     /// The same, but the text at this address becomes bytes that no reader of text takes.
     Spoiled(&'a [usize], usize),
+    /// As `Chosen`, and some texts become lists.
+    Listed(&'a Lists<'a>),
+}
+
+/// Reads the texts, and keeps the value unless the read is a probe.
+type Attempt<'a> = &'a mut dyn FnMut(Guess<'_>) -> Result<(), Error>;
+
+/// What may have gone wrong in a first read.
+#[derive(Clone, Copy)]
+pub(crate) struct Doubts {
+    pub numbers: bool,
+    pub bytes: bool,
 }
 
 impl Guess<'_> {
@@ -44,7 +66,12 @@ impl Guess<'_> {
     }
 
     pub fn has_chosen(self, text: &str) -> bool {
-        matches!(self, Self::Chosen(all) | Self::Spoiled(all, _) if all.binary_search(&text.as_ptr().addr()).is_ok())
+        match self {
+            Self::Chosen(all) | Self::Spoiled(all, _) | Self::Listed(&Lists { numbers: all, .. }) => {
+                all.binary_search(&text.as_ptr().addr()).is_ok()
+            }
+            Self::Text | Self::Number => false,
+        }
     }
 
     pub fn has_spoiled(self, text: &str) -> bool {
@@ -58,34 +85,58 @@ impl Guess<'_> {
 pub(crate) fn read<T>(
     texts: &[&str],
     first: Result<T, Error>,
+    doubts: Doubts,
     reads: &mut usize,
     mut attempt: impl FnMut(Guess<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (first, error) = match first {
-        Ok(value) => (Some(value), Error::new("a text was refused")),
-        Err(error) => (None, error),
-    };
     let mut value = None;
-    match search(texts, error, reads, &mut |guess| attempt(guess).map(|read| value = Some(read))) {
-        Ok(()) => Ok(value.expect("an attempt has succeeded")),
-        Err(error) => first.ok_or(error),
-    }
+    let first = first.map(|read| value = Some(read));
+    decide(texts, first, doubts, reads, &mut |guess| {
+        let read = attempt(guess)?;
+        if !matches!(guess, Guess::Spoiled(..) | Guess::Listed(Lists { is_probe: true, .. })) {
+            value = Some(read);
+        }
+        Ok(())
+    })?;
+    Ok(value.expect("an attempt has succeeded"))
 }
 
 /// Not generic, so that it is compiled once.
+fn decide(
+    texts: &[&str],
+    first: Result<(), Error>,
+    doubts: Doubts,
+    reads: &mut usize,
+    attempt: Attempt<'_>,
+) -> Result<(), Error> {
+    // A read that has failed has not seen all texts.
+    let may_have_bytes = doubts.bytes || first.is_err();
+    let numbers = match first {
+        Ok(()) if !doubts.numbers => Vec::new(),
+        Ok(()) => search(texts, Error::new("a text was refused"), reads, attempt).unwrap_or_default(),
+        Err(error) => search(texts, error, reads, attempt)?,
+    };
+    if may_have_bytes { bytes::convert(texts, &numbers, budget(texts, 0), attempt) } else { Ok(()) }
+}
+
+/// How often these texts may be read.
+fn budget(texts: &[&str], candidate_count: usize) -> usize {
+    let bytes: usize = texts.iter().map(|text| text.len()).sum();
+    (READ_BYTES / (bytes + CANDIDATE_BYTES * candidate_count)).clamp(MIN_READS, MAX_READS)
+}
+
+/// Returns the addresses of the texts that were found to be numbers.
 fn search(
     texts: &[&str],
     mut error: Error,
     reads: &mut usize,
-    attempt: &mut dyn FnMut(Guess<'_>) -> Result<(), Error>,
-) -> Result<(), Error> {
+    attempt: Attempt<'_>,
+) -> Result<Vec<usize>, Error> {
     let mut choices = Choices { candidates: candidates::of(texts), ..Choices::default() };
     if choices.candidates.is_empty() {
         return Err(error);
     }
-    let bytes: usize = texts.iter().map(|text| text.len()).sum();
-    let cost = bytes + CANDIDATE_BYTES * choices.candidates.len();
-    let budget = (READ_BYTES / cost).clamp(MIN_READS, MAX_READS);
+    let budget = budget(texts, choices.candidates.len());
     let error = loop {
         if *reads >= budget {
             break Error::new(format!(
@@ -93,42 +144,56 @@ fn search(
             ));
         }
         *reads += 1;
-        let (read, mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
+        let (read, mut mismatches) = mismatch::during(|| attempt(Guess::Chosen(&choices.numbers())));
         let Err(refusal) = read else { return convert_unused(choices, mismatches, budget - *reads, attempt) };
+        mismatches.truncate(BLAMED);
         if !choices.learn(&mismatches) {
             break refusal;
         }
         error = refusal;
     };
     // A type's own `Deserialize` may refuse a text without saying which.
-    attempt(Guess::Number).map_err(|_| error)
+    attempt(Guess::Number).map(|()| choices.numbers()).map_err(|_| error)
 }
 
 /// After a read that has succeeded with these mismatches. Ends with a read of the best choices.
 fn convert_unused(
     mut choices: Choices,
     mut mismatches: VecDeque<Mismatch>,
-    reads: usize,
-    attempt: &mut dyn FnMut(Guess<'_>) -> Result<(), Error>,
-) -> Result<(), Error> {
+    mut reads: usize,
+    attempt: Attempt<'_>,
+) -> Result<Vec<usize>, Error> {
     let scalars = |all: &VecDeque<_>| all.iter().filter(|it| matches!(it, Mismatch::Scalar(_))).count();
     let (mut used, mut has_read) = (BTreeSet::new(), false);
-    for _ in 0..reads / 2 {
+    while reads >= 2 {
         let mut refused = mismatches.iter().filter_map(|mismatch| choices.undecided(*mismatch));
         let Some((address, group)) = refused.find(|(_, group)| !used.contains(group)) else { break };
-        has_read = true;
+        (has_read, reads) = (true, reads - 1);
         let mut next = choices.clone();
-        if attempt(Guess::Spoiled(&choices.numbers(), address)).is_ok()
-            && next.convert(address)
-            && let (Ok(()), left) = mismatch::during(|| attempt(Guess::Chosen(&next.numbers())))
-            && scalars(&left) <= scalars(&mismatches)
-        {
-            (choices, mismatches) = (next, left);
-        } else {
-            used.insert(group);
+        let (spoiled, refusals) = mismatch::during(|| attempt(Guess::Spoiled(&choices.numbers(), address)));
+        let mut is_changed =
+            spoiled.is_ok() && !refusals.contains(&Mismatch::BytesForText) && next.convert(address);
+        used.insert(group);
+        while is_changed && reads > 0 {
+            reads -= 1;
+            let (read, left) = mismatch::during(|| attempt(Guess::Chosen(&next.numbers())));
+            if read.is_ok() && scalars(&left) <= scalars(&mismatches) {
+                (choices, mismatches) = (next, left);
+                used.remove(&group);
+                break;
+            }
+            // The text may have taken real texts of its group along.
+            is_changed = left
+                .iter()
+                .take(BLAMED)
+                .any(|it| matches!(*it, Mismatch::Scalar(value) if next.split_group(value)));
         }
     }
-    if has_read { attempt(Guess::Chosen(&choices.numbers())) } else { Ok(()) }
+    let numbers = choices.numbers();
+    if has_read {
+        attempt(Guess::Chosen(&numbers))?;
+    }
+    Ok(numbers)
 }
 
 /// What the failed reads have shown.
@@ -169,6 +234,7 @@ impl Choices {
         let is_changed = mismatches.iter().any(|mismatch| match *mismatch {
             Mismatch::Text { address } => self.convert(address),
             Mismatch::Scalar(value) => self.split_group(value),
+            Mismatch::CharForByte | Mismatch::BytesForText | Mismatch::List { .. } => false,
         });
         is_changed || self.reverse(mismatches)
     }
@@ -204,6 +270,7 @@ impl Choices {
                 let is_refused = match *mismatch {
                     Mismatch::Text { address } => it.address == address && !self.known[&address],
                     Mismatch::Scalar(value) => it.value == value && self.known[&it.address],
+                    Mismatch::CharForByte | Mismatch::BytesForText | Mismatch::List { .. } => false,
                 };
                 is_refused && count(*at) < MAX_CHANGES
             })

@@ -147,11 +147,12 @@ impl<'de> Cursor<'de> {
         let negative = bytes.get(start) == Some(&b'-');
         self.at += usize::from(negative);
         let first = self.at;
-        let mut value = Some(0u64);
-        while let Some(digit) = bytes.get(self.at).map(|b| b.wrapping_sub(b'0')).filter(|d| *d < 10) {
-            value = value.and_then(|v| v.checked_mul(10)?.checked_add(digit.into()));
-            self.at += 1;
+        let (mut wrapped, mut end) = (0u64, first);
+        while let Some(digit) = bytes.get(end).map(|b| b.wrapping_sub(b'0')).filter(|d| *d < 10) {
+            wrapped = wrapped.wrapping_mul(10).wrapping_add(digit.into());
+            end += 1;
         }
+        self.at = end;
         if self.at == first || self.at > first + 1 && bytes[first] == b'0' {
             self.at = start;
             return Err(self.wrong("a number begins with one digit that is not 0, or is 0"));
@@ -159,12 +160,14 @@ impl<'de> Cursor<'de> {
         if matches!(bytes.get(self.at), Some(b'.' | b'e' | b'E')) {
             return self.real(start);
         }
-        let text = &self.text[start..self.at];
+        // Up to 19 digits cannot overflow.
+        let value = if end - first < 20 { Some(wrapped) } else { self.text[first..end].parse().ok() };
+        let text = || &self.text[start..end];
         Ok(match value {
-            Some(0) if negative => Number::Real(text),
+            Some(0) if negative => Number::Real(text()),
             Some(n) if !negative => Number::Natural(n),
-            Some(n) => 0i64.checked_sub_unsigned(n).map_or(Number::Large(text), Number::Negative),
-            None => Number::Large(text),
+            Some(n) => 0i64.checked_sub_unsigned(n).map_or_else(|| Number::Large(text()), Number::Negative),
+            None => Number::Large(text()),
         })
     }
 
@@ -370,4 +373,10 @@ pub(crate) fn odd_number(text: &str) -> Option<f64> {
         "-Infinity" => Some(f64::NEG_INFINITY),
         _ => None,
     }
+}
+
+/// Whether it has the form of base64, and stands for at least one byte.
+pub(crate) fn is_base64(text: &str) -> bool {
+    let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'+' || byte == b'/';
+    !text.is_empty() && text.len().is_multiple_of(4) && text.trim_end_matches('=').bytes().all(is_letter)
 }

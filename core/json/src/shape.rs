@@ -24,6 +24,8 @@ struct Shape {
     is_map: bool,
     /// It is what an `Option` has.
     is_some: bool,
+    /// It is a value of a map.
+    is_entry: bool,
     members: usize,
     /// The first member that is no tag.
     first: Option<usize>,
@@ -43,6 +45,7 @@ impl Shape {
 
 impl Shapes {
     pub fn open(&mut self, at: usize) {
+        let is_entry = self.open.last().is_some_and(|&outer| self.all[outer].is_map);
         self.open.push(self.all.len());
         self.all.push(Shape {
             at,
@@ -50,6 +53,7 @@ impl Shapes {
             key: None,
             is_map: false,
             is_some: false,
+            is_entry,
             members: 0,
             first: None,
         });
@@ -127,6 +131,11 @@ impl Shapes {
     /// Which member of the object is the first that is no tag. A map has no fields.
     pub fn first(&self, at: usize) -> Option<usize> {
         self.find(at).map_or(Some(0), |s| (!s.is_map).then(|| s.first.unwrap_or_default()))
+    }
+
+    /// Whether the object is a struct that a map has as a value.
+    pub fn is_entry(&self, at: usize) -> bool {
+        self.find(at).is_some_and(|s| s.is_entry && !s.is_map)
     }
 
     /// Whether an `Option` has the object.

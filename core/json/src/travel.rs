@@ -20,7 +20,7 @@ use crate::{
     Any, Copy, Error, Form, members, mismatch,
     parameters::Parameters,
     parse,
-    read::Reader,
+    read::{Reader, Seen},
     resolve::{self, Guess},
     write,
 };
@@ -139,17 +139,16 @@ pub fn unpack_for<T>(
     if let (Some(parameters), [_mark, sent @ ..]) = (parameters, &mut members[..]) {
         parameters.assign(sent)?;
     }
-    let may_buffer = Cell::new(false);
+    let seen = Cell::new(Seen::default());
     let read = |guess: Guess<'_>, compact| {
-        seed.clone().deserialize(Arguments { members: &members, guess, compact, may_buffer: &may_buffer })
+        seed.clone().deserialize(Arguments { members: &members, guess, compact, seen: &seen })
     };
     let mut reads = 0;
-    let mut guessing = |compact| match mismatch::watched(|| read(Guess::Text, compact)) {
-        (first, true) if may_buffer.get() => {
-            let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
-            resolve::read(&texts, first, &mut reads, |guess| read(guess, compact))
-        }
-        (read, _) => read,
+    let mut guessing = |compact| {
+        let (first, has_refused) = mismatch::watched(|| read(Guess::Text, compact));
+        let Some(doubts) = seen.get().doubts(has_refused) else { return first };
+        let texts = Vec::from_iter(members.iter().map(|(_, json)| *json));
+        resolve::read(&texts, first, doubts, &mut reads, |guess| read(guess, compact))
     };
     // Results have the compact form of a type, and callers send them back.
     guessing(false).or_else(|first| guessing(true).map_err(|_| first))
@@ -165,7 +164,7 @@ struct Arguments<'de> {
     members: &'de [(String, &'de str)],
     guess: Guess<'de>,
     compact: bool,
-    may_buffer: &'de Cell<bool>,
+    seen: &'de Cell<Seen>,
 }
 
 impl<'de> Deserializer<'de> for Arguments<'de> {
@@ -222,9 +221,9 @@ impl<'de> Deserializer<'de> for Argument<'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let Some(json) = self.given else { return visitor.visit_some(Absent) };
         let mut reader = Reader::new(json, Form::Sent, self.of.guess, &[]);
-        reader.compact = self.of.compact;
+        (reader.compact, reader.seen) = (self.of.compact, self.of.seen.get());
         let read = visitor.visit_some(&mut reader);
-        self.of.may_buffer.set(self.of.may_buffer.get() || reader.seen.unread);
+        self.of.seen.set(reader.seen);
         read
     }
     forward_to_deserialize_any! {

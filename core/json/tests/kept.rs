@@ -42,14 +42,17 @@ enum Slot {
 }
 
 /// Loads, changes and saves, as a turn does.
-fn turn<T: Serialize + DeserializeOwned>(json: &str, change: impl FnOnce(&mut T)) -> (String, Vec<String>) {
+pub fn turn<T: Serialize + DeserializeOwned>(
+    json: &str,
+    change: impl FnOnce(&mut T),
+) -> (String, Vec<String>) {
     let Loaded { mut value, kept } = load::<T>(json.as_bytes()).unwrap_or_else(|e| panic!("{json}: {e}"));
     change(&mut value);
     let saved = save(&value, kept.as_ref()).unwrap_or_else(|e| panic!("{json}: {e}"));
     (saved.json, saved.dropped.into_iter().map(str::to_owned).collect())
 }
 #[track_caller]
-fn becomes<T: Serialize + DeserializeOwned>(json: &str, change: impl FnOnce(&mut T), wanted: &str) {
+pub fn becomes<T: Serialize + DeserializeOwned>(json: &str, change: impl FnOnce(&mut T), wanted: &str) {
     assert_eq!(turn(json, change), (wanted.to_owned(), vec![]));
 }
 
@@ -66,15 +69,14 @@ fn unknown_fields_stay_where_they_were() {
         |g| g.name = "c".into(),
         r#"{"name":"c","motto":{"text": "b"}}"#,
     );
-    becomes::<BTreeMap<u64, Friend>>(
-        r#"{"7":{"since":1,"note":"x"},"8":{"since":2,"note":"y"}}"#,
-        |f| {
+    let (json, dropped) =
+        turn::<BTreeMap<u64, Friend>>(r#"{"7":{"since":1,"note":"x"},"8":{"since":2,"note":"y"}}"#, |f| {
             f.remove(&7);
             f.insert(9, Friend { since: 3 });
             f.get_mut(&8).expect("there").since = 4;
-        },
-        r#"{"8":{"since":4,"note":"y"},"9":{"since":3}}"#,
-    );
+        });
+    assert_eq!(json, r#"{"8":{"since":4,"note":"y"},"9":{"since":3}}"#);
+    assert_eq!(dropped, ["note"], "the entry may have moved");
 }
 
 /// An item is known by its first field, wherever it moves.

@@ -1,6 +1,7 @@
 //! Tests of the JSON codec.
 
 mod belongs;
+mod builds;
 mod kept;
 mod saved;
 mod sent;

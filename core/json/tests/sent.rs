@@ -8,6 +8,7 @@ use proptest::{
     prelude::*,
 };
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde_bytes::ByteBuf;
 use serde_json::Value;
 
 const LONG: u64 = (1 << 60) + 1;
@@ -21,6 +22,7 @@ enum Order {
     Pack { slots: BTreeMap<u32, String>, names: BTreeMap<String, u64> },
     Pairs { pairs: Vec<(u64, String)> },
     Loose { inner: Loose },
+    Sign { item: ByteBuf, to: u64, seal: (String, Option<ByteBuf>) },
     All { orders: Vec<Order> },
 }
 
@@ -36,6 +38,13 @@ struct Flat<T> {
     price: u32,
     #[serde(flatten)]
     rest: T,
+}
+
+#[derive(Serialize, Deserialize, Debug)]
+#[serde(untagged)]
+enum Either<A, B> {
+    First(A),
+    Second(B),
 }
 
 fn argument<T: DeserializeOwned>(json: &str) -> Result<T, String> {
@@ -79,7 +88,21 @@ fn orders() -> impl Strategy<Value = Order> {
     ]
 }
 
+fn signatures() -> impl Strategy<Value = Order> {
+    let bytes = || vec(any::<u8>(), 0..7).prop_map(ByteBuf::from);
+    (bytes(), ids(), (texts(), prop::option::of(bytes()))).prop_map(|(item, to, seal)| Order::Sign {
+        item,
+        to,
+        seal,
+    })
+}
+
 proptest! {
+    #[test]
+    fn bytes_come_back_beside_texts_and_numbers(orders in vec(prop_oneof![orders(), signatures()], 1..5)) {
+        comes_back(&Flat { price: 1, rest: Order::All { orders } });
+    }
+
     #[test]
     fn every_buffered_value_comes_back(orders in vec(orders(), 1..12)) {
         comes_back(&orders);
@@ -122,6 +145,10 @@ fn a_flattened_option_keeps_its_large_numbers() {
     comes_back(&flat(LONG));
     comes_back(&Vec::from_iter((LONG..LONG + 300).map(flat)));
     comes_back(&(Order::Give { item: LONG, to: "5".into() }, flat(LONG)));
+    comes_back(&(flat(LONG), Vec::from_iter((0..100).map(|_| Either::<u64, _>::Second("ada".to_owned())))));
+    let pairs = (LONG..LONG + 30).map(|id| (id, id.to_string())).collect();
+    comes_back(&Flat { price: 1, rest: Some(Order::Pairs { pairs }) });
+    comes_back(&Flat { price: 1, rest: Some(BTreeMap::from([(LONG, 1)])) });
 }
 
 #[test]
@@ -136,6 +163,8 @@ fn a_text_that_a_later_variant_uses_stays_text() {
         Nobody {},
     }
     comes_back(&[Who::Name(LONG.to_string()), Who::Named { id: LONG.to_string() }]);
+    comes_back(&Flat { price: 1, rest: Some(BTreeMap::from([("who".to_owned(), Who::Name("123".into()))])) });
+    comes_back(&Either::<BTreeMap<u32, u8>, _>::Second(BTreeMap::from([("7".to_owned(), 1)])));
 }
 
 #[test]
@@ -187,4 +216,41 @@ fn a_sender_cannot_cause_a_read_for_each_text() {
         assert!(error.contains("send fewer at once"), "{error}");
         assert_eq!(READS.take(), reads);
     }
+}
+
+#[test]
+fn base64_is_bytes_only_for_a_type_that_takes_no_text() {
+    #[derive(Serialize, Deserialize, Debug)]
+    #[serde(tag = "kind")]
+    enum Open {
+        Move {
+            path: Vec<ByteBuf>,
+        },
+        #[serde(other)]
+        Unknown,
+    }
+    let bytes = || ByteBuf::from(*b"ada");
+    comes_back(&Either::<u64, _>::Second(bytes()));
+    comes_back(&Either::<_, ByteBuf>::First("YWRh".to_owned()));
+    comes_back(&Either::<Vec<u8>, _>::Second("YWRh".to_owned()));
+    comes_back(&Flat { price: 1, rest: Some(Open::Move { path: vec![bytes(); 2_000] }) });
+    comes_back(&Flat { price: 1, rest: serde_json::json!({"names": ["YWRh", "Owls", "Bear"]}) });
+}
+
+#[test]
+fn a_list_that_another_enum_has_refused_as_text_hides_no_bytes() {
+    let list = || Either::<String, _>::Second(vec![true]);
+    comes_back(&(list(), Either::<u64, _>::Second(ByteBuf::from(*b"ada"))));
+    comes_back(&(list(), Either::<_, ByteBuf>::First("YWRh".to_owned())));
+}
+
+#[test]
+fn bytes_and_texts_under_one_name_are_told_apart_or_refused() {
+    let sign = Order::Sign { item: ByteBuf::from(*b"ada"), to: 1, seal: (String::new(), None) };
+    let orders = [Order::Swap { item: "Owls".into(), to: 1 }, sign.clone()];
+    let mixed = |count| Vec::from_iter(orders.iter().cycle().take(count).cloned());
+    comes_back(&Vec::from_iter(mixed(20).into_iter().map(|rest| Flat { price: 1, rest })));
+    comes_back(&Order::All { orders: vec![sign; 300] });
+    let error = argument::<Vec<Order>>(&write(&mixed(300), Form::Sent).unwrap()).unwrap_err();
+    assert!(error.contains("send fewer at once"), "{error}");
 }

@@ -49,8 +49,13 @@ impl Commit {
     /// twice, and for two generations of one type, of which one would fence the other.
     pub fn new(parts: Vec<Part>) -> Result<Self, StoreError> {
         let sum = |count: fn(&Part) -> usize| parts.iter().map(count).sum::<usize>();
+        let is_of_one_grain = || parts.iter().all(|part| part.grain == parts[0].grain);
+        let part_limit = match parts.len() > limits::COMMIT_PARTS && !is_of_one_grain() {
+            true => limits::TRANSACTION_PARTS,
+            false => limits::COMMIT_PARTS,
+        };
         for (what, count, limit) in [
-            ("states", parts.len(), limits::COMMIT_PARTS),
+            ("states", parts.len(), part_limit),
             ("changed rows", sum(|part| part.rows.len()), limits::COMMIT_ROWS),
             ("messages", sum(|part| part.sent.len() + part.taken.len()), limits::COMMIT_MESSAGES),
         ] {
@@ -73,6 +78,12 @@ impl Commit {
     /// The parts, in the order in which they were given.
     pub fn parts(&self) -> &[Part] {
         &self.parts
+    }
+
+    /// Whether it has more parts than a build up to 0.1.1 reads.
+    #[doc(hidden)]
+    pub fn is_wide(&self) -> bool {
+        self.parts.len() > limits::COMMIT_PARTS
     }
 
     /// Takes it apart again.
@@ -288,7 +299,8 @@ mod tests {
             (vec![part(1, 1, full + 1)], "limit of 4194304"),
             (vec![part(1, 1, 0), part(2, 1, 0), part(1, 1, 0)], "twice"),
             (vec![part(1, 1, 0), part(2, 2, 0)], "two generations"),
-            ((0..257).map(|key| part(key, 1, 0)).collect(), "257 states"),
+            ((0..513).map(|key| part(key, 1, 0)).collect(), "513 states"),
+            ((0..257).map(|n| Part { slot: n.to_string(), ..part(1, 1, 0) }).collect(), "257 states"),
         ] {
             let refusal = Commit::new(parts).map(drop).unwrap_err().to_string();
             assert!(refusal.contains(reason), "{refusal}");

@@ -61,6 +61,21 @@ struct Sum {
 }
 
 impl Export {
+    /// Exports one type for a file, and fails unless the export has all of it.
+    pub(super) async fn whole_type(
+        session: &Session,
+        ty: &str,
+        to: &Path,
+        write: work::Sink<'_>,
+    ) -> Result<(), Trouble> {
+        let answer =
+            Self { of: vec![ty.into()], to: Some(to.into()) }.fetch(session, write).await?.answer(to);
+        match answer.exit {
+            Exit::Done => Ok(()),
+            _ => Err(Trouble::new(Exit::Failed, answer.notes.join("; "), "nothing was changed")),
+        }
+    }
+
     pub(super) async fn run(&self, session: &Session) -> Result<Done, Trouble> {
         let Some(path) = &self.to else {
             let answer = self.fetch(session, &mut print).await?.answer(Path::new("-"));

@@ -1,24 +1,26 @@
 //! `milletctl data import`: has a node check a file's lines, store its states, store its work, and then start that.
+//! With `--replace` it makes two passes of `replace` instead.
 
 use std::{
+    collections::BTreeSet,
     fs::File,
-    io::{self, Seek as _},
+    io::{self, IsTerminal as _, Seek as _},
     num::NonZeroU32,
     path::PathBuf,
 };
 
-use clap::Args;
-use millet_proto::admin::{ImportDataRequest, ImportPass, ImportWorkRequest};
+use clap::{ArgGroup, Args, ValueEnum};
+use millet_proto::admin::{ImportDataRequest, ImportPass, ImportWorkRequest, ReplaceGrainRequest};
 use serde_json::json;
 use tonic::{Code, Status};
 
 use super::{
-    lines::{Grains, Lines, Part, consume},
-    work,
+    lines::{Grains, Lines, Part, Source, consume},
+    replace, work,
 };
 use crate::{
     exit::{Exit, Trouble},
-    input::shown,
+    input::{self, shown},
     output::{Answer, tell},
     progress::{self, Progress},
     session::Session,
@@ -32,15 +34,34 @@ const UNTOUCHED: &str = "nothing was written: correct the file, and import it ag
 const PARTLY: &str = "a part may be stored: the same command again stores the rest";
 const SKIPPED: &str = "skipped reminders and messages may have run here: they are of kept grains, or were exported \
                        from this cluster; --rerun stores them";
+const HALF_BACK: &str = "newer states that the file lacks, such as a wallet's debt, stay and may not fit them; \
+                         --replace leaves all of these, and --replace --rewind sets all of them back";
 const PAUSED: &str =
     "a part may be stored, and its reminders and messages may be paused: run the same command again";
 
 /// What to import, and how.
-#[derive(Args)]
+#[derive(Args, Default)]
+#[command(group(ArgGroup::new("how").args(["overwrite", "replace"])))]
 pub struct Import {
     /// JSON Lines, as `data export` writes them.
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    /// Only these types or grains of the file.
+    #[arg(value_name = "TYPE[/KEY]")]
+    only: Vec<String>,
+    /// A file with more of them, one in each line.
+    #[arg(long, value_name = "FILE")]
+    grains: Option<PathBuf>,
+    /// What becomes of a chosen grain that has no state in the file [default: the import is refused].
+    #[arg(long, value_name = "WHAT", requires_if("clear", "replace"))]
+    missing: Option<Missing>,
+    /// Shows the difference, and makes each grain what the file has, in one commit: what the file lacks is removed.
+    /// Reminders and messages stay as they are.
+    #[arg(long, conflicts_with = "rerun")]
+    replace: bool,
+    /// With --replace, also sets back audits, receipts and stored answers. With --overwrite, also lowers counters.
+    #[arg(long, requires = "how")]
+    rewind: bool,
     /// Also replaces states, tables and reminders that are stored with other values.
     #[arg(long)]
     overwrite: bool,
@@ -58,14 +79,25 @@ pub struct Import {
     confirmation: Confirmation,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Missing {
+    /// It stays as it is.
+    Keep,
+    /// It becomes empty, as a grain that is newer than the file was. Needs --replace.
+    Clear,
+}
+
 /// Counts grains.
 #[derive(Default)]
-struct Sum {
+pub(super) struct Sum {
     written: u64,
     unchanged: u64,
-    kept: u64,
+    pub(super) kept: u64,
     overdue: u64,
-    first_kept: Vec<String>,
+    pub(super) first_kept: Vec<String>,
+    rewound: BTreeSet<String>,
+    has_kept_counters: bool,
+    missing: BTreeSet<String>,
     /// The kept grains, unless their work is stored all the same. Their other values may be its effect.
     without_work: Grains,
     /// `None` if the file has none.
@@ -73,11 +105,30 @@ struct Sum {
 }
 
 impl Import {
-    pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
+    /// An import of a whole file, which replaces any other value if it `prevails`.
+    pub(super) fn of(file: PathBuf, prevails: bool, unread: bool) -> Self {
+        Self { file, overwrite: prevails, unread, ..Self::default() }
+    }
+
+    pub(super) fn open(&self) -> Result<Source, Trouble> {
         let file = File::open(&self.file)
             .and_then(|mut file| file.rewind().map(|()| file))
             .map_err(|e| self.unreadable(&e))?;
+        let listed = self.grains.as_deref().map(input::list).transpose()?.unwrap_or_default();
+        Ok(Source {
+            file,
+            needs_types: self.missing == Some(Missing::Keep),
+            chosen: listed.into_iter().map(|(_, name)| name).chain(self.only.clone()).collect(),
+        })
+    }
+
+    pub(super) async fn run(&self, session: &Session) -> Result<Answer, Trouble> {
+        let file = self.open()?;
+        if self.replace {
+            return self.replace(session, &file).await;
+        }
         let mut sum = self.states(session, &file, true).await?;
+        self.refuse_missing(&sum.missing)?;
         if let Some(work) = &mut sum.work {
             *work = self.work(session, &file, ImportPass::Check, &sum.without_work).await?;
             if self.overwrite && sum.written > 0 && work.finished + work.skipped > 0 {
@@ -88,6 +139,11 @@ impl Import {
                 );
                 return Err(Trouble::new(Exit::Conflict, what, next));
             }
+        }
+        if !sum.rewound.is_empty() {
+            let states = clean(&Vec::from_iter(sum.rewound.iter().cloned()).join(", "));
+            tell(&format!("warning: this sets back what should never go back: {states}"));
+            tell(HALF_BACK);
         }
         if sum.overdue > 0 {
             tell(&format!(
@@ -112,15 +168,51 @@ impl Import {
         Ok(self.answer(sum))
     }
 
+    async fn replace(&self, session: &Session, file: &Source) -> Result<Answer, Trouble> {
+        let pass = async |dry_run: bool| {
+            let (rewind, unread, operation_id) = (self.rewind, self.unread, Once::default().id(session)?);
+            let ask = ReplaceGrainRequest { rewind, unread, operation_id, dry_run, ..Default::default() };
+            let done = replace::Pass::new(session.data().await?, ask)
+                .run(file, self.missing == Some(Missing::Clear));
+            done.await.map_err(|status| self.trouble(session, &status, (!dry_run).then_some(PARTLY)))
+        };
+        let mut sum = pass(true).await?;
+        self.refuse_missing(&sum.missing)?;
+        if !self.dry_run {
+            if !self.confirmation.yes && io::stdin().is_terminal() {
+                sum.differences().lines().for_each(tell);
+            }
+            self.confirmation
+                .ask(&Once::default(), &format!("Replace {}", count(sum.names.len() as u64, "grain")))?;
+            sum = pass(false).await?;
+        }
+        Ok(sum.answer(&self.file.display().to_string(), self.dry_run))
+    }
+
+    /// `--missing` excuses only grains. A type without a line is a mistake.
+    fn refuse_missing(&self, missing: &BTreeSet<String>) -> Result<(), Trouble> {
+        let missing = missing.iter().filter(|name| self.missing.is_none() || input::name(name).is_err());
+        let first = Vec::from_iter(missing.take(NAMED).cloned());
+        let next = match first.iter().all(|name| input::name(name).is_ok()) {
+            true => "for grains that are newer than the file, add --missing keep or --missing clear",
+            false => "write a TYPE of the file, or TYPE/KEY as `history find -o name` prints it",
+        };
+        let first = first.join(", ");
+        match first.is_empty() {
+            true => Ok(()),
+            false => Err(Trouble::new(Exit::NotFound, format!("the file has no state of {first}"), next)),
+        }
+    }
+
     fn rerun(&self) -> u32 {
         self.rerun.map_or(0, NonZeroU32::get)
     }
 
     /// The work of `kept` grains is only counted.
-    async fn work(
+    pub(super) async fn work(
         &self,
         session: &Session,
-        file: &File,
+        file: &Source,
         pass: ImportPass,
         kept: &Grains,
     ) -> Result<work::Imported, Trouble> {
@@ -137,9 +229,15 @@ impl Import {
         Ok(sum)
     }
 
-    async fn states(&self, session: &Session, file: &File, dry_run: bool) -> Result<Sum, Trouble> {
+    pub(super) async fn states(
+        &self,
+        session: &Session,
+        file: &Source,
+        dry_run: bool,
+    ) -> Result<Sum, Trouble> {
         let (overwrite, unread, operation_id) = (self.overwrite, self.unread, Once::default().id(session)?);
         let mut ask = ImportDataRequest { overwrite, unread, operation_id, dry_run, ..Default::default() };
+        ask.rewind = self.rewind;
         let (mut data, mut progress) = (session.data().await?, Progress::begin());
         let trouble = |status| self.trouble(session, &status, (!dry_run).then_some(PARTLY));
         let (mut lines, mut sum) = (Lines::new(file, Part::States).map_err(trouble)?, Sum::default());
@@ -154,6 +252,8 @@ impl Import {
             consume(&mut ask.lines, done.taken_bytes).map_err(trouble)?;
             ask.token = done.next_token;
             (sum.written, sum.unchanged) = (sum.written + done.written, sum.unchanged + done.unchanged);
+            sum.rewound.extend(done.rewound);
+            sum.has_kept_counters |= done.counters_kept;
             sum.kept += done.kept.len() as u64;
             sum.first_kept
                 .extend(done.kept.iter().take(NAMED - sum.first_kept.len()).map(|name| shown(Some(name))));
@@ -164,13 +264,17 @@ impl Import {
             progress.show(&format!("{verb} {}", lines.progress()));
         }
         Ok(Sum {
+            missing: lines.unseen,
             overdue: lines.overdue_count,
             work: (lines.omitted_count > 0).then(Default::default),
             ..sum
         })
     }
 
-    fn answer(&self, Sum { written, unchanged, kept, first_kept, work, .. }: Sum) -> Answer {
+    fn answer(
+        &self,
+        Sum { written, unchanged, kept, first_kept, work, has_kept_counters, .. }: Sum,
+    ) -> Answer {
         let file = self.file.display().to_string();
         let mut value = json!({ "dryRun": self.dry_run, "file": file, "kept": kept, "unchanged": unchanged, "written": written });
         let verb = if self.dry_run { "would be written" } else { "written" };
@@ -191,8 +295,20 @@ impl Import {
         if work.skipped > 0 {
             answer = answer.note(SKIPPED).exit(incomplete);
         }
+        if self.overwrite && written > 0 && work.finished + work.skipped > 0 {
+            let rerun = self.rerun().saturating_add(1);
+            let note = format!(
+                "reminders or messages ran during the import, which may have undone their effects; repeat it with --rerun={rerun}"
+            );
+            answer = answer.note(note).exit(Exit::Unknown);
+        }
         if self.overwrite {
             answer = answer.note("states that the file does not name stay, and so does a grain's expiry");
+        }
+        if has_kept_counters {
+            answer = answer
+                .note("counters and sequences of ids go down only with --rewind, so some stay")
+                .exit(incomplete);
         }
         if kept == 0 {
             return answer;

@@ -11,7 +11,7 @@ use millet_core::{
     limits,
     text::{self, NotText},
 };
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
 use serde_json::Value;
 use tonic::Status;
 
@@ -29,6 +29,15 @@ const LINE_BYTES: usize = limits::STATE_BYTES * 3 / 2;
 /// Types and keys.
 pub(super) type Grains = BTreeSet<(String, String)>;
 
+/// A file, and what is wanted of it.
+pub(super) struct Source {
+    pub(super) file: File,
+    /// Types and `TYPE/KEY`s. Empty: everything.
+    pub(super) chosen: BTreeSet<String>,
+    /// The type of a chosen grain must have a line too, so that a mistyped one is noticed.
+    pub(super) needs_types: bool,
+}
+
 /// The lines that a pass sends.
 pub(super) enum Part<'a> {
     States,
@@ -40,6 +49,9 @@ pub(super) enum Part<'a> {
 /// One pass over a file.
 pub(super) struct Lines<'a> {
     source: BufReader<&'a File>,
+    chosen: &'a BTreeSet<String>,
+    /// What is chosen, and has had no line of a state or table so far.
+    pub(super) unseen: BTreeSet<String>,
     part: Part<'a>,
     count: u64,
     read_bytes: u64,
@@ -51,21 +63,42 @@ pub(super) struct Lines<'a> {
     pub(super) omitted_count: u64,
 }
 
-/// Only a line of work has an origin.
+/// What this tool reads of a line.
 #[derive(Deserialize)]
-struct WorkLine {
+pub(super) struct Head {
     r#type: String,
     key: Value,
-    #[serde(rename = "origin")]
-    _origin: IgnoredAny,
+    /// The grain whose reminder this message changes.
+    pub(super) of: Option<(String, String)>,
+    /// Only a line of work has it.
+    pub(super) origin: Option<String>,
+    pub(super) era: Option<u64>,
+    pub(super) table: Option<String>,
+    pub(super) rows: Option<u64>,
+}
+
+impl Head {
+    pub(super) fn of(line: &str) -> Option<Self> {
+        serde_json::from_str(line).ok()
+    }
+
+    /// The type and key of the grain that the line belongs to.
+    pub(super) fn grain(&self) -> (String, String) {
+        let key = || self.key.as_str().map_or_else(|| self.key.to_string(), String::from);
+        self.of.clone().unwrap_or_else(|| (self.r#type.clone(), key()))
+    }
 }
 
 impl<'a> Lines<'a> {
-    pub(super) fn new(mut file: &'a File, part: Part<'a>) -> Result<Self, Status> {
+    pub(super) fn new(source: &'a Source, part: Part<'a>) -> Result<Self, Status> {
+        let (mut file, chosen) = (&source.file, &source.chosen);
         let total_bytes = file.rewind().and_then(|()| file.metadata()).map_err(unreadable)?.len();
         let (count, read_bytes, is_in_export, overdue_count, omitted_count) = Default::default();
+        let types = chosen.iter().filter(|_| source.needs_types).filter_map(|name| name.split_once('/'));
         Ok(Self {
             source: BufReader::new(file),
+            chosen,
+            unseen: types.map(|(ty, _)| ty.into()).chain(chosen.clone()).collect(),
             part,
             count,
             read_bytes,
@@ -101,6 +134,18 @@ impl<'a> Lines<'a> {
         format!("{} of {}", size(self.read_bytes), size(self.total_bytes))
     }
 
+    /// An era belongs to all grains. A line that names no grain goes to the node, which says what is wrong with it.
+    fn is_chosen(&mut self, line: &str) -> bool {
+        let head = (!self.chosen.is_empty()).then(|| Head::of(line)).flatten();
+        let Some(head) = head.filter(|head| head.era.is_none()) else { return true };
+        let (ty, key) = head.grain();
+        let names = [format!("{ty}/{key}"), ty];
+        for name in names.iter().filter(|_| head.origin.is_none()) {
+            self.unseen.remove(name);
+        }
+        names.iter().any(|name| self.chosen.contains(name))
+    }
+
     fn is_in_part(&mut self, line: &str) -> bool {
         let Some(grain) = grain_of_work(line) else { return matches!(self.part, Part::States) };
         let is_in_part = match self.part {
@@ -114,6 +159,7 @@ impl<'a> Lines<'a> {
 
     /// A mark or a line of another part becomes blank, so that the node counts the lines as the file does.
     fn add(&mut self, batch: &mut String, line: &str, now_ms: u64) -> Result<(), &'static str> {
+        let line = if self.is_chosen(line) { line } else { "" };
         let is = |mark: &str| line.bytes().filter(|byte| !byte.is_ascii_whitespace()).eq(mark.bytes());
         match (is(BEGIN), is(END)) {
             (true, _) if self.is_in_export => return Err(CUT_OFF),
@@ -138,14 +184,26 @@ fn unreadable(error: std::io::Error) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
+pub(super) fn grain_of(line: &str) -> Option<(String, String)> {
+    Some(Head::of(line)?.grain())
+}
+
 fn grain_of_work(line: &str) -> Option<(String, String)> {
-    let WorkLine { r#type, key, .. } =
-        line.contains(r#""origin""#).then(|| serde_json::from_str(line))?.ok()?;
-    Some((r#type, key.as_str().map_or_else(|| key.to_string(), String::from)))
+    let head = line.contains(r#""origin""#).then(|| Head::of(line))??;
+    head.origin.is_some().then(|| head.grain())
 }
 
 fn expiry_ms(line: &str) -> Option<u64> {
     const STATE: &str = "millet.expiry";
     let json: Value = line.contains(STATE).then(|| serde_json::from_str(line))?.ok()?;
     json["value"]["at_ms"].as_u64().filter(|_| json["state"] == STATE)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_waiting_change_of_a_reminder_is_work_of_its_grain() {
+        let line = r#"{"type":"millet.Reminders","key":"16","of":["game.Diary","1"],"origin":"old"}"#;
+        assert_eq!(super::grain_of_work(line), Some(("game.Diary".into(), "1".into())));
+    }
 }

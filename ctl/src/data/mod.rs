@@ -1,8 +1,12 @@
-//! `milletctl data`: what the stores have of grains. `export` and `import` have files of their own.
+//! `milletctl data`: what the stores have of grains. `export`, `import` and `rename` have files of their own.
 
+pub(crate) mod difference;
 mod export;
 mod import;
 mod lines;
+mod losses;
+mod rename;
+mod replace;
 mod work;
 
 use clap::Subcommand;
@@ -37,6 +41,8 @@ pub enum Command {
     Export(export::Export),
     /// Checks a file of JSON Lines, and then stores it. It may be repeated.
     Import(import::Import),
+    /// Moves the grains of a type to its new name, with their reminders and messages. It may be repeated.
+    Rename(rename::Rename),
     /// Removes a grain's states, rows, messages and reminders. Its activation ends first.
     Erase {
         #[arg(value_name = "TYPE/KEY", value_parser = name)]
@@ -56,6 +62,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Done, Tr
         Command::List { of, limit, token } => list(session, of, *limit, token).await?.into(),
         Command::Export(export) => export.run(session).await?,
         Command::Import(import) => import.run(session).await?.into(),
+        Command::Rename(rename) => rename.run(session).await?.into(),
         Command::Erase { grain, write, confirmation } => {
             let subject = shown(Some(grain));
             confirmation.ask(&write.once, &format!("Erase {subject:?} for good"))?;

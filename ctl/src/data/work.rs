@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    fs::File,
     hash::{DefaultHasher, Hasher as _},
 };
 
@@ -10,7 +9,7 @@ use millet_proto::admin::{ExportWorkRequest, ImportPass, ImportWorkRequest};
 use serde::Serialize;
 use tonic::{Code, Status};
 
-use super::lines::{Lines, Part, consume};
+use super::lines::{Lines, Part, Source, consume};
 use crate::{
     exit::Trouble,
     progress::{Progress, patiently},
@@ -79,7 +78,7 @@ pub(super) async fn export(
 /// Makes the pass that `ask` names, over this part of the file.
 pub(super) async fn import(
     session: &Session,
-    file: &File,
+    file: &Source,
     mut ask: ImportWorkRequest,
     part: Part<'_>,
     trouble: &dyn Fn(Status) -> Trouble,

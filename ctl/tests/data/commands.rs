@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, fs, time::Duration};
 
-use millet::Node;
+use millet::{Node, NodeBuilder};
 use millet_test_postgres::{PASSWORD, Server};
 use millet_testkit::{until_async, until_ok};
 
@@ -26,6 +26,11 @@ impl Realm {
     }
 
     pub(super) async fn add(&mut self, database: &str) {
+        self.add_with(database, NodeBuilder::grain::<Hero>).await;
+    }
+
+    /// `hosts` gives a worker its grains.
+    pub(super) async fn add_with(&mut self, database: &str, hosts: fn(NodeBuilder) -> NodeBuilder) {
         let mut config = crate::steady::steady();
         let node = &mut config.node;
         node.name = format!("n{}", self.nodes.len());
@@ -36,11 +41,16 @@ impl Realm {
         if let Some(member) = self.nodes.first() {
             node.members = vec![member.addresses().peer.expect("listens").to_string()];
             node.roles = vec!["worker".into()];
-            builder = builder.grain::<Hero>().reminders();
+            builder = hosts(builder).reminders();
             builder = if self.has_clients { builder.clients() } else { builder };
         }
         self.nodes.push(builder.config(config).start().await.expect("starts"));
-        let are_known = async || self.nodes[0].directory().view().sessions().count() == self.nodes.len();
+        let are_known = async || {
+            let view = self.nodes[0].directory().view();
+            let is_known =
+                |node: &Node| node.directory().living_session().is_some_and(|id| view.session(id).is_some());
+            view.sessions().count() == self.nodes.len() && self.nodes.iter().all(is_known)
+        };
         until_async("the member knows all nodes", are_known, LIMIT).await;
     }
 

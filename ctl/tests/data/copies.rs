@@ -174,6 +174,7 @@ async fn imported_reminders_keep_their_series_and_effect_keys_and_new_ones_are_a
     store(&old, &Vec::from_iter((16..32).map(pause))).await;
     old.get::<DiaryService>(1).plan(vec![40], vec![39]).await.unwrap();
     let lines = export(&old).await;
+    assert_eq!(lines.matches(r#""of":["game.Diary","1"]"#).count(), 2);
     for (which, written) in [(Pass::Check, 41), (Pass::Store, 41), (Pass::Start, 0)] {
         assert_eq!(import(&new, "new", &lines, which).await, Ok(written));
     }
@@ -214,4 +215,12 @@ async fn an_overdue_reminder_waits_for_the_start_and_bad_work_is_refused_by_line
         let (notes, rings) = read(&new, 1).await;
         assert_eq!((notes.len(), rings.len()), (run_count, run_count));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_does_not_start_a_reminder_that_was_parked_since_its_export() {
+    let (new, lines) = (cluster().await, include_str!("work.jsonl"));
+    import(&new, "new", &lines.replace(r#""parked":false"#, r#""parked":true"#), Pass::Store).await.unwrap();
+    import(&new, "new", lines, Pass::Start).await.unwrap();
+    assert_eq!(read(&new, 1).await.1, Rings::new());
 }

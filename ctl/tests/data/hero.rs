@@ -1,10 +1,24 @@
 //! A grain with states, a table and a reminder. docs/operate/data.md quotes it.
 
-use std::{cell::Cell, time::Duration};
+use std::{
+    cell::Cell,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
-use millet::{PagedTable, data::DataCtx, prelude::*, reminders::Schedule};
+use millet::{
+    PagedTable,
+    data::DataCtx,
+    prelude::*,
+    reminders::Schedule,
+    topics::{Batch, Start, Topic, TopicCtx as _},
+};
 
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
+pub const NEWS: Topic<u64> = Topic::new("news");
+
+/// For all nodes of this process.
+pub static HAS_HISTORY: AtomicBool = AtomicBool::new(false);
 
 thread_local! {
     /// For the nodes that this thread builds.
@@ -22,7 +36,10 @@ impl Grain for Hero {
     type Service = HeroService;
     fn options() -> GrainOptions {
         let options = if IS_SHARDED.get() { GrainOptions::sharded(4) } else { GrainOptions::default() };
-        options.message_tries(1)
+        if !HAS_HISTORY.load(Ordering::Relaxed) {
+            return options.message_tries(1);
+        }
+        options.history(30 * DAY)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self { born: c.state("born"), gold: c.state("gold"), bag: c.paged_table("bag") }
@@ -96,6 +113,14 @@ impl Hero {
 
     async fn waive(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), PlatformError> {
         ctx.reminder(name).cancel_in_commit(ctx)
+    }
+
+    async fn listen(&mut self, ctx: &Ctx<Self>) -> Result<(), PlatformError> {
+        ctx.topic(&NEWS).subscribe::<hero::Hear>(Start::First).await
+    }
+
+    async fn hear(&mut self, _ctx: &Ctx<Self>, news: Batch<u64>) {
+        *self.gold += news.messages.len() as u64;
     }
 
     /// Ignores the refusal.

@@ -3,6 +3,9 @@
 mod commands;
 mod copies;
 mod hero;
+mod history;
 mod inboxes;
+mod jobs;
 mod programs;
+mod repair;
 mod sends;

@@ -37,6 +37,12 @@ pub fn node(id: u64) -> NodeState {
         memory_bytes: 812 << 20,
         member: id,
         quarantined: u64::from(id == 2),
+        build: format!("1.4.{id}"),
+        files: vec![DataFileState {
+            path: "prices.csv".into(),
+            sha256: format!("{id}f").repeat(32),
+            problem: (id == 2).then(|| "line 7 has no price".into()),
+        }],
         ..known
     }
 }
@@ -74,6 +80,7 @@ pub fn status() -> GetStatusResponse {
         cluster: "realm-1f3a".into(),
         version: VERSION.into(),
         health: Health::Degraded.into(),
+        unowned: Vec::new(),
         revision: 88_214,
         groups: vec![group("meta", 1), group("state", 2)],
         members: [1, 2, 3].map(member).to_vec(),

@@ -9,7 +9,9 @@ use millet_proto::{
         cluster_service_server::{ClusterService, ClusterServiceServer},
         data_service_server::DataServiceServer,
         grain_service_server::{GrainService, GrainServiceServer},
+        history_service_server::HistoryServiceServer,
         inbox_service_server::InboxServiceServer,
+        job_service_server::JobServiceServer,
         node_service_server::{NodeService, NodeServiceServer},
         placement_service_server::{PlacementService, PlacementServiceServer},
         reminder_service_server::ReminderServiceServer,
@@ -40,6 +42,8 @@ pub async fn start() -> String {
         .add_service(GrainServiceServer::new(Fake))
         .add_service(PlacementServiceServer::new(Fake))
         .add_service(ClientServiceServer::new(Fake))
+        .add_service(JobServiceServer::new(Fake))
+        .add_service(HistoryServiceServer::new(Fake))
         .add_service(InboxServiceServer::new(Fake))
         .add_service(ReminderServiceServer::new(Fake))
         .add_service(DataServiceServer::new(Fake))
@@ -288,11 +292,11 @@ impl PlacementService for Fake {
     async fn list_shards(&self, ask: Request<ListShardsRequest>) -> Answer<ListShardsResponse> {
         match ask.into_inner().r#type.as_str() {
             "" | "rank" => {
-                ok(ListShardsResponse { shards: canned::shards(), revision: 88_214, notes: Vec::new() })
+                ok(ListShardsResponse { shards: canned::shards(), revision: 88_214, ..Default::default() })
             }
             "org" => {
                 let notes = vec!["pins are not shown: no metadata member answers".to_owned()];
-                ok(ListShardsResponse { shards: Vec::new(), revision: 88_214, notes })
+                ok(ListShardsResponse { revision: 88_214, notes, ..Default::default() })
             }
             other => Err(Status::not_found(format!("no sharded type {other}; there is rank"))),
         }
@@ -311,6 +315,10 @@ impl PlacementService for Fake {
     async fn unpin_shard(&self, ask: Request<UnpinShardRequest>) -> Answer<UnpinShardResponse> {
         let UnpinShardRequest { r#type, shard, options } = ask.into_inner();
         ok(UnpinShardResponse { result: write(&format!("{type}/{shard} unpinned"), options)? })
+    }
+    async fn reshard(&self, ask: Request<ReshardRequest>) -> Answer<ReshardResponse> {
+        let ReshardRequest { r#type, shards, options } = ask.into_inner();
+        ok(ReshardResponse { result: write(&format!("{type} in {shards} shards"), options)? })
     }
     async fn rebalance_shards(
         &self,

@@ -54,7 +54,29 @@ impl DataService for Fake {
             written: kept.is_empty().into(),
             unchanged: 0,
             kept,
+            ..Default::default()
         })
+    }
+
+    async fn replace_grain(&self, ask: Request<ReplaceGrainRequest>) -> Answer<ReplaceGrainResponse> {
+        let (old, new) = (Some("\"\u{9b}2J\"".into()), Some("5".into()));
+        let differences = vec![
+            Difference { state: "till".into(), old, new, ..Default::default() },
+            Difference { state: "pin".into(), secret: true, ..Default::default() },
+        ];
+        ok(ReplaceGrainResponse {
+            name: ask.into_inner().name,
+            differences,
+            omitted: 2,
+            not_rewound: vec!["bills".into()],
+        })
+    }
+
+    async fn rename_type(&self, ask: Request<RenameTypeRequest>) -> Answer<RenameTypeResponse> {
+        if !ask.get_ref().remove.is_empty() && ask.get_ref().revision != 7 {
+            return Err(Status::failed_precondition("this is not the revision of the check"));
+        }
+        ok(RenameTypeResponse { revision: 7, ..Default::default() })
     }
 
     async fn export_work(&self, ask: Request<ExportWorkRequest>) -> Answer<ExportWorkResponse> {
@@ -70,9 +92,12 @@ impl DataService for Fake {
     }
 
     async fn import_work(&self, ask: Request<ImportWorkRequest>) -> Answer<ImportWorkResponse> {
-        let lines = ask.into_inner().lines;
+        let (pass, ImportWorkRequest { lines, rerun, .. }) = (ask.get_ref().pass(), ask.into_inner());
         let (taken_bytes, written) = (lines.len() as u64, lines.split_whitespace().count() as u64);
-        ok(ImportWorkResponse { taken_bytes, written, ..Default::default() })
+        // In this rerun the work runs between its check and its store.
+        let (written, finished) =
+            if rerun == 9 && pass == ImportPass::Store { (0, written) } else { (written, 0) };
+        ok(ImportWorkResponse { taken_bytes, written, finished, ..Default::default() })
     }
 
     async fn erase_grain(&self, ask: Request<EraseGrainRequest>) -> Answer<EraseGrainResponse> {

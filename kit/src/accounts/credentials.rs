@@ -191,6 +191,12 @@ impl Credential {
     }
 
     #[transaction(join)]
+    async fn end_link_window(&mut self, _: &Ctx<Self>) -> Result<(), KitError> {
+        self.update(|binding| binding.proved_ms = 0);
+        Ok(())
+    }
+
+    #[transaction(join)]
     async fn release(&mut self, ctx: &Ctx<Self>) -> Result<(), CallError<KitError>> {
         Ok(self.binding.clear(ctx).await?)
     }

@@ -21,14 +21,14 @@ const MAX_HASHES: u32 = 60;
 
 /// A count that starts again when its time is over.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Window {
+struct Window {
     count: u32,
     end_ms: u64,
 }
 
 impl Window {
     /// Counts one more, if there is room.
-    pub fn admit(&mut self, now_ms: u64, length: Duration, max: u32) -> bool {
+    fn admit(&mut self, now_ms: u64, length: Duration, max: u32) -> bool {
         if now_ms >= self.end_ms {
             *self = Self { count: 0, end_ms: now_ms + millis(length) };
         }

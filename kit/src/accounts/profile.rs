@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     credentials::{CredentialRef, credential, name_credential},
-    limits::Window,
     passwords::PasswordHash,
 };
 use crate::{
@@ -19,9 +18,8 @@ use crate::{
 
 /// Closing an account releases all its devices in one transaction.
 const MAX_DEVICES: usize = 16;
-/// New devices of one account within [`LINKS_WINDOW`]. The store keeps the fence of a released credential for a while.
-const MAX_LINKS: u32 = 500;
-const LINKS_WINDOW: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// New devices in an account's life. The store keeps the key of a released credential until all nodes have restarted.
+const MAX_LINKS: u32 = 1_000;
 /// Every user can activate any account by asking for its name.
 const IDLE: Duration = Duration::from_secs(60);
 /// A user's own renames within [`RENAMES_WINDOW_MS`]. Each sends to the one index of names, whose inbox can fill.
@@ -44,7 +42,7 @@ struct Cooldowns {
     rename_window_end_ms: u64,
     link_pause_end_ms: u64,
     #[serde(default)]
-    links: Window,
+    link_count: u32,
 }
 
 /// What a user and the GMs know of an account.
@@ -182,7 +180,7 @@ impl Account {
             Proof::Password { name, hash } => {
                 Code::Conflict
                     .unless(self.profile.login_name.is_none(), "this account has a password already")?;
-                name_credential(ctx, &NameKeys::of(&name)?.normal)?
+                name_credential(ctx, &NameKeys::of(&name)?.into_new(ctx))?
                     .bind(ctx.text_key().to_owned(), Some(hash))
                     .await?;
                 Ok(self.set_profile(ctx, Profile { login_name: Some(name), ..self.profile.clone() })?)
@@ -222,6 +220,8 @@ impl Account {
         hash: PasswordHash,
     ) -> Result<(), CallError<KitError>> {
         self.swap_password(ctx, checked, hash).await?;
+        // Whoever else is still logged in could link a device again.
+        self.password(ctx).await?.end_link_window().await?;
         self.release_devices(ctx).await
     }
 
@@ -270,8 +270,11 @@ impl Account {
         )?;
         // Most guests never link a second device, and so store no cooldowns.
         if self.devices.insert(key.clone()) && !is_new_user {
-            let has_room = self.cooldowns.links.admit(now_ms(ctx), LINKS_WINDOW, MAX_LINKS);
-            Code::Limit.unless(has_room, "too many new devices in 30 days")?;
+            Code::Limit.unless(
+                self.cooldowns.link_count < MAX_LINKS,
+                "this account has linked too many devices; log in by password",
+            )?;
+            self.cooldowns.link_count += 1;
         }
         Code::Limit.unless(self.devices.len() <= MAX_DEVICES, "too many devices; unlink them first")?;
         credential(ctx, &key)?.bind(ctx.text_key().to_owned(), None).await

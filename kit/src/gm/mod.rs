@@ -20,7 +20,7 @@ use crate::{
     keys::user_key,
     mail::{BULLETIN, BulletinService, Letter, MailboxService},
     names::{NamesService, USERS},
-    wallet::WalletService,
+    wallet::{Memo, with_memo},
 };
 
 /// The key of the one grain. Any other would be a second audit log, and is refused.
@@ -42,9 +42,9 @@ impl Grain for Gm {
     type Service = GmService;
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
-            log: c.paged_table("log"),
-            ids_by_user: c.paged_table("ids_by_user"),
-            last_ban_ids: c.paged_table("last_ban_ids"),
+            log: c.paged_table("log").never_restored(),
+            ids_by_user: c.paged_table("ids_by_user").never_restored(),
+            last_ban_ids: c.paged_table("last_ban_ids").never_restored(),
         }
     }
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
@@ -240,9 +240,10 @@ impl Gm {
     ) -> Result<Record, CallError<KitError>> {
         by.check()?;
         let id = self.log.len() as u64 + 1;
+        let memo = |cause| Memo::new(cause).party(&by.operator).note(format!("audit record {id}"));
         match (act.clone(), user.as_deref().map(user_key).transpose()?) {
-            (Act::Grant { goods }, Some(user)) => ctx.get::<WalletService>(user).credit(goods).await?,
-            (Act::Revoke { goods }, Some(user)) => ctx.get::<WalletService>(user).debit(goods).await?,
+            (Act::Grant { goods }, Some(user)) => with_memo(ctx, user, &memo("grant")).credit(goods).await?,
+            (Act::Revoke { goods }, Some(user)) => with_memo(ctx, user, &memo("revoke")).debit(goods).await?,
             (Act::Mail { letter }, Some(user)) => ctx.get::<MailboxService>(user).deliver(letter).await?,
             (Act::Recall { number }, _) => ctx.get::<BulletinService>(BULLETIN).recall(number).await?,
             _ if act.is_deferred() => ctx.send::<GmService>(GM).carry_out(id, None)?,

@@ -8,7 +8,12 @@ pub use letter::{Letter, Mail};
 use millet::{Table, prelude::*};
 use serde::{Deserialize, Serialize};
 
-use crate::{Code, Goods, KitError, clock::now_ms, keys::sharded, wallet::WalletService};
+use crate::{
+    Code, Goods, KitError,
+    clock::now_ms,
+    keys::sharded,
+    wallet::{Memo, with_memo},
+};
 
 /// A further letter replaces the oldest one that holds no goods.
 const MAX_LETTERS: usize = 200;
@@ -34,7 +39,10 @@ impl Grain for Mailbox {
         sharded()
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { counters: c.state("counters"), letters: c.table("letters") }
+        Self {
+            counters: c.state::<Counters>("counters").never_restored(),
+            letters: c.table("letters").never_restored(),
+        }
     }
     millet::states!(counters, letters);
 }
@@ -96,7 +104,8 @@ impl Mailbox {
         let mail = self.find(ctx, id)?;
         Code::Conflict.unless(!mail.is_claimed, "this letter is claimed already")?;
         (mail.is_read, mail.is_claimed) = (true, true);
-        ctx.get::<WalletService>(ctx.key().clone()).credit(mail.letter.goods.clone()).await?;
+        let memo = Memo::new("mail").note(&mail.letter.subject);
+        with_memo(ctx, ctx.key().clone(), &memo).credit(mail.letter.goods.clone()).await?;
         Ok(mail.letter.goods.clone())
     }
 

@@ -12,7 +12,7 @@ use crate::{
     clock::now_ms,
     keys::{end_if_empty, sharded, user_key},
     names::{NamesService, ORGS},
-    wallet::WalletService,
+    wallet::{Memo, with_memo},
 };
 
 /// An org is erased so long after its end. Its last member can found it again at once, without meeting the erasure.
@@ -60,7 +60,11 @@ impl Grain for Org {
         sharded()
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { name: c.state("name"), seats: c.table("seats"), treasury: c.state("treasury") }
+        Self {
+            name: c.state("name"),
+            seats: c.table("seats"),
+            treasury: c.state::<Goods>("treasury").never_restored(),
+        }
     }
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         end_if_empty(ctx, |org| org.seats.is_empty());
@@ -137,7 +141,8 @@ impl Org {
             ctx.send::<NamesService>(ORGS).insert(Named { name, id })?;
         } else if self.seats.is_empty() {
             ctx.send::<NamesService>(ORGS).remove(Named { name: take(&mut *self.name), id })?;
-            ctx.get::<WalletService>(user_key(&actor)?).credit(take(&mut *self.treasury)).await?;
+            let memo = Memo::new("org_end").party(ctx.text_key());
+            with_memo(ctx, user_key(&actor)?, &memo).credit(take(&mut *self.treasury)).await?;
             ctx.send_after::<OrgService>(ctx.key().clone(), ERASE_AFTER).begin_erasure()?;
         }
         Ok(changes)

@@ -10,13 +10,17 @@ use super::{
 use crate::{
     Code, Goods, KitError, Named,
     keys::{sharded, user_key},
-    names::{NameKeys, NamesService, ORGS, new_name},
-    wallet::WalletService,
+    names::{NameKeys, NamesService, ORGS, may_be_key, new_name},
+    wallet::{Memo, with_memo},
 };
+
+/// Orgs that a user can ever found. The store keeps the key of an ended one until all nodes have restarted.
+const MAX_FOUNDED: u32 = 500;
 
 /// The grain `kit.Member/USER`.
 pub struct Member {
     membership: Persistent<Option<Membership>>,
+    founded: Persistent<u32>,
 }
 
 /// The one org that a user is in, or has applied to.
@@ -35,9 +39,9 @@ impl Grain for Member {
         sharded()
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
-        Self { membership: c.state("membership") }
+        Self { membership: c.state("membership"), founded: c.state("founded") }
     }
-    millet::states!(membership);
+    millet::states!(membership, founded);
 }
 
 #[millet::grain(name = "kit.Member", key = text)]
@@ -63,14 +67,14 @@ impl Member {
     /// The leader and size of any org.
     #[client]
     async fn summary(&self, ctx: &Ctx<Self>, name: String) -> Result<Summary, CallError<KitError>> {
-        let keys = NameKeys::of(&name)?;
-        if let Some(legacy) = keys.legacy {
-            match ctx.get::<OrgService>(Key::text(&legacy)?).summary().await {
+        let (first, keys) = org_keys(&name);
+        if let Some(first) = first {
+            match ctx.get::<OrgService>(Key::text(&first)?).summary().await {
                 Err(CallError::App(KitError { code: Code::NotFound, .. })) => {}
                 answer => return answer,
             }
         }
-        ctx.get::<OrgService>(Key::text(&keys.normal)?).summary().await
+        ctx.get::<OrgService>(Key::text(&keys?.normal)?).summary().await
     }
 
     /// The roster and treasury of the user's org.
@@ -88,8 +92,14 @@ impl Member {
     #[transaction]
     async fn found(&mut self, ctx: &Ctx<Self>, name: String) -> Result<(), CallError<KitError>> {
         self.check_free()?;
-        let request = Request::Found(new_name(&name)?);
-        self.ask(ctx, org_key(ctx, &name).await?, request).await
+        Code::Limit.unless(*self.founded < MAX_FOUNDED, "you have founded too many orgs; apply to one")?;
+        *self.founded += 1;
+        let shown = new_name(&name)?;
+        Code::Conflict.unless(
+            shown == name || !exists(ctx, &org_key(ctx, &name).await?).await?,
+            "this name is taken",
+        )?;
+        self.ask(ctx, org_key(ctx, &shown).await?, Request::Found(shown)).await
     }
 
     /// Applies to an org.
@@ -146,7 +156,8 @@ impl Member {
     async fn deposit(&mut self, ctx: &Ctx<Self>, goods: Goods) -> Result<(), CallError<KitError>> {
         let org = self.own_org(ctx)?;
         org.require(ctx.text_key().to_owned(), Role::Member).await?;
-        ctx.get::<WalletService>(ctx.key().clone()).debit(goods.clone()).await?;
+        let memo = Memo::new("deposit").party(org.key()?.to_string());
+        with_memo(ctx, ctx.key().clone(), &memo).debit(goods.clone()).await?;
         org.credit(goods).await
     }
 
@@ -160,7 +171,8 @@ impl Member {
         user: String,
         goods: Goods,
     ) -> Result<(), CallError<KitError>> {
-        let (org, wallet) = (self.own_org(ctx)?, ctx.get::<WalletService>(user_key(&user)?));
+        let org = self.own_org(ctx)?;
+        let wallet = with_memo(ctx, user_key(&user)?, &Memo::new("pay_out").party(org.key()?.to_string()));
         org.require(ctx.text_key().to_owned(), Role::Leader).await?;
         org.require(user, Role::Member).await?;
         org.debit(goods.clone()).await?;
@@ -236,13 +248,23 @@ impl Member {
     }
 }
 
+/// A key that comes first if an org has it, and the keys of the name. An org's key may stand for its name.
+fn org_keys(name: &str) -> (Option<String>, Result<NameKeys, KitError>) {
+    match NameKeys::of(name) {
+        Ok(keys) => (keys.legacy.clone(), Ok(keys)),
+        Err(error) => (may_be_key(name).then(|| name.to_owned()), Err(error)),
+    }
+}
+
 /// Within a transaction: the key of the org that has this name, or would get it.
 async fn org_key(ctx: &Ctx<Member>, name: &str) -> Result<String, CallError<KitError>> {
-    let keys = NameKeys::of(name)?;
-    if let Some(legacy) = keys.legacy
-        && ctx.get::<OrgService>(Key::text(&legacy)?).exists().await.map_err(PlatformError::from)?
-    {
-        return Ok(legacy);
+    match org_keys(name) {
+        (Some(first), _) if exists(ctx, &first).await? => Ok(first),
+        (Some(_), Ok(keys)) if exists(ctx, &keys.normal).await? => Ok(keys.normal),
+        (_, keys) => Ok(keys?.into_new(ctx)),
     }
-    Ok(keys.normal)
+}
+
+async fn exists(ctx: &Ctx<Member>, key: &str) -> Result<bool, CallError<KitError>> {
+    Ok(ctx.get::<OrgService>(Key::text(key)?).exists().await.map_err(PlatformError::from)?)
 }

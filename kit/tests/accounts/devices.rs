@@ -57,6 +57,7 @@ async fn a_new_device_needs_the_password_and_can_end_with_it() {
     ask(&ada, "Login/0.change_password_and_unlink", json!({ "old": "first one", "new": GOOD }))
         .await
         .unwrap();
+    assert_refused(ask(&ada, "Login/0.link_device", device("b")).await, "needs the password");
     for letter in ["a", "b"] {
         assert_refused(by_device(&cluster, letter, false).await, "no account");
     }
@@ -76,15 +77,14 @@ async fn a_guest_keeps_the_last_device() {
 async fn unlinked_devices_leave_the_store_and_new_ones_are_limited() {
     let cluster = start(describe).await;
     let (ada, user) = register(&cluster).await;
-    let links = json!({ "count": 499, "end_ms": u64::MAX });
     let cooldowns =
-        json!({ "rename_count": 0, "rename_window_end_ms": 0, "link_pause_end_ms": 0, "links": links });
+        json!({ "rename_count": 0, "rename_window_end_ms": 0, "link_pause_end_ms": 0, "link_count": 999 });
     stored::write(&cluster, grain_id::<AccountService>(key(&user)), "cooldowns", cooldowns).await;
     ask(&ada, "Login/0.link_device", device("a")).await.unwrap();
     assert!(binding(&cluster, "device", &"a".repeat(32)).await.is_some());
     ask(&ada, "Account.unlink_devices", json!({})).await.unwrap();
     assert_eq!(binding(&cluster, "device", &"a".repeat(32)).await, None);
-    assert_refused(ask(&ada, "Login/0.link_device", device("b")).await, "too many new devices");
+    assert_refused(ask(&ada, "Login/0.link_device", device("b")).await, "linked too many devices");
 }
 
 #[tokio::test(start_paused = true)]

@@ -142,4 +142,6 @@ async fn released_orgs_keep_their_names() {
         assert_eq!(ask(&ada, "Member.membership", json!({})).await.unwrap()["org"], id);
         ask(&ada, "Member.leave", json!({})).await.unwrap();
     }
+    cluster.get::<FounderService>(0).found("Café２".into()).await.unwrap();
+    assert_refused(ask(&ada, "Member.found", json!({ "name": "Cafe\u{301}２" })).await, "taken");
 }

@@ -26,11 +26,19 @@ declare namespace Admin {
     GetClient: [GetClientRequest, GetClientResponse];
     ListRooms: [ListRoomsRequest, ListRoomsResponse];
     GetRoom: [GetRoomRequest, GetRoomResponse];
+    ListChanges: [ListChangesRequest, ListChangesResponse];
+    DiffPast: [DiffPastRequest, DiffPastResponse];
     ListReminders: [ListRemindersRequest, ListRemindersResponse];
   }
   interface CallGrainRequest { name?: GrainName; method: string; argumentsJson: string }
   interface CallGrainResponse { resultJson: string }
+  interface ChangeCause { method: string; caller: string; sender: string; user: string; sinceMs: string }
+  interface ChangeFilter { method?: string; build?: string; state?: string; fromMs?: string; toMs?: string }
   interface ClientState { user: string; node: string; address: string; connectedMs: string }
+  interface DataFileState { path: string; sha256: string; problem?: string }
+  interface DiffPastRequest { name?: GrainName; from?: HistoryPoint; to?: HistoryPoint; state?: string }
+  interface DiffPastResponse { differences: Difference[]; omitted: string }
+  interface Difference { state: string; row: string; path: string; old?: string; new?: string; secret: boolean }
   interface DrainNodeRequest { node: string; options?: WriteOptions }
   interface DrainNodeResponse { result?: WriteResult; activations: string; shards: string }
   interface Event { revision: string; kind: string; what: string; timeMs: string; node: string; nodeName: string; session: string; subject: string; grant: string; why: string; index: number }
@@ -49,17 +57,21 @@ declare namespace Admin {
   interface GetStateRequest { name?: GrainName; state: string }
   interface GetStateResponse { states: StoredState[] }
   interface GetStatusRequest {  }
-  interface GetStatusResponse { cluster: string; version: string; health: string; revision: string; groups: GroupState[]; members: MemberState[]; nodes: NodeState[]; types: TypeCount[]; warnings: string[]; leases?: string }
+  interface GetStatusResponse { cluster: string; version: string; health: string; revision: string; groups: GroupState[]; members: MemberState[]; nodes: NodeState[]; types: TypeCount[]; warnings: string[]; leases?: string; unowned: UnownedShards[] }
   interface GrainFailure { agoMs: string; method: string; what: string }
   interface GrainFilter { type: string; node: string; idleMs: string; mailbox: number; runningMs: string; quarantined: boolean }
   interface GrainMethod { name: string; arguments: string[]; outside: boolean }
   interface GrainName { type: string; key: string }
   interface GrainState { name?: GrainName; node: string; nodeName: string; phase: string; mailbox: number; running: string; runningMs: string; idleMs: string; session: string; grant: string; generation: number; activation: number; shard?: number; quarantinedMs: string }
   interface GroupState { name: string; leader: string; term: string; committed: string; applied: string }
+  interface HistoryEntry { number: string; timeMs: string; causes: ChangeCause[]; build: string; transaction: string; states: string[]; gaps: string[]; partners: string[]; receivers: string[] }
+  interface HistoryPoint { timeMs?: string; before?: string }
   interface HotGrain { name?: GrainName; nodeName: string; callsPerSecond: number }
   interface InboxMessage { id: string; state: string; sender?: GrainName; method: string; argumentsJson: string; arguments: string; sentMs: string; dueMs: string; parkedMs: string; reason: string }
   interface InboxState { name?: GrainName; due: string; timed: string; parked: string; lateMs: string }
   interface LeaseEvent { revision: string; timeMs: string; what: string; node: string; nodeName: string; session: string; grant: string; why: string }
+  interface ListChangesRequest { name?: GrainName; filter?: ChangeFilter; page?: Page }
+  interface ListChangesResponse { changes: HistoryEntry[]; nextToken: string; retentionMs: string }
   interface ListClientsRequest { after: string; limit: number }
   interface ListClientsResponse { clients: ClientState[]; missing: string[]; more: boolean }
   interface ListEventsRequest { kinds: string[] }
@@ -79,14 +91,14 @@ declare namespace Admin {
   interface ListRowsRequest { name?: GrainName; store: string; table: string; token: string; operationId: string }
   interface ListRowsResponse { lines: string[]; nextToken: string }
   interface ListShardsRequest { type: string }
-  interface ListShardsResponse { shards: ShardInfo[]; revision: string; notes: string[] }
+  interface ListShardsResponse { shards: ShardInfo[]; revision: string; notes: string[]; formerCounts: number[] }
   interface ListStoredRequest { type: string; page?: Page }
   interface ListStoredResponse { grains: StoredGrain[]; nextToken: string; skippedStores: string[] }
   interface ListTablesRequest { name?: GrainName }
   interface ListTablesResponse { tables: StoredTable[] }
   interface MemberState { id: string; addr: string; voter: boolean; answers: boolean; lag: string[] }
   interface MessageFilter { type: string; key?: string; id?: string }
-  interface NodeState { id: string; name: string; session: string; state: string; peerAddr: string; apiAddr: string; answers: boolean; version: string; lag: string; sessionAgeMs: string; uptimeMs: string; activations: string; turns: string; ready: boolean; validForMs: string; memoryBytes: string; types: string[]; member: string; quarantined: string; certificateEndsInMs?: string; labels: Record<string, string>; waitsFor: string }
+  interface NodeState { id: string; name: string; session: string; state: string; peerAddr: string; apiAddr: string; answers: boolean; version: string; lag: string; sessionAgeMs: string; uptimeMs: string; activations: string; turns: string; ready: boolean; validForMs: string; memoryBytes: string; types: string[]; member: string; quarantined: string; certificateEndsInMs?: string; labels: Record<string, string>; waitsFor: string; build: string; files: DataFileState[] }
   interface OperationRecord { operationId: string; method: string; timeMs: string; from: string; request: string; outcome: string }
   interface Owner { node: string; nodeName: string; session: string; grant: string; generation: number; shard?: number }
   interface Page { size: number; token: string }
@@ -108,6 +120,7 @@ declare namespace Admin {
   interface TypeTraffic { type: string; lastMinute?: Traffic; calls: string[] }
   interface UndrainNodeRequest { node: string; options?: WriteOptions }
   interface UndrainNodeResponse { result?: WriteResult }
+  interface UnownedShards { type: string; count: number; shards: number; isHosted: boolean }
   interface WriteOptions { operationId: string; dryRun: boolean; ifRevision: string; timeoutMs: string; confirm: string }
   interface WriteResult { operationId: string; done: boolean; steps: string[]; revision: string }
 }

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use millet_core::{AppError, ErrorKind};
+use millet_core::{AppError, ErrorKind, MethodInfo};
 use prost_reflect::{DescriptorPool, MessageDescriptor};
 
 use crate::{Interfaces, interfaces::Method, json};
@@ -19,6 +19,11 @@ impl JsonMethod {
     /// There is no such method.
     pub fn new(interfaces: &Interfaces, service: &str, method: &str) -> Result<Self, ErrorKind> {
         Ok(Self(interfaces.by_name(service, method)?.1.clone()))
+    }
+
+    /// The method's stored name, its id and its kind.
+    pub fn info(&self) -> &MethodInfo {
+        &self.0.info
     }
 
     /// Encodes arguments from a JSON object.

@@ -1,11 +1,13 @@
 //! Backups, and recovery of a new cluster (R16) from a backup file or from the directory of a member that has lost its
 //! quorum for good. This module works offline. `service::backup` takes backups; `millet_proto::backup` is the format.
 
+mod reader;
 mod recover;
 mod source;
 
 use millet_proto::wire::BackupHeader;
 
+pub use reader::BackupReader;
 pub use recover::{NewMember, Recovered, force_new_cluster, restore};
 pub use source::{Counted, verify};
 

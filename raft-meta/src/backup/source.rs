@@ -32,7 +32,7 @@ use crate::{
 /// Bytes read at once.
 const CHUNK: usize = 256 * 1024;
 /// Memory the scratch engine may use for its cache.
-const CACHE_BYTES: u64 = 64 * 1024 * 1024;
+pub(super) const CACHE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Reads a file sequentially.
 struct FileReader {

@@ -126,6 +126,24 @@ impl SteerClient {
         self.ask(message, send, false).await?.moves.into_iter().map(moving).collect()
     }
 
+    /// Begins to replace this generation of a type with one of `shards` shards, or only asks whether it could. Returns
+    /// whether the change is under way or done.
+    ///
+    /// Cancel safety: a dropped future leaves the outcome unknown; repeating is safe.
+    pub async fn reshard(
+        &self,
+        ty: &GrainType,
+        generation: u32,
+        shards: u32,
+        only_check: bool,
+    ) -> Result<bool, MetaError> {
+        let (cluster, r#type) = (self.channels.cluster.to_string(), ty.to_string());
+        let message =
+            wire::SteerReshardRequest { cluster, forwarded: false, r#type, generation, shards, only_check };
+        let send = |channel, m| async move { Wire::new(channel).reshard(m).await };
+        Ok(self.ask(message, send, true).await?.has_begun)
+    }
+
     /// Sends a request with retries. `may_repeat`: retry even after an unknown outcome.
     async fn ask<Q: Clone, T, F>(
         &self,

@@ -28,6 +28,8 @@ pub struct StateClient {
     loads: Arc<Batcher<Ops>>,
     /// Batched separately, because a cluster in an upgrade refuses their whole batch.
     commits: Arc<Batcher<Ops>>,
+    /// The same, for an upgrade from a build that has commits of fewer parts.
+    wide_commits: Arc<Batcher<Ops>>,
     queries: Arc<Batcher<Queries>>,
     seals: Arc<Batcher<Seals>>,
 }
@@ -41,6 +43,7 @@ impl StateClient {
             loads: start("state-load"),
             ops: start("state-batch"),
             commits: start("state-commit"),
+            wide_commits: start("state-wide-commit"),
             queries: Arc::new(Batcher::start(
                 Queries(Arc::clone(&channels)),
                 "state-query",
@@ -148,7 +151,8 @@ impl StateStore for StateClient {
 
     fn commit(&self, commit: Commit) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
-            match self.commits.ask(Op::Commit(commit)).await? {
+            let batcher = if commit.is_wide() { &self.wide_commits } else { &self.commits };
+            match batcher.ask(Op::Commit(commit)).await? {
                 Done::Committed => Ok(()),
                 Done::Stored(_) | Done::Written(_) | Done::Opened => Err(unfit()),
             }

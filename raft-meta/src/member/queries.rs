@@ -73,6 +73,16 @@ impl Member {
         })
     }
 
+    /// The numbers of shards that types had before they were changed.
+    pub fn former_shard_counts(&self) -> Vec<(GrainType, u32)> {
+        let Some(running) = self.shared.running() else { return Vec::new() };
+        let machine = running.machine.read();
+        let counts = machine.types().flat_map(|(ty, entry)| {
+            machine.former_shard_counts(ty).map(|shards| (entry.row().ty.clone(), shards))
+        });
+        counts.collect()
+    }
+
     /// The number of leases per session and type. Reads counters and scans no rows.
     pub fn lease_counts(&self) -> Option<LeaseCounts> {
         let running = self.shared.running()?;

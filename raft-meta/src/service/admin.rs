@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 use super::{forward::at_leader, not_done, refused};
 use crate::{
     leader::Steering,
-    machine::{Decision, Labelling, ShardSet},
+    machine::{Decision, Labelling, Resharding, ShardSet},
     member::{self, AdminError, Running, Shared},
     raft::ProposeError,
 };
@@ -104,6 +104,12 @@ async fn rebalance(
     Ok(wire::SteeredRebalance { moves: plan.into_iter().filter_map(told).collect() })
 }
 
+async fn reshard(running: &Running, r: wire::SteerReshardRequest) -> Result<wire::SteeredReshard, Status> {
+    let change = Resharding { ty: grain_type(&r.r#type)?.id(), generation: r.generation, shards: r.shards };
+    let command = |to| member::AdminCommand::Reshard { change, only_check: r.only_check, to };
+    Ok(wire::SteeredReshard { has_begun: ask(running, command).await? })
+}
+
 #[tonic::async_trait]
 impl Steer for Service {
     async fn evict(
@@ -144,5 +150,13 @@ impl Steer for Service {
     ) -> Result<Response<wire::SteeredRebalance>, Status> {
         let there = |leader, m| async move { SteerClient::new(leader).rebalance(m).await };
         at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), rebalance, there).await
+    }
+
+    async fn reshard(
+        &self,
+        request: Request<wire::SteerReshardRequest>,
+    ) -> Result<Response<wire::SteeredReshard>, Status> {
+        let there = |leader, m| async move { SteerClient::new(leader).reshard(m).await };
+        at_leader(&self.0, request, |m| (&m.cluster, &mut m.forwarded), reshard, there).await
     }
 }

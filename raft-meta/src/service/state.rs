@@ -16,7 +16,7 @@ use super::{
     not_done, refused, running,
 };
 use crate::{
-    machine::{BUDGETS_LEVEL, COMMIT_LEVEL},
+    machine::{BUDGETS_LEVEL, COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
     member::{IN_FLIGHT, Running, Shared},
     raft::MESSAGE_BYTES,
     state::{StateCommand, StateReader, StateReply, StateResult, is_over_quota, read_bytes},
@@ -156,6 +156,15 @@ impl Service {
 
     async fn write(&self, running: &Running, ops: Vec<Op>) -> Result<Vec<StateResult>, Status> {
         let level = self.0.feature_level(running);
+        // An older member could not read the entry, and would stop (R24).
+        if level < WIDE_COMMIT_LEVEL
+            && ops.iter().any(|op| matches!(op, Op::Commit(commit) if commit.is_wide()))
+        {
+            return Err(Status::invalid_argument(format!(
+                "a commit may have only {} states until all metadata members are upgraded",
+                millet_core::limits::COMMIT_PARTS
+            )));
+        }
         let command = match level >= COMMIT_LEVEL {
             true => StateCommand::Packed {
                 ops: ops.into_iter().map(Into::into).collect(),

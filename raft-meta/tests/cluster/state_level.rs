@@ -10,7 +10,7 @@ use std::{
 };
 
 use millet_core::{
-    SessionId,
+    SessionId, limits,
     store::{Change, Commit, MoveSource, Part, RowRange, StateStore, StoreError, Version, Write},
 };
 use millet_proto::wire::{
@@ -21,7 +21,7 @@ use millet_proto::wire::{
 use millet_raft_meta::{
     Member,
     client::{ClientOptions, StateClient},
-    machine::COMMIT_LEVEL,
+    machine::{COMMIT_LEVEL, WIDE_COMMIT_LEVEL},
 };
 use millet_testkit::{TokioSpawner, until_async, until_ok};
 use tonic::{
@@ -101,6 +101,16 @@ async fn r24_commits_seals_and_the_quota_wait_until_every_member_knows_them() {
     until_ok("the level is raised", async || store.commit(commit.clone()).await, LIMIT).await;
     let growth = store.save(Write { slot: "other", ..write }, "x".into()).await.unwrap_err();
     assert!(growth.to_string().contains("quota"), "{growth}");
+
+    let check = |key| Part::new(Write { grain: &player(key), ..write }, Change::Check);
+    let [narrow, wide] = [limits::COMMIT_PARTS, limits::TRANSACTION_PARTS]
+        .map(|count| Commit::new((2..).take(count).map(check).collect()).unwrap());
+    let (refused, beside) = tokio::join!(store.commit(wide.clone()), store.commit(narrow));
+    assert!(refused.as_ref().is_err_and(|why| why.to_string().contains("are upgraded")), "{refused:?}");
+    assert_eq!(beside, Ok(()));
+    level.store(WIDE_COMMIT_LEVEL, Relaxed);
+    until_ok("wide commits are taken", async || store.commit(wide.clone()).await, LIMIT).await;
+
     for addr in &addrs {
         assert_eq!(through(addr).seal("db", false).await, Ok(Some("db".into())));
         let page = through(addr).rows(RowRange::all(grain, "main")).await.unwrap();

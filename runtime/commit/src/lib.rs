@@ -4,6 +4,7 @@
 //! This crate knows an activation only as a [`Resident`], and calls methods in wire form. So it is compiled once.
 //!
 //! - `transaction` (G10), `inbox` and its `sweeps` (G9), `once` (G11). `answering` gives them other nodes' requests.
+//! - `recording` adds an entry of the grain's `history` to each commit (G13).
 //! - `watch`: what the crate `millet-views` needs of an activation.
 //! - `loan`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
 //! - `pipeline`: an activation's commits, one after another, and the outputs that wait for them. `storing`: one commit.
@@ -20,12 +21,14 @@ mod answering;
 mod dormancy;
 mod errors;
 pub mod fields;
+pub mod history;
 pub mod inbox;
 mod loan;
 mod message;
 mod node;
 mod once;
 mod pipeline;
+mod recording;
 mod resident;
 pub mod rules;
 mod state;
@@ -41,6 +44,7 @@ pub use active::Active;
 pub use dormancy::InboxUser;
 pub use millet_directory::neighbours::Deaths;
 pub use node::{Node, counters::Counter};
+pub use recording::OperatorWrite;
 pub use resident::{Cause, Finished, Lent, Resident, Settings};
 pub use rules::retry::Retry;
 pub use state::Commits;

@@ -13,6 +13,7 @@ use crate::{
         staging::Due,
         undo::Undo,
     },
+    rules::Timestamp,
     state::{Job, Requests},
     storing::{Changes, InboxChange},
 };
@@ -102,6 +103,7 @@ impl<'a> Loan<'a> {
         if self.lent.is_broken() || self.lent.flush().await.is_err() {
             return Err(ErrorKind::Fenced);
         }
+        self.active.checkpoint_causes();
         let undo = self.active.node().store().map(drop).and_then(|()| Undo::take(&mut self.fields()));
         undo.map_err(|why| ErrorKind::Aborted { why })
     }
@@ -113,19 +115,26 @@ impl<'a> Loan<'a> {
         let restored = if self.lent.is_broken() { Ok(()) } else { undo.restore(&mut self.fields()) };
         if let Err(why) = restored {
             self.active.end(format!("a turn could not be rolled back: {why}"));
+        } else if !self.lent.is_broken() {
+            self.active.forget_causes();
         }
     }
 
     /// All changes and sends since `undo`, with a check for every other state.
-    pub(crate) async fn changes(&mut self, undo: &Undo, inbox: InboxChange) -> Result<Changes, ErrorKind> {
+    pub(crate) async fn changes(
+        &mut self,
+        undo: &Undo,
+        inbox: InboxChange,
+        transaction: Option<Timestamp>,
+    ) -> Result<Changes, ErrorKind> {
         let (active, sent) = (self.active.clone(), self.active.state().sent.0.clone());
-        active.changes(&mut self.fields(), Due::Since(undo), sent, inbox).await
+        active.changes(&mut self.fields(), Due::Since(undo), sent, inbox, transaction).await
     }
 
     /// Gives all changes and sends since `undo` to the pipeline. After an error they are rolled back.
     pub(crate) async fn stage(&mut self, undo: &mut Undo, inbox: InboxChange) -> Result<(), ErrorKind> {
         let active = self.active.clone();
-        let changes = self.changes(undo, inbox).await.inspect_err(|_| self.restore(undo))?;
+        let changes = self.changes(undo, inbox, None).await.inspect_err(|_| self.restore(undo))?;
         undo.keep(&mut self.fields(), &changes.parts).map_err(|why| active.end(why))?;
         active.state().sent = Default::default();
         active.stage(&mut self.fields(), changes);

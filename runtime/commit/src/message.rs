@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::{Retry, wire};
 
 const FORMAT: u8 = 1;
+/// The method of the messages by which a grain removes its expired answers, and its expired history.
+pub(crate) const FORGET: &str = "(forget)";
 
 /// A stored call.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

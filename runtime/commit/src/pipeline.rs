@@ -6,7 +6,10 @@
 
 use std::collections::VecDeque;
 
-use millet_core::{BoxFuture, ErrorKind, limits, sabotage, store::StoreError};
+use millet_core::{
+    BoxFuture, ErrorKind, limits, sabotage,
+    store::{Outgoing, StoreError},
+};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -78,9 +81,27 @@ impl Active {
     /// `Unknown`, whose text says why they fit into no commit. It ends the activation.
     pub fn stage_turn<'a>(&'a self, fields: Fields<'a>) -> BoxFuture<'a, Result<(), ErrorKind>> {
         let (sent, _) = std::mem::take(&mut self.state().sent);
+        self.stage_due(fields, if sent.is_empty() { Due::Through } else { Due::Automatic }, sent)
+    }
+
+    /// Saves the fields that are due, and waits for the store. Errors as [`stage_turn`](Self::stage_turn).
+    ///
+    /// Cancel safety: the fields are staged, or still count as changed.
+    pub fn save<'a>(self, fields: Fields<'a>, due: Due<'a>) -> BoxFuture<'a, Result<(), ErrorKind>> {
         Box::pin(async move {
-            let due = if sent.is_empty() { Due::Through } else { Due::Automatic };
-            let changes = self.changes(fields, due, sent, InboxChange::default()).await;
+            self.stage_due(fields, due, Vec::new()).await?;
+            self.commits.stored().await
+        })
+    }
+
+    fn stage_due<'a>(
+        &'a self,
+        fields: Fields<'a>,
+        due: Due<'a>,
+        sent: Vec<Outgoing>,
+    ) -> BoxFuture<'a, Result<(), ErrorKind>> {
+        Box::pin(async move {
+            let changes = self.changes(fields, due, sent, InboxChange::default(), None).await;
             self.stage(
                 fields,
                 changes.map_err(|error| self.end(format!("{TURN} was not saved: {}", reason(error))))?,
@@ -89,7 +110,7 @@ impl Active {
         })
     }
 
-    pub(crate) fn stage(&self, fields: Fields<'_>, Changes { parts, needs_commit }: Changes) {
+    pub(crate) fn stage(&self, fields: Fields<'_>, Changes { parts, needs_commit, recorded }: Changes) {
         let mut state = self.state();
         if state.pipeline.failure.is_some() || !needs_commit {
             return;
@@ -105,6 +126,9 @@ impl Active {
         }
         let group = stages.back_mut().and_then(|stage| stage.group.as_mut()).expect("the last stage is open");
         let saved: Vec<_> = parts.iter().filter_map(|part| Some((part, group.add(part)?))).collect();
+        if let Some(correction) = recorded.and_then(|recorded| recorded.accept(&saved)) {
+            group.add(&correction);
+        }
         drop(state);
         if needs_task {
             self.node().spawner.spawn("commits", Box::pin(self.clone().send_stages()));

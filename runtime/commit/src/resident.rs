@@ -2,14 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::fields::{Owner, field::Visitor};
+use crate::fields::{Owner, field::Visitor, slots::Slot};
 use bytes::Bytes;
 use millet_core::{
     BoxFuture, Envelope, ErrorKind, MethodId, Outcome,
     marks::{Fingerprint, Marks},
 };
 
-use crate::{Node, Try};
+use crate::{Node, Try, history::Terms};
 
 /// An activation. Until it has lent its grain once, it may have no lease and no token.
 pub trait Resident: Owner {
@@ -17,6 +17,10 @@ pub trait Resident: Owner {
     fn node(&self) -> &Arc<Node>;
     /// The options of its type.
     fn settings(&self) -> Settings;
+    /// `None` unless its type has history.
+    fn history(&self) -> Option<Terms<'_>>;
+    /// The states and tables that grains of its type have declared.
+    fn slots(&self) -> Vec<Arc<Slot>>;
     /// The name and marks of a method, if this build has it.
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)>;
     /// Reads the arguments of a `#[once]` method.

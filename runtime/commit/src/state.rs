@@ -6,7 +6,7 @@ use std::{
     task::Waker,
 };
 
-use crate::fields::PagedTable;
+use crate::fields::{PagedTable, cargo::Cargo};
 use millet_core::{
     BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, Outcome, RequestId, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
@@ -17,6 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 
 use crate::{
     Cause, Lent,
+    history::journal::Journal,
     rules::{Attempt, deaths::Counts, group::Group, lock::Lock, members::Members},
 };
 
@@ -57,6 +58,7 @@ pub(crate) struct State {
     pub(crate) requests: Option<Box<Requests>>,
     /// Changes with each exclusive turn, while a view is watched.
     pub(crate) turns: Option<watch::Sender<()>>,
+    pub(crate) journal: Option<Arc<Journal>>,
     pub(crate) driver: Driver,
     pub(crate) pipeline: Pipeline,
     pub(crate) lock: Lock<Box<Joining>>,
@@ -165,6 +167,8 @@ pub(crate) struct LockRequest {
     pub(crate) taken: Option<MessageId>,
     /// The turns that wait for the transaction, if it waits here for as long as it takes.
     pub(crate) callers: Option<Callers>,
+    /// The transaction's removed rows, if the answer takes them back to a caller.
+    pub(crate) cargo: Option<Arc<Cargo>>,
 }
 
 /// Turns outside a transaction that wait for it: the id of their call, their chain, and since when it waits here.

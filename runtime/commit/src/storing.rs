@@ -17,7 +17,8 @@ use crate::{
         staging::{self, Due, Staged},
         writing::{self, Request},
     },
-    rules::{deaths::Counts, is_change},
+    history::journal::Recorded,
+    rules::{Timestamp, deaths::Counts, is_change},
 };
 
 /// What a commit does with the inbox of its own grain.
@@ -39,6 +40,8 @@ pub(crate) struct Changes {
     pub(crate) parts: Vec<Part>,
     /// The turn has written something, if only what was there (G2a).
     pub(crate) needs_commit: bool,
+    /// The last part is that of the history.
+    pub(crate) recorded: Option<Box<Recorded>>,
 }
 
 impl Active {
@@ -49,6 +52,7 @@ impl Active {
         due: Due<'_>,
         sent: Vec<Outgoing>,
         InboxChange { taken, counts }: InboxChange,
+        transaction: Option<Timestamp>,
     ) -> Result<Changes, ErrorKind> {
         let (owner, unfit) = (self.owner(), |why| ErrorKind::Aborted { why });
         let (store, grain) = (self.node().store().map_err(unfit)?, owner.grain());
@@ -66,7 +70,7 @@ impl Active {
         let mut parts: Vec<_> = staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect();
         // Messages need a part whose version rises. Those that are taken need the one that every reader of the inbox opens.
         if !taken.is_empty() || counts.is_some() || (!sent.is_empty() && !parts.iter().any(is_change)) {
-            let write = owner.write(&grain, INBOX_SLOT, self.open_inbox().await?);
+            let write = owner.write(&grain, INBOX_SLOT, Box::pin(self.open_inbox()).await?);
             let counts = counts.unwrap_or_else(|| self.state().deaths.clone()).without(&taken);
             parts.push(
                 Part::new(write, counts.encode().map_or(Change::Clear, Change::Save)).with_taken(taken),
@@ -78,7 +82,12 @@ impl Active {
             parts.insert(carrier, part);
         }
         let needs_commit = carrier.is_some() || staged.iter().any(|one| one.seems_stored);
-        Ok(Changes { parts: saving::checked(parts).map_err(unfit)?.into_parts(), needs_commit })
+        let parts = saving::checked(parts).map_err(unfit)?.into_parts();
+        let mut changes = Changes { parts, needs_commit, recorded: None };
+        if let Some(recorded) = self.record(fields, &mut changes, transaction) {
+            recorded.await?;
+        }
+        Ok(changes)
     }
 
     /// Decides whether a state is unchanged without a read, which a hot grain would have to wait for.

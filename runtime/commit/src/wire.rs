@@ -1,16 +1,19 @@
 //! Requests between nodes. They are calls of a method that every grain has, so they find their grain as any call does.
 //!
 //! The form is MessagePack with structs as arrays, and readers refuse a longer array. So a later build adds a request, not a
-//! field.
+//! field. Readers ignore what follows a value: there a joined call and its answer have the transaction's removed rows.
 
 use bytes::Bytes;
 use millet_core::{
     AppError, BootTime, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, Refusal,
-    RequestId, envelope::no_context, store::MessageId,
+    RequestId, envelope::no_context, limits, store::MessageId,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::rules::{Attempt, Verdict};
+use crate::{
+    fields::cargo::{Cargo, CarriedRows},
+    rules::{Attempt, Verdict},
+};
 
 /// The method of these requests.
 pub const METHOD: MethodId = MethodId::of("(commit)");
@@ -37,6 +40,9 @@ pub(crate) struct Join {
     pub(crate) longer_ms: u64,
     /// Method and arguments. Without them, the grain is only held.
     pub(crate) call: Option<(u32, Bytes)>,
+    /// What has followed the request. `None` from a build that carries no rows.
+    #[serde(skip)]
+    pub(crate) rows: Option<CarriedRows>,
 }
 
 /// What to do with the messages of an inbox whose ids are in a range.
@@ -66,7 +72,10 @@ pub enum Verb {
 impl Request {
     /// Reads the arguments of [`METHOD`].
     pub fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
-        decode(args)
+        Ok(match decode_with_rows(args)? {
+            (Self(Kind::Join(join)), rows) => Self(Kind::Join(Join { rows, ..join })),
+            (request, _) => request,
+        })
     }
 
     /// Whether it is for the inbox, so that a new activation need not create its grain yet.
@@ -136,6 +145,27 @@ pub(crate) fn encode(value: &impl Serialize) -> Bytes {
     let mut bytes = Vec::with_capacity(384);
     rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
     bytes.into()
+}
+
+/// A value and the rows of `cargo`. Without them, as `Err`, if they are too large for one message.
+pub(crate) fn encode_with_rows(value: &impl Serialize, cargo: &Cargo) -> Result<Bytes, Bytes> {
+    let mut bytes = Vec::with_capacity(384);
+    rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
+    let alone = bytes.len();
+    rmp_serde::encode::write(&mut bytes, &cargo.contents().rows).expect("plain data always encodes");
+    let bytes = Bytes::from(bytes);
+    if bytes.len() <= limits::MESSAGE_BYTES { Ok(bytes) } else { Err(bytes.slice(..alone)) }
+}
+
+pub(crate) fn decode_with_rows<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<CarriedRows>), ErrorKind> {
+    let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
+    // Skipping an unknown field recurses, and a peer chooses how deep.
+    reader.set_max_depth(32);
+    let value = T::deserialize(&mut reader)
+        .map_err(|e| ErrorKind::BadArgument { why: format!("a call to a node: {e}") })?;
+    Ok((value, CarriedRows::deserialize(&mut reader).ok()))
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ErrorKind> {

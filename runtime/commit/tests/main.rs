@@ -1,9 +1,11 @@
 //! Sends, transactions, requests with an id and hot grains, as a program uses them.
 
+mod builds;
 mod controls;
 mod deaths;
 mod delays;
 mod gifts;
+mod history;
 mod hooks;
 mod hot;
 mod kinds;

@@ -84,6 +84,10 @@ pub struct Outside {
     pub charges: BTreeSet<String>,
     pub is_mended: bool,
     pub created_count: usize,
+    /// The manual state is secret, and the write-behind one never goes back.
+    pub has_kept_states: bool,
+    /// Another name for the table `whole`, as in another build.
+    pub table_name: Option<&'static str>,
     /// The grain whose activation dies.
     pub deadly: Option<u64>,
     /// Grains whose nodes are to crash.
@@ -123,7 +127,12 @@ impl Grain for Script {
         outside(|outside| outside.created_count += 1);
         let (behind, manual) =
             (c.state::<u32>("behind").write_behind(3600 * SECOND), c.state::<u32>("manual").manual());
-        Self { log: c.state("log"), whole: c.table("whole"), paged: c.paged_table("paged"), behind, manual }
+        let (behind, manual) = match outside(|outside| outside.has_kept_states) {
+            true => (behind.never_restored(), manual.secret()),
+            false => (behind, manual),
+        };
+        let whole = outside(|outside| outside.table_name).unwrap_or("whole");
+        Self { log: c.state("log"), whole: c.table(whole), paged: c.paged_table("paged"), behind, manual }
     }
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
         if outside(|outside| outside.deadly) == Some(ctx.int_key()) {
@@ -333,6 +342,16 @@ impl Stage {
         // The shards have spread, and the sweeps of the start are over.
         pass(4 * SECOND).await;
         Self { cluster, caller }
+    }
+
+    /// Replaces the hosts with one whose type has these options.
+    pub async fn deploy(&mut self, options: fn(GrainOptions) -> GrainOptions) {
+        OPTIONS.set(options(GrainOptions::sharded(12)));
+        for old in 0..self.cluster.add().await.expect("a node starts") {
+            if old != self.caller && self.cluster.is_running(old) {
+                self.cluster.leave(old).await;
+            }
+        }
     }
 
     pub fn node(&self) -> &Node {

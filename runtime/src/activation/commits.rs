@@ -4,7 +4,7 @@ use std::{sync::Arc, task::Waker};
 
 use bytes::Bytes;
 use millet_commit::fields::Owner as _;
-use millet_commit::{Active, Commits, Node, Resident, Settings};
+use millet_commit::{Active, Commits, Node, Resident, Settings, fields::slots::Slot, history::Terms};
 use millet_core::{
     ErrorKind, MethodId,
     marks::{Fingerprint, Marks},
@@ -32,6 +32,11 @@ impl<G: Runnable> Activation<G> {
         Active::new(self.clone(), inner.cold().commits.get_or_insert_default().clone())
     }
 
+    #[inline]
+    pub(crate) fn has_history(&self) -> bool {
+        self.host.options.history.is_some()
+    }
+
     /// For a dormant activation: true if its grain is needed, false if it is to end. Else the waker is kept.
     pub(crate) fn needs_grain(&self, waker: &Waker) -> Option<bool> {
         let (has_ended, mut inner) = (self.has_ended(), self.inner.lock());
@@ -57,6 +62,18 @@ impl<G: Runnable> Resident for Activation<G> {
             player_answer_bytes: options.player_answer_bytes,
             versions: (*options.versions.start(), *options.versions.end()),
         }
+    }
+    fn history(&self) -> Option<Terms<'_>> {
+        let (options, build) = (&self.host.options, &self.host.deps.build_name);
+        Some(Terms {
+            keep: options.history?,
+            keep_bytes: options.history_bytes,
+            topic: options.changes_topic,
+            build,
+        })
+    }
+    fn slots(&self) -> Vec<Arc<Slot>> {
+        self.host.slots.lock().iter().map(|(_, slot)| slot.clone()).collect()
     }
     fn method(&self, id: MethodId) -> Option<(&'static str, Marks)> {
         Some((self.host.method(id)?.name, Marks::of::<G::Service>(id)))

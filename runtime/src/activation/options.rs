@@ -2,8 +2,12 @@
 
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
+use millet_commit::history::ChangeTopic;
 use millet_core::{GrainId, KeyKind, NodeId, labels, limits, model::Ownership};
 use millet_directory::{Host, Placement, Rule};
+
+/// A reader holds a grain's history in memory.
+const HISTORY_BYTES: RangeInclusive<u64> = 4 << 10..=64 << 20;
 
 /// How a grain type is owned, placed and bounded.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,6 +37,12 @@ pub struct GrainOptions {
     pub message_tries: u32,
     /// The bytes of `#[once]` answers that one player may add to a grain within `requests_kept`.
     pub player_answer_bytes: u64,
+    /// For how long each change of a grain is kept. See [`history`](Self::history()).
+    pub history: Option<Duration>,
+    /// The bytes of history that one grain keeps.
+    pub history_bytes: u64,
+    /// The topic that gets each change.
+    pub changes_topic: Option<&'static dyn ChangeTopic>,
 }
 
 impl Default for GrainOptions {
@@ -49,6 +59,9 @@ impl Default for GrainOptions {
             requests_kept: Duration::from_secs(24 * 60 * 60),
             message_tries: 8,
             player_answer_bytes: 8 << 20,
+            history: None,
+            history_bytes: 16 << 20,
+            changes_topic: None,
         }
     }
 }
@@ -129,6 +142,55 @@ impl GrainOptions {
     #[must_use]
     pub fn message_tries(self, tries: u32) -> Self {
         Self { message_tries: tries.max(1), ..self }
+    }
+
+    /// Keeps each change of a grain for so long, with its cause. `milletctl history` then shows the grain at any time
+    /// of that span, and puts it back (G13). All its states must be in the default store.
+    #[must_use]
+    pub fn history(self, retention: Duration) -> Self {
+        Self { history: Some(retention), ..self }
+    }
+
+    /// Sets how many bytes of history one grain keeps (4 KiB to 64 MiB), instead of 16 MiB: some 80,000 small changes.
+    /// Beyond them the oldest go before their time.
+    #[must_use]
+    pub fn history_bytes(self, bytes: u64) -> Self {
+        Self { history_bytes: bytes, ..self }
+    }
+
+    /// Publishes each change to a `Topic<GrainChange>`, exactly once and in the order of its grain. The type needs
+    /// [`history`](Self::history()), and the node the topic.
+    #[must_use]
+    pub fn publishes_changes(self, topic: &'static dyn ChangeTopic) -> Self {
+        Self { changes_topic: Some(topic), ..self }
+    }
+
+    /// Whether a node with this default store and these resources can record the type's changes.
+    pub(crate) fn check_history<'a>(
+        &self,
+        has_tables: bool,
+        mut resources: impl Iterator<Item = &'a dyn std::any::Any>,
+    ) -> Result<(), String> {
+        Err(match (self.history, self.changes_topic) {
+            (None, None) => return Ok(()),
+            (None, Some(_)) => "only a type with history publishes its changes; add `.history(…)`".into(),
+            (Some(Duration::ZERO), _) => "its history is kept for no time; give it a retention".into(),
+            _ if self.placement.is_local() => {
+                "pools and per-node grains have no history; remove `.history(…)`".into()
+            }
+            _ if !HISTORY_BYTES.contains(&self.history_bytes) => {
+                format!("{} bytes of history; give it 4 KiB to 64 MiB", self.history_bytes)
+            }
+            _ if !has_tables => {
+                "history needs a store \"default\" with tables; use the built-in one or PostgreSQL".into()
+            }
+            (_, Some(topic)) if !resources.any(|resource| topic.is_in(resource)) => {
+                format!(
+                    "this node has no topic {topic:?} for its changes; name it in the builder's `.topics(&[…])`"
+                )
+            }
+            _ => return Ok(()),
+        })
     }
 
     /// Whether a type with these keys can be hosted so. The error says what to change.

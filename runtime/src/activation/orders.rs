@@ -88,6 +88,8 @@ pub struct Holder {
     pub version: u32,
     /// Makes calls under its lease.
     pub out: Detached,
+    /// Records writes, if its type has history.
+    pub history: Option<millet_commit::Active>,
 }
 
 /// Work on a grain's stores. It returns whether it has succeeded.

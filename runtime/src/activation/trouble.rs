@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn what_is_remembered_is_bounded() {
         let mut t = Troubles::default();
-        for n in 0..20_000 {
+        for n in 0..REMEMBERED as u64 + 100 {
             t.failed(&Key::Int(n), "x", S(1));
         }
         assert_eq!(t.len(), REMEMBERED);

@@ -47,7 +47,7 @@ fn over(inherited: Option<&Context>, own: &[(String, String)]) -> Result<Option<
 }
 
 #[cold]
-pub(super) fn with_entry(context: &Context, retry: &Retry) -> Context {
+pub(crate) fn with_entry(context: &Context, retry: &Retry) -> Context {
     Arc::new(context.iter().cloned().chain([retry.entry()]).collect())
 }
 

@@ -39,6 +39,9 @@ pub trait Hosted: Service {
     type Msg: Send + 'static;
     /// The typed reference.
     type Ref: From<GrainRef<Self>> + Clone + Send + Sync + 'static;
+    /// The types of a Rust-first interface's methods, in the order of [`Service::METHODS`].
+    #[doc(hidden)]
+    const SIGNATURES: &'static [millet_manifest::signature::Signature] = &[];
 
     /// Builds a message from wire form. On failure the reply handle comes back beside the error, so
     /// that the caller gets an answer.

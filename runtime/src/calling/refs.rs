@@ -14,6 +14,7 @@ use millet_core::{
     Outcome, PlatformError, Service, limits,
     marks::{Marks, OnceMark},
 };
+use millet_json::named::skipped;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{
@@ -24,7 +25,7 @@ use super::{
     wait::{Heard, hear, too_late},
     wire_reply::unanswered,
 };
-use crate::{Hosted, HostedMethod, Reply, backlog::Weight, metrics::meter::Waited};
+use crate::{Hosted, HostedMethod, Reply, backlog::Weight, deps::Deps, metrics::meter::Waited};
 
 /// A reference to one grain of service `S`: what generated references wrap.
 pub struct GrainRef<S: Hosted> {
@@ -148,7 +149,7 @@ impl<S: Hosted> GrainRef<S> {
                 answer
             }
             Called::Waits(answer) => answer.await,
-            Called::Away(outcome) => M::decode_result(outcome.await),
+            Called::Away(outcome) => decode_result::<M>(outcome.await, &self.binding.deps),
         }
         .map_err(|error| {
             match &error {
@@ -227,14 +228,14 @@ impl<S: Hosted> GrainRef<S> {
     ) -> Ended<M> {
         if let Some(Gate::Transaction(scope)) = self.origin.as_ref().and_then(|origin| origin.gate()) {
             let call = self.envelope::<M>(to, &args, &header).map_err(|kind| to.refused(kind))?;
-            return M::decode_result(scope.call(call).await);
+            return decode_result::<M>(scope.call(call).await, &self.binding.deps);
         }
         if let Some(origin) = &self.origin
             && !origin.leave(header.deadline).await
         {
             return Err(self.fenced().into());
         }
-        self.send::<M>(to, args, header, self.binding.deps.clock.boottime()).ended().await
+        self.send::<M>(to, args, header, self.binding.deps.clock.boottime()).ended(&self.binding.deps).await
     }
 
     /// Waits for the answer of a grain that is here, or was when it was called.
@@ -255,7 +256,9 @@ impl<S: Hosted> GrainRef<S> {
         };
         match heard {
             Ok(Answer::Done(result)) => result,
-            Ok(Answer::Back(back)) => self.send_elsewhere::<M>(to, back.0, back.1).ended().await,
+            Ok(Answer::Back(back)) => {
+                self.send_elsewhere::<M>(to, back.0, back.1).ended(&self.binding.deps).await
+            }
             Err(kind) => Err(PlatformError::new(kind).into()),
         }
     }
@@ -389,13 +392,20 @@ enum Called<'a, M: Method> {
 }
 
 impl<M: Method> Called<'_, M> {
-    async fn ended(self) -> Ended<M> {
+    async fn ended(self, deps: &Deps) -> Ended<M> {
         match self {
             Self::Ended(answer) => answer,
             Self::Waits(answer) => answer.await,
-            Self::Away(outcome) => M::decode_result(outcome.await),
+            Self::Away(outcome) => decode_result::<M>(outcome.await, deps),
         }
     }
+}
+
+/// Counts a result with fields that this build does not know (G12).
+#[inline]
+fn decode_result<M: Method>(outcome: Outcome, deps: &Deps) -> Ended<M> {
+    let report = |fields| deps.commits.drops().note_skipped(M::Service::NAME, M::INFO.name, fields);
+    skipped::during(|| M::decode_result(outcome), report)
 }
 
 /// The parts of a message whose grain is elsewhere, or why it was refused.

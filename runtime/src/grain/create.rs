@@ -8,6 +8,7 @@ use std::{
 
 use millet_core::Key;
 
+use super::layout::Layout;
 use crate::{
     Grain, PagedTable, Persistent, Placement, RowKey, RowValue, Storable, Table,
     activation::{host::Host, slots::Slot},
@@ -19,6 +20,8 @@ pub struct Create<'a, G: Grain> {
     source: &'a dyn Source,
     /// Every state declared so far.
     pub(crate) declared: Vec<Arc<Slot>>,
+    /// The stored name of the next state.
+    former_name: Option<&'static str>,
     _grain: PhantomData<fn() -> G>,
 }
 
@@ -26,6 +29,8 @@ pub struct Create<'a, G: Grain> {
 pub(crate) trait Source: Sync {
     fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String>;
     fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String>;
+    /// Hears the types of the slot that is asked for next.
+    fn note(&self, _: Layout) {}
 }
 
 /// The unwind payload with which `Create` aborts, without a panic message. Callers get `ActivateFailed`.
@@ -33,12 +38,24 @@ pub(crate) struct CannotCreate(pub(crate) String);
 
 impl<'a, G: Grain> Create<'a, G> {
     pub(crate) fn new(key: &'a Key, source: &'a dyn Source) -> Self {
-        Self { key, source, declared: Vec::new(), _grain: PhantomData }
+        Self { key, source, declared: Vec::new(), former_name: None, _grain: PhantomData }
     }
 
     /// The key of the grain that is made.
     pub fn key(&self) -> &Key {
         self.key
+    }
+
+    /// Renames the state or table that is declared next: `c.formerly("gold").state("treasury")`. It stays stored under
+    /// its `first_name`, so older builds still find it. Keep this call, also through later renames.
+    #[must_use = "it names the state or table that follows"]
+    pub fn formerly(&mut self, first_name: &'static str) -> &mut Self {
+        if self.former_name.replace(first_name).is_some() {
+            refuse(format!(
+                "`formerly({first_name:?})` follows another `formerly`; give only a state's first name"
+            ));
+        }
+        self
     }
 
     /// Declares a state in the store called `default`. Its value is loaded before `activate` runs; until
@@ -50,6 +67,7 @@ impl<'a, G: Grain> Create<'a, G> {
 
     /// Declares a state in the store of this name.
     pub fn state_in<T: Storable>(&mut self, store: &str, name: &'static str) -> Persistent<T> {
+        self.source.note(Layout::state::<T>());
         Persistent::new(self.declare(store, name))
     }
 
@@ -61,6 +79,7 @@ impl<'a, G: Grain> Create<'a, G> {
 
     /// Declares a table in the store of this name. All that a turn changes beside it must be in that store, too.
     pub fn table_in<K: RowKey, V: RowValue>(&mut self, store: &str, name: &'static str) -> Table<K, V> {
+        self.source.note(Layout::table::<K, V>());
         Table::in_slot(with_tables(store, self.declare(store, name)))
     }
 
@@ -78,6 +97,7 @@ impl<'a, G: Grain> Create<'a, G> {
         store: &str,
         name: &'static str,
     ) -> PagedTable<K, V> {
+        self.source.note(Layout::table::<K, V>());
         PagedTable::in_slot(with_tables(store, self.declare(store, name)))
     }
 
@@ -87,13 +107,37 @@ impl<'a, G: Grain> Create<'a, G> {
     }
 
     fn declare(&mut self, store: &str, name: &'static str) -> Arc<Slot> {
-        let slot = self.source.slot(store, name).unwrap_or_else(|why| refuse(why));
-        if self.declared.iter().any(|s| Arc::ptr_eq(s, &slot)) {
-            refuse(format!("state {name:?} is declared twice; give each state a name of its own"));
-        }
+        let slot = new_slot(self.source, store, name, self.former_name.take(), &self.declared);
         self.declared.push(slot.clone());
         slot
     }
+}
+
+fn new_slot(
+    source: &dyn Source,
+    store: &str,
+    name: &'static str,
+    former_name: Option<&'static str>,
+    declared: &[Arc<Slot>],
+) -> Arc<Slot> {
+    let slot = source.slot(store, former_name.unwrap_or(name)).unwrap_or_else(|why| refuse(why));
+    if former_name.is_some() {
+        slot.declare_as(name);
+    }
+    for other in declared {
+        if Arc::ptr_eq(other, &slot) {
+            refuse(format!("state {:?} is declared twice; give each state a name of its own", slot.name));
+        }
+        let (theirs, ours) = ([other.name, other.declared_name()], [slot.name, name]);
+        if (former_name.is_some() || !std::ptr::eq(theirs[0], theirs[1]))
+            && let Some(shared) = ours.iter().find(|name| theirs.contains(name))
+        {
+            refuse(format!(
+                "{shared:?} would name two states; a former name stays in use, so choose another"
+            ));
+        }
+    }
+    slot
 }
 
 fn with_tables(store: &str, slot: Arc<Slot>) -> Arc<Slot> {
@@ -135,7 +179,15 @@ impl<G: Grain> Source for Host<G> {
                 known.join(", ")
             )
         })?;
+        if self.options.history.is_some()
+            && !self.deps.commits.store().is_ok_and(|own| Arc::ptr_eq(own, found))
+        {
+            return Err(format!(
+                "a type with history keeps all states in the store \"default\"; declare {name:?} there"
+            ));
+        }
         let slot = Slot::new(name, found.clone());
+        slot.count_in(self.deps.commits.drops());
         slots.push((store.to_owned(), slot.clone()));
         Ok(slot)
     }

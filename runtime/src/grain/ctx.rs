@@ -259,6 +259,11 @@ impl<G: Grain> Ctx<G> {
         self.header.request
     }
 
+    /// The grain whose turn waits for this call. `None` for other callers, and for tells, sends and detached references.
+    pub fn calling_grain(&self) -> Option<&GrainId> {
+        self.header.trail.chain().frames().last().map(|frame| &frame.grain)
+    }
+
     /// Request context: small pairs that travel with the chain of calls.
     pub fn context(&self) -> &[(String, String)] {
         self.header.trail.context().map_or(&[], |c| c.as_slice())

@@ -109,7 +109,11 @@ impl<G: Grain> Ctx<G> {
             self.act.host.meter.note_error(matches!(answer, Err(CallError::App(_))));
             return reply.send(answer);
         }
-        if self.has(Note::SendFailed) && (answer.is_err() || self.has(Note::Failed)) {
+        let is_discarded = self.has(Note::SendFailed) && (answer.is_err() || self.has(Note::Failed));
+        if !is_discarded {
+            self.note_cause(g, M::INFO.name);
+        }
+        if is_discarded {
             Box::pin(saving::discard_turn(&self.act, g)).await;
         } else if let Err(kind) = saving::settle(&self.act, g, self.header.deadline).await {
             // The turn ran and some of its states may be stored, so the error must not say that it did not run (R13).

@@ -6,6 +6,7 @@ pub(crate) mod create;
 pub(crate) mod ctx;
 pub(crate) mod ending;
 pub(crate) mod exclusive;
+pub(crate) mod layout;
 pub(crate) mod memory;
 pub(crate) mod method_timer;
 pub(crate) mod place;

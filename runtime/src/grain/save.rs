@@ -1,11 +1,14 @@
-//! Saves that a turn asks for before its end.
+//! Saves that a turn asks for before its end, and the cause that its changes get in the grain's history.
 
-use millet_commit::fields::{saving::save, staging::Due};
+use millet_commit::{
+    fields::{field::Fields, staging::Due},
+    history::Cause,
+};
 use millet_core::PlatformError;
 
 use crate::{
     Ctx, Grain, Persistent, Storable,
-    state::saving::{has_sent, staged},
+    state::saving::{fields, has_sent, save_now, staged},
 };
 
 impl<T: Storable> Persistent<T> {
@@ -23,13 +26,31 @@ impl<T: Storable> Persistent<T> {
         }
         ctx.note_act();
         staged(&*ctx.act).await?;
-        let saved = save(&*ctx.act, &mut |see| see(self), Due::Through, ctx.deadline()).await;
-        saved.map(drop).map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
+        if ctx.act.has_history() {
+            ctx.note_cause_in(&mut |see| see(self), ctx.act.does());
+        }
+        let saved = save_now(&ctx.act, &mut |see| see(self), Due::Through, ctx.deadline()).await;
+        saved.map_err(|kind| PlatformError::new(kind).at(&ctx.grain()))
     }
 
     /// Removes the value from the store and sets it to its default. Errors and cancel safety as [`save`](Self::save).
     pub async fn clear<G: Grain>(&mut self, ctx: &Ctx<G>) -> Result<(), PlatformError> {
         self.mark_cleared();
         self.save(ctx).await
+    }
+}
+
+impl<G: Grain> Ctx<G> {
+    /// This turn ends. If the type has history, `method` is the cause of what it has changed.
+    #[inline]
+    pub(crate) fn note_cause(&self, g: &mut G, method: &str) {
+        if self.act.has_history() {
+            self.note_cause_in(&mut fields(g), method);
+        }
+    }
+
+    #[cold]
+    fn note_cause_in(&self, fields: Fields<'_>, method: &str) {
+        self.act.active().note_cause(fields, Cause::of(method, self.header.trail.chain(), self.context()));
     }
 }

@@ -50,7 +50,21 @@ impl<G: Grain> Ctx<G> {
     /// # Errors
     /// As [`Sending::send`].
     pub fn send_encoded(&self, to: GrainId, method: &str, args: Bytes) -> Result<(), PlatformError> {
-        self.add_message(to, 0, &self.message(method, args)).map_err(|why| self.refused(why))
+        self.send_for_version(to, method, args, None)
+    }
+
+    /// As [`send_encoded`](Self::send_encoded), with the version of the interface that `args` were written for (T15).
+    #[doc(hidden)]
+    pub fn send_for_version(
+        &self,
+        to: GrainId,
+        method: &str,
+        args: Bytes,
+        version: Option<u32>,
+    ) -> Result<(), PlatformError> {
+        let mut message = self.message(method, args);
+        message.version = version;
+        self.add_message(to, 0, &message).map_err(|why| self.refused(why))
     }
 
     /// A send could not be made. If the turn returns an error now, it stores nothing.

@@ -5,7 +5,7 @@ use std::{any::TypeId, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use millet_commit::fields::field::Visitor;
+use millet_commit::fields::{field::Visitor, slots::Slot};
 use millet_core::{
     BoxFuture, Envelope, ErrorKind, GrainId, MethodId, PlatformError, Service as _, store::StateStore,
 };
@@ -34,6 +34,8 @@ pub struct HostedGrain {
     pub id: GrainId,
     /// The node, outside of any grain.
     pub node: Detached,
+    /// The retention of its type's history.
+    pub history: Option<Duration>,
     host: Arc<dyn AnyHost>,
 }
 
@@ -45,7 +47,12 @@ impl HostedGrain {
     }
 
     fn new<G: Grain>(host: Arc<Host<G>>, id: GrainId) -> Self {
-        Self { id, node: Detached { deps: host.deps.clone(), from: None }, host }
+        Self {
+            id,
+            node: Detached { deps: host.deps.clone(), from: None },
+            history: host.options.history,
+            host,
+        }
     }
 
     /// Visits the states that the grain declares. An error says why the grain cannot be made.
@@ -88,6 +95,19 @@ impl HostedGrain {
 /// The node's stores, by name.
 pub fn stores(node: &Detached) -> Vec<(String, Arc<dyn StateStore>)> {
     node.deps.stores.clone().into_iter().collect()
+}
+
+/// See [`Runtime::build_name`](crate::Runtime::build_name).
+pub fn build_name(node: &Detached) -> &str {
+    &node.deps.build_name
+}
+
+/// The states and tables that a grain declares, or why it is not made. `None` if this node does not host its type.
+///
+/// `create` and `Drop` may have effects. So they run only in a program that has opted in by a build name, or whose type
+/// is known to have former names or versions. No program for 0.1.1 has either.
+pub fn declared_slots(node: &Detached, grain: &GrainId) -> Option<Result<Vec<Arc<Slot>>, String>> {
+    node.deps.declared_slots.get()?(grain)
 }
 
 #[cold]

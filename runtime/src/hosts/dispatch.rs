@@ -2,25 +2,30 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use millet_commit::Retry;
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodInfo, Outcome, PlatformError, Service,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, Outcome,
+    PlatformError, Service, limits,
 };
 use millet_directory::{Answers, NodeCall, owners::WHO_WAITS};
+use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
 use super::{AnyHost, commits, data};
 use crate::{
-    Grain, Hosted,
+    Grain, Hosted, REPEATED_CALL,
     activation::{Activation, host::Host},
     backlog::{Charge, LIGHT_BYTES, Weight},
     calling::{
         binding::{Activate, Deliver, NotDelivered},
-        message::{FirstPoll, Header, Message, Trail, check_chain},
+        message::{FirstPoll, Header, Message, Trail, check_chain, with_entry},
         receipt::Receipt,
         rings::Waits,
         wait::{Heard, hear, too_late},
         wire_reply::{WireReply, unanswered},
     },
+    deps::Deps,
     metrics::meter::Waited,
     tasks::RunGroup,
     unwind::{caught_now, panic_message},
@@ -122,6 +127,7 @@ fn accept<G: Grain>(
         Ok(admitted) => admitted,
         Err(kind) => return Err((kind, reply)),
     };
+    keep_old_ids(&host.deps, envelope);
     if info.id == COMMITS.id {
         commits::answer(host, envelope, reply);
         return Ok(());
@@ -129,7 +135,8 @@ fn accept<G: Grain>(
     let (args, chain) = (std::mem::take(&mut envelope.args), std::mem::take(&mut envelope.chain));
     let &mut Envelope { ref target, ref context, request, deadline, one_way, grant, .. } = envelope;
     let weight = Weight::of(args.len());
-    let msg = match caught_now(|| G::Service::decode(info.id, args, reply)) {
+    let report = |fields| host.deps.commits.drops().note_skipped(host.ty.as_str(), info.name, fields);
+    let msg = match caught_now(|| skipped::during(|| G::Service::decode(info.id, args, reply), report)) {
         Ok(msg) => msg?,
         Err(panic) => {
             let why = format!("reading it panicked: {}", panic_message(&*panic.payload));
@@ -156,6 +163,29 @@ fn accept<G: Grain>(
         message.reject(kind.clone().into());
         (kind, WireReply::nobody())
     })
+}
+
+#[cold]
+pub(super) fn check_arguments<G: Grain>(method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
+    let decode = || G::Service::decode(method, args, WireReply::nobody()).map(drop).map_err(|(kind, _)| kind);
+    caught_now(decode).unwrap_or_else(|_| Err(ErrorKind::BadArgument { why: "reading it panicked".into() }))
+}
+
+/// Marks a call that may belong to a message or a reminder of 0.1.1, which does not say so itself. All that the call leads
+/// to then has the ids of the work's other tries, also if the last old node leaves meanwhile (T14).
+fn keep_old_ids(deps: &Deps, Envelope { sender, context, .. }: &mut Envelope) {
+    let has = |entry| context.iter().any(|(name, _)| name == entry);
+    let is_of_grain = sender.is_some_and(|sender| sender.epoch.is_some());
+    let may_be_old = has(REPEATED_CALL) || is_of_grain && deps.owners.has_old_nodes();
+    if may_be_old && !has(limits::RETRY_ENTRY) {
+        let marked = with_entry(context, &Retry::default().by_position(true));
+        let bytes: usize = marked.iter().map(|(name, value)| name.len() + value.len()).sum();
+        // An old node counts the mark against the limits.
+        let fits = marked.len() <= limits::CONTEXT_ENTRIES && bytes <= limits::CONTEXT_BYTES;
+        if fits || !deps.owners.has_old_nodes() {
+            *context = marked;
+        }
+    }
 }
 
 /// A heavy message is charged before it is decoded, and also if its grain is idle: its turn may be long.

@@ -17,8 +17,9 @@ pub(crate) mod sweep;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use millet_core::{
-    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Key, Outcome, SessionId, ShardId,
+    BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Key, MethodId, Outcome, SessionId, ShardId,
     hash::{key_hash, shard_of},
     model::Ownership,
     store::StateStore,
@@ -58,6 +59,8 @@ pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     );
     /// The error for a call that was delivered at `since` and has no answer at its deadline.
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
+    /// Whether a method could read these arguments. It does not run.
+    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind>;
     /// Starts the idle sweep.
     fn start(&self);
     /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
@@ -66,7 +69,7 @@ pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     fn drop_all_in(&self, store: &Arc<dyn StateStore>) -> u64;
     fn session_frozen(&self, session: SessionId);
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard);
-    fn drain(&self, guard: &EndGuard);
+    fn end_all(&self, reason: EndReason, guard: &EndGuard);
     fn outranked(&self, key: &Key, grant: Grant);
     fn len(&self) -> usize;
     fn quarantined(&self) -> usize;
@@ -92,6 +95,10 @@ impl<G: Grain> AnyHost for Host<G> {
     }
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind {
         late(self.blocker(&grain.key), since)
+    }
+
+    fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
+        dispatch::check_arguments::<G>(method, args)
     }
 
     fn start(&self) {
@@ -120,6 +127,7 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn close_shard(&self, shard: ShardId, grant: Grant, guard: &EndGuard) {
         let Ownership::Sharded { shards } = self.options.ownership else { return };
+        let shards = self.deps.owners.shard_count(&self.ty).unwrap_or(shards);
         let of_shard = |a: &Activation<G>| match a.lease.get() {
             Some(lease) => lease.shard == Some(shard) && lease.grant() <= grant,
             // Its claim may just have been granted: it ends before its first turn.
@@ -128,10 +136,8 @@ impl<G: Grain> AnyHost for Host<G> {
         self.end_where(&of_shard, EndReason::ShardMoved, guard);
     }
 
-    fn drain(&self, guard: &EndGuard) {
-        if self.options.ownership == Ownership::Leased {
-            self.end_where(&|_| true, EndReason::Drain, guard);
-        }
+    fn end_all(&self, reason: EndReason, guard: &EndGuard) {
+        self.end_where(&|_| true, reason, guard);
     }
 
     fn outranked(&self, key: &Key, grant: Grant) {

@@ -36,6 +36,8 @@ pub(crate) trait Ordered {
     fn stored<'a>(&'a self, key: &'a Key) -> BoxFuture<'a, Result<Vec<StoredState>, String>>;
     fn check(&self, key: &Key, write: &StateWrite) -> Result<(), NotWritten>;
     fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String>;
+    /// Whether a grain that was created here has declared a former name or a version.
+    fn has_changed_states(&self) -> bool;
     fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten>;
     /// Takes the order with this number back. False if an activation has started on it already.
     fn take_back(&self, key: &Key, number: u64) -> bool;
@@ -81,6 +83,13 @@ impl<G: Grain> Ordered for Host<G> {
 
     fn declared(&self, key: &Key, see: Visitor<'_>) -> Result<(), String> {
         self.sample(key, |g| saving::visit(g, see))
+    }
+
+    fn has_changed_states(&self) -> bool {
+        self.slots
+            .lock()
+            .iter()
+            .any(|(_, slot)| slot.declared_name() != slot.name || *slot.versions().end() > 1)
     }
 
     fn order(&self, key: &Key, task: Task) -> Result<Accepted, NotWritten> {

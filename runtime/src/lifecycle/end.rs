@@ -195,7 +195,11 @@ async fn deactivate_and_save<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return EndReason::SaveFailed;
     }
-    save_caught(act, saving::flush(act, g)).await.err().unwrap_or(reason)
+    let saved = async {
+        ctx.note_cause(g, "(ending)");
+        saving::flush(act, g).await
+    };
+    save_caught(act, saved).await.err().unwrap_or(reason)
 }
 
 /// Timers stop, spawned work is aborted and has ended when this returns (R8).

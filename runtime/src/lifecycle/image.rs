@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use millet_commit::history::Cause;
 use millet_core::{ErrorKind, Grant, MethodId, SessionId, limits, sabotage, store::Version};
 use millet_directory::NodeCall;
 use serde::{Deserialize, Serialize};
@@ -39,10 +40,13 @@ struct PackedState {
     version: Version,
     /// The value of a `manual` state that differs from the store. Others have been saved.
     unsaved: Option<Bytes>,
+    /// The turns that have changed that value, if the type has history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<Cause>,
 }
 
 /// Sends the image of an activation that has ended in good order. If its destination refuses, the grain goes to another.
-pub(super) async fn send<G: Grain>(act: &Activation<G>, g: &mut G, timers: Vec<PackedTimer>) {
+pub(super) async fn send<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: Vec<PackedTimer>) {
     let Some(wanted) = act.destination() else { return };
     let sent = match hook(|| pack(act, g, timers)) {
         Ok(image) => offer(act, image, wanted).await,
@@ -58,13 +62,15 @@ pub(super) async fn send<G: Grain>(act: &Activation<G>, g: &mut G, timers: Vec<P
     }
 }
 
-fn pack<G: Grain>(act: &Activation<G>, g: &mut G, timers: Vec<PackedTimer>) -> Result<Bytes, String> {
+fn pack<G: Grain>(act: &Arc<Activation<G>>, g: &mut G, timers: Vec<PackedTimer>) -> Result<Bytes, String> {
     let (mut memory, mut states) = (PackedMemory::default(), Vec::new());
     g.pack_memory(&mut memory).map_err(|why| format!("`pack_memory` failed: {why}"))?;
     visit(g, |state| {
         let (name, version) = (state.slot().name.to_owned(), state.version());
         let unsaved = state.dirty().then(|| state.encode()).transpose();
-        states.push(unsaved.map(|unsaved| PackedState { name, version, unsaved }));
+        let causes =
+            if act.has_history() && state.dirty() { act.active().pack_causes(&name) } else { Vec::new() };
+        states.push(unsaved.map(|unsaved| PackedState { name, version, unsaved, causes }));
     });
     let grant = act.lease.get().expect("it has run").grant();
     let image = NodeCall::encode(&Image {
@@ -104,6 +110,7 @@ async fn offer<G: Grain>(act: &Activation<G>, image: Bytes, mut to: SessionId) -
 /// Gives a grain whose states are loaded what its image holds, except the timers, which it returns. `previous` is the grant
 /// that this activation's has replaced by a move. After an error the grain is half restored, and must be made anew.
 pub(super) fn unpack<G: Grain>(
+    act: &Arc<Activation<G>>,
     g: &mut G,
     image: &[u8],
     previous: Option<Grant>,
@@ -132,7 +139,15 @@ pub(super) fn unpack<G: Grain>(
             let known = method_timer::message::<G>(MethodId(timer.method), timer.args.clone());
             known.map_err(|kind| format!("timer {:?}: {kind}", timer.name))?;
         }
-        g.unpack_memory(&image.memory).map_err(|why| format!("`unpack_memory` failed: {why}"))
+        g.unpack_memory(&image.memory).map_err(|why| format!("`unpack_memory` failed: {why}"))?;
+        if act.has_history() {
+            visit(g, |state| {
+                if let Some(packed) = image.states.iter().find(|packed| packed.name == state.slot().name) {
+                    act.active().unpack_causes(state, packed.causes.clone());
+                }
+            });
+        }
+        Ok(())
     })?;
     Ok(image.timers)
 }

@@ -109,7 +109,7 @@ async fn arrive<G: Grain>(
     previous: Option<Grant>,
 ) -> Result<Option<Vec<PackedTimer>>, ErrorKind> {
     let Some(packed) = act.host.deps.arrivals.lock().take(&act.id()) else { return Ok(None) };
-    match image::unpack(&mut **g, &packed, previous) {
+    match image::unpack(act, &mut **g, &packed, previous) {
         Ok(timers) => return Ok(Some(timers)),
         Err(why) => image::lost(act, &why),
     }
@@ -223,6 +223,7 @@ async fn run_activate<G: Grain>(act: &Arc<Activation<G>>, g: &mut Box<G>) -> Res
     if act.flags.has(Flag::SaveFailed) {
         return Err(failed("a save made by `activate` failed".into()));
     }
+    ctx.note_cause(g, "(being activated)");
     if saving::is_dirty(&mut **g) || saving::has_sent(act) {
         Box::pin(saving::settle(act, g, ctx.deadline())).await.map_err(|e| failed(e.to_string()))?;
     }

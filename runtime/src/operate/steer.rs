@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use millet_core::{GrainId, Key, SessionId};
+use millet_core::{BootTime, GrainId, GrainType, Key, SessionId};
 use millet_directory::HandedTo;
 use tokio::sync::oneshot;
 
-use crate::{Runtime, activation::cold::Destination, hosts::AnyHost};
+use crate::{EndReason, Runtime, activation::cold::Destination, hosts::AnyHost};
 
 /// What became of an activation that was to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -66,6 +66,15 @@ impl Runtime {
             return Migrated::Sharded;
         }
         hand_over(&**host, &grain.key, to, limit, false).await
+    }
+
+    /// Ends all activations of a type whose shards are about to move. Returns how many are left at `until`.
+    ///
+    /// Cancel safety: dropping the future does not cancel the request.
+    #[doc(hidden)]
+    pub async fn empty_shards(&self, ty: &GrainType, until: BootTime) -> usize {
+        let Some(host) = self.hosts.by_name.get(ty) else { return 0 };
+        self.ended(until, |guard| host.end_all(EndReason::ShardMoved, guard)).await
     }
 
     /// Ends a grain's quarantine, or its backoff after a failed activation. False if it had neither.

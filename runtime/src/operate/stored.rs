@@ -4,9 +4,11 @@
 //! its load. That activation holds the lease (R1), has the highest token, and opens the store before it writes (R2, R3,
 //! R25). The previous activation has ended in good order by then.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use millet_core::{ErrorKind, GrainId, Key};
+use bytes::Bytes;
+use millet_commit::fields::slots::Slot;
+use millet_core::{ErrorKind, GrainId, Key, MethodId};
 
 use crate::{
     Runtime,
@@ -43,6 +45,21 @@ impl Runtime {
         self.hosting(grain)?.stored(&grain.key).await
     }
 
+    /// See [`crate::data::declared_slots`].
+    pub(crate) fn slots_for_scan(&self, grain: &GrainId) -> Option<Result<Vec<Arc<Slot>>, String>> {
+        if !self.hosts.by_name.get(&grain.ty)?.has_changed_states() && self.build_name().is_empty() {
+            return Some(Err("the program has no build name".into()));
+        }
+        self.declared_slots(grain)
+    }
+
+    /// Creates a grain to learn its states and tables. `None` if its type is not hosted here.
+    #[doc(hidden)]
+    pub fn declared_slots(&self, grain: &GrainId) -> Option<Result<Vec<Arc<Slot>>, String>> {
+        let (host, mut slots) = (self.hosts.by_name.get(&grain.ty)?, Vec::new());
+        Some(host.declared(&grain.key, &mut |field| slots.push(field.slot().clone())).map(|()| slots))
+    }
+
     /// Whether the grain declares a state or table of this name as secret.
     ///
     /// # Errors
@@ -62,6 +79,12 @@ impl Runtime {
     /// Why the type refuses this write.
     pub fn check_state(&self, grain: &GrainId, write: &StateWrite) -> Result<(), NotWritten> {
         self.host_of(grain)?.check(&grain.key, write)
+    }
+
+    /// Whether a method of a type that is hosted here could read these arguments. Nothing runs.
+    #[doc(hidden)]
+    pub fn check_arguments(&self, grain: &GrainId, method: MethodId, args: Bytes) -> Result<(), String> {
+        self.hosting(grain)?.check_arguments(method, args).map_err(|why| why.to_string())
     }
 
     /// Ends the activation of a grain, if there is one, and has the next one write a state before it loads any.
@@ -105,11 +128,11 @@ impl Runtime {
         outcome
     }
 
-    fn host_of(&self, grain: &GrainId) -> Result<&std::sync::Arc<dyn AnyHost>, NotWritten> {
+    fn host_of(&self, grain: &GrainId) -> Result<&Arc<dyn AnyHost>, NotWritten> {
         self.hosting(grain).map_err(|what| NotWritten::Refused(ErrorKind::Unavailable { what }))
     }
 
-    fn hosting(&self, grain: &GrainId) -> Result<&std::sync::Arc<dyn AnyHost>, String> {
+    fn hosting(&self, grain: &GrainId) -> Result<&Arc<dyn AnyHost>, String> {
         self.hosts
             .by_name
             .get(&grain.ty)

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use millet_commit::fields::Owner as _;
+use millet_commit::{OperatorWrite, fields::Owner as _};
 use millet_core::{
     BootTime, ErrorKind, Sender,
     store::{TableHeader, Version, Write, remove_rows},
@@ -72,17 +72,21 @@ impl<G: Runnable> Activation<G> {
         let from =
             Some((Sender { session: token.session, epoch: Some(token.epoch) }, Arc::downgrade(&fence)));
         let out = Detached { deps: self.host.deps.clone(), from };
-        Holder { token, shard: lease.shard, version: *self.host.options.versions.end(), out }
+        let history = self.has_history().then(|| self.active());
+        Holder { token, shard: lease.shard, version: *self.host.options.versions.end(), out, history }
     }
 }
 
 async fn written<G: Stateful>(
-    act: &Activation<G>,
+    act: &Arc<Activation<G>>,
     g: &mut G,
     slots: &[Arc<Slot>],
     write: &StateWrite,
 ) -> Outcome {
     let slot = named(slots, &write.state)?;
+    let recording = act.has_history().then(|| act.active().recording(OperatorWrite::State)).flatten();
+    let recorded = recording.map(|store| Slot::new(slot.name, store));
+    let (act, slot) = (&**act, recorded.as_deref().unwrap_or(slot));
     let until = act.host.deps.clock.boottime().after(GRACE);
     let stored = loading::open(act, slot, until).await.map_err(|e| match e {
         ErrorKind::ActivateFailed { why } => NotWritten::Refused(ErrorKind::Unavailable { what: why }),

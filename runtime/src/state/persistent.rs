@@ -14,7 +14,7 @@ use millet_commit::fields::{
     Rows,
     field::{Digest, Field, Mode, StateOrTable},
     slots::Slot,
-    stored::Storable,
+    stored::{RowValue, Storable},
 };
 use millet_core::store::Version;
 use millet_json::Kept;
@@ -97,6 +97,9 @@ impl<T: Default> Persistent<T> {
 
     /// Its next save removes the stored value, unless it is changed before.
     pub(crate) fn mark_cleared(&mut self) {
+        if let Some(kept) = &self.kept {
+            self.slot.note_dropped(&kept.all());
+        }
         self.reset();
         self.edit = Edit::Cleared;
     }
@@ -136,6 +139,22 @@ impl<T> Persistent<T> {
         self
     }
 
+    /// Keeps the value as it is when an operator puts the grain back to an earlier time. For what must never go back:
+    /// receipts, ledgers, audit records, and counters that give out ids.
+    #[must_use]
+    pub fn never_restored(self) -> Self {
+        self.slot.make_never_restored();
+        self
+    }
+
+    /// See `Slot::make_unchecked`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unchecked(self) -> Self {
+        self.slot.make_unchecked();
+        self
+    }
+
     pub(crate) fn join_commit(&mut self) {
         self.marks |= AWAITS_COMMIT;
         if self.edit != Edit::Cleared {
@@ -152,6 +171,31 @@ impl<T> Persistent<T> {
     /// before the first. The next save becomes the one after it.
     pub fn version(&self) -> Version {
         self.version
+    }
+}
+
+impl<T: Storable> Persistent<T> {
+    /// Gives the state a new `version` of its type. `upgrade` converts a value of the version before when it is loaded, and
+    /// the next save stores the result. A state begins at version 1. Chain one call for each later version; the last
+    /// function returns `T`. It may run more than once for a value, and must depend on nothing else.
+    ///
+    /// A build that does not know a stored version neither loads nor writes it. See [`downgrade`](Self::downgrade).
+    ///
+    /// # Panics
+    /// If `version` is below 2, or is declared in two places. The activation fails then.
+    #[must_use]
+    #[track_caller]
+    pub fn upgrade<Old: RowValue, New: RowValue>(self, version: u32, upgrade: fn(Old) -> New) -> Self {
+        self.slot.add_upgrade(version, upgrade);
+        self
+    }
+
+    /// Saves a value in the version before the newest whenever [`upgrade`](Self::upgrade) makes the same value of that
+    /// again. The previous build can then load it, during a rollout and after a rollback.
+    #[must_use]
+    pub fn downgrade<Old: RowValue>(self, downgrade: fn(T) -> Old) -> Self {
+        self.slot.add_downgrade(downgrade);
+        self
     }
 }
 
@@ -324,6 +368,17 @@ mod tests {
         assert_eq!(state.encode().expect("saved"), "[]");
         state.extend(sold);
         assert_eq!(state.encode().expect("saved"), r#"[{"gold":1}]"#);
+    }
+
+    #[test]
+    fn clearing_a_state_counts_its_unknown_fields() {
+        let (mut state, drops) = (Persistent::<Vec<Purse>>::new(slot()), Arc::default());
+        state.slot.count_in(&drops);
+        for (json, count) in [(r#"[{"gold":1}]"#, 0), (r#"[{"gold":1,"gem":2}]"#, 1)] {
+            state.load(Version(1), Some(json.as_bytes())).expect("readable");
+            state.mark_cleared();
+            assert_eq!(drops.count(), count);
+        }
     }
 
     #[derive(Default, Debug)]

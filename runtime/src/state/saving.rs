@@ -6,7 +6,7 @@ use millet_commit::Resident as _;
 pub(crate) use millet_commit::fields::loading::load_into;
 use millet_commit::fields::{
     Owner,
-    field::{Field, Mode, Visitor},
+    field::{Field, Fields, Mode, Visitor},
     purging::purge_some,
     saving::save,
     staging::Due,
@@ -24,7 +24,7 @@ pub(crate) fn visit<G: Stateful>(g: &mut G, mut see: impl FnMut(&mut dyn Field))
 }
 
 /// A grain's states and tables, without its type.
-pub(super) fn fields<G: Stateful>(g: &mut G) -> impl FnMut(Visitor<'_>) + Send {
+pub(crate) fn fields<G: Stateful>(g: &mut G) -> impl FnMut(Visitor<'_>) + Send {
     |see| g.visit_states(&mut Persist(see))
 }
 
@@ -66,6 +66,19 @@ pub(crate) async fn staged(owner: &dyn Owner) -> Result<(), ErrorKind> {
     }
 }
 
+/// Saves the fields that are due, and waits for the store. Entries of a history are made in the activation's pipeline.
+pub(crate) async fn save_now<G: Stateful>(
+    act: &Arc<Activation<G>>,
+    fields: Fields<'_>,
+    due: Due<'_>,
+    until: BootTime,
+) -> Result<(), ErrorKind> {
+    if act.has_history() {
+        return act.active().save(fields, due).await;
+    }
+    save(&**act, fields, due, until).await.map(drop)
+}
+
 /// Has the rows of cleared tables removed, if a commit has left any.
 pub(crate) fn arm_purge<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) {
     visit(g, |field| {
@@ -92,7 +105,7 @@ pub(crate) async fn settle<G: Stateful>(
     if let Some(ms) = behind {
         act.arm_flush(Duration::from_millis(u64::from(ms)));
     }
-    if note_turn(act) || act.host.options.is_hot {
+    if note_turn(act) || act.host.options.is_hot || act.has_history() {
         let active = act.active();
         active.stage_turn(&mut fields(g)).await?;
         arm_purge(act, g);
@@ -119,7 +132,7 @@ pub(crate) async fn discard_turn<G: Stateful>(act: &Arc<Activation<G>>, g: &mut 
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     if has_changed
         && staged(&**act).await.is_ok()
-        && save(&**act, &mut fields(g), Due::Earlier, until).await.is_ok()
+        && save_now(act, &mut fields(g), Due::Earlier, until).await.is_ok()
     {
         let why = "the turn has failed after a refused send, so its changes were not saved".into();
         act.clone().end(&ErrorKind::Unknown { why });
@@ -134,8 +147,8 @@ pub(crate) async fn flush<G: Stateful>(act: &Arc<Activation<G>>, g: &mut G) -> R
     staged(&**act).await?;
     let until = act.host.deps.clock.boottime().after(limits::DEFAULT_DEADLINE);
     // Apart, so that a write-behind state cannot keep the others from their commit (G8).
-    save(&**act, &mut fields(g), Due::Through, until).await?;
-    save(&**act, &mut fields(g), Due::Automatic, until).await.map(drop)
+    save_now(act, &mut fields(g), Due::Through, until).await?;
+    save_now(act, &mut fields(g), Due::Automatic, until).await
 }
 
 /// The work of the flush timer: [`flush`], and a page of a cleared table's rows.

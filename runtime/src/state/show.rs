@@ -31,7 +31,7 @@ pub(crate) fn show<G: Stateful>(act: &Activation<G>, g: &mut G, look: Look) {
             }
             match state.show(STATE_SHOWN.min(left)) {
                 Ok(json) => {
-                    left -= json.len();
+                    left = left.saturating_sub(json.len());
                     shown.states.push((name, json));
                 }
                 Err(why) => shown.notes.push(why),

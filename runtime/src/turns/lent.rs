@@ -7,6 +7,7 @@ use futures::TryFutureExt as _;
 use millet_commit::fields::{Owner as _, field::Visitor};
 use millet_commit::{Cause, Finished, Lent, Try};
 use millet_core::{BoxFuture, Envelope, ErrorKind, Outcome, PlatformError};
+use millet_json::named::skipped;
 use tokio::sync::oneshot;
 
 use super::{
@@ -95,14 +96,16 @@ impl<G: Grain> LentGrain<'_, G> {
         let name = act.host.method(method).map_or("", |info| info.name);
         let around = Around::of(act, &mut header, name, running);
         let (ctx, (reply, mut answer)) = (Ctx::lent(act.clone(), header, cause), oneshot::channel());
-        let outcome = match caught_now(|| G::Service::decode(method, args, reply.into())) {
-            Ok(Ok(msg)) => {
-                self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, around.as_deref(), name);
-                answer.try_recv().map_err(|_| unanswered())
-            }
-            Ok(Err((kind, _))) => Err(kind),
-            Err(panic) => Err(ErrorKind::BadArgument { why: panic.in_hook("Deserialize") }),
-        };
+        let report = |fields| act.host.deps.commits.drops().note_skipped(act.host.ty.as_str(), name, fields);
+        let outcome =
+            match caught_now(|| skipped::during(|| G::Service::decode(method, args, reply.into()), report)) {
+                Ok(Ok(msg)) => {
+                    self.has_panicked |= exclusive_turn!(ctx, &mut *self.g, msg, around.as_deref(), name);
+                    answer.try_recv().map_err(|_| unanswered())
+                }
+                Ok(Err((kind, _))) => Err(kind),
+                Err(panic) => Err(ErrorKind::BadArgument { why: panic.in_hook("Deserialize") }),
+            };
         let outcome = outcome.unwrap_or_else(|kind| Err(PlatformError::new(kind).into()));
         act.warn_if_slow(name, act.now());
         hooked.inspect(|turn| turn.end(&End::of(&outcome)));

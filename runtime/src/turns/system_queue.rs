@@ -127,9 +127,11 @@ async fn background_turn<G: Grain>(
     if act.flags.has(Flag::SaveFailed) {
         return Err(EndReason::SaveFailed);
     }
-    if !run_caught(act, "persist", || saving::is_dirty(g) || saving::note_turn(act))
-        .ok_or(EndReason::Panicked)?
-    {
+    let needs_save = || {
+        ctx.note_cause(g, "(timer or continuation)");
+        saving::is_dirty(g) || saving::note_turn(act)
+    };
+    if !run_caught(act, "persist", needs_save).ok_or(EndReason::Panicked)? {
         return Ok(());
     }
     Box::pin(save_caught(act, saving::settle(act, g, ctx.deadline()))).await

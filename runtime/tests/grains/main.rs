@@ -11,6 +11,7 @@ mod freeze;
 mod inspect;
 mod life;
 mod off_turn;
+mod old_nodes;
 mod orders;
 mod pace;
 mod panics;

@@ -13,7 +13,7 @@ mod players;
 mod post;
 mod rank;
 
-use std::ffi::OsString;
+use std::{ffi::OsString, process::ExitCode};
 
 use clap::{Parser, Subcommand};
 use rustix::time::{ClockId, clock_gettime};
@@ -42,6 +42,12 @@ enum Command {
     Logins(players::logins::Options),
     /// Runs one node; the demo starts these.
     Node(node::Options),
+    /// Says what this build would break in a running cluster.
+    Check {
+        /// Where the cluster is, as for `milletctl`.
+        #[arg(allow_hyphen_values = true)]
+        flags: Vec<String>,
+    },
     /// Runs a command as `millet run -- command` does: closes the session of a node that crashes.
     Run {
         /// The command and its arguments.
@@ -50,7 +56,7 @@ enum Command {
     },
 }
 
-fn main() -> anyhow::Result<()> {
+fn main() -> anyhow::Result<ExitCode> {
     let cli = Cli::parse();
     // A node that reads settings logs as they say, once it has read them.
     if !matches!(&cli.command, Some(Command::Node(node)) if node.reads_settings()) {
@@ -69,7 +75,8 @@ fn main() -> anyhow::Result<()> {
         Command::Players(options) => std::process::exit(runtime()?.block_on(players::play::run(options))?),
         Command::Idle(options) => std::process::exit(runtime()?.block_on(players::idle::run(options))?),
         Command::Logins(options) => std::process::exit(runtime()?.block_on(players::logins::run(options))?),
-        Command::Node(options) => runtime()?.block_on(node::run(options)),
+        Command::Node(options) => runtime()?.block_on(node::run(options)).map(|()| ExitCode::SUCCESS),
+        Command::Check { flags } => runtime()?.block_on(node::check(flags)),
         Command::Run { command } => std::process::exit(launch(&command)),
     }
 }

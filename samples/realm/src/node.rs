@@ -4,12 +4,13 @@
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
+    process::ExitCode,
     sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Context, Result};
-use millet::{Directory, Node, Stats, config::Config, node::DatabaseFigures};
+use millet::{Directory, Node, NodeBuilder, Stats, config::Config, node::DatabaseFigures};
 use serde::{Deserialize, Serialize};
 
 use crate::{game, gm::GameMaster, noticed::Noticed, org::Guild, player::Hero, post::Post, rank::Rank};
@@ -112,11 +113,28 @@ impl Options {
     }
 
     fn has_players(&self, config: &Config) -> Result<bool> {
-        let variable =
-            std::env::var_os("REALM_PLAYERS").map_or(Ok(false), |text| text.to_string_lossy().parse());
         let is_gateway = config.node.roles.iter().any(|role| role == "gateway");
-        Ok(variable.context("REALM_PLAYERS is true or false")? || self.players || is_gateway)
+        Ok(has_players_by_variable()? || self.players || is_gateway)
     }
+}
+
+fn has_players_by_variable() -> Result<bool> {
+    let variable = std::env::var_os("REALM_PLAYERS").map_or(Ok(false), |text| text.to_string_lossy().parse());
+    variable.context("REALM_PLAYERS is true or false")
+}
+
+fn grains(has_players: bool) -> NodeBuilder {
+    let mut builder = Node::builder();
+    if has_players {
+        builder = builder.grain::<game::Door>().grain::<game::Avatar>().grain::<game::Table>();
+        builder = builder.grain::<Post>().confirmed_pushes();
+    }
+    builder.grain::<Hero>().grain::<Guild>().grain::<Rank>().grain::<GameMaster>()
+}
+
+/// Says what this build would break in a running cluster.
+pub(crate) async fn check(flags: Vec<String>) -> Result<ExitCode> {
+    Ok(grains(has_players_by_variable()?).check_command(flags).await)
 }
 
 /// What a node says.
@@ -153,20 +171,7 @@ pub(crate) async fn run(o: Options) -> Result<()> {
     let config = o.settings()?;
     let _logging = o.reads_settings().then(|| millet::logs::start(&config));
     let api = config.node.api_listen.clone();
-    let mut builder = Node::builder();
-    if o.has_players(&config)? {
-        builder = builder.grain::<game::Door>().grain::<game::Avatar>().grain::<game::Table>();
-        builder = builder.grain::<Post>().confirmed_pushes();
-    }
-    let node = builder
-        .config(config)
-        .grain::<Hero>()
-        .grain::<Guild>()
-        .grain::<Rank>()
-        .grain::<GameMaster>()
-        .init(o.init)
-        .start()
-        .await?;
+    let node = grains(o.has_players(&config)?).config(config).init(o.init).start().await?;
     let session = node.directory().session().map_or(0, |s| s.id().0);
     let watch = tokio::spawn(report(node.stats(), node.directory().clone(), api));
     // In this order: whoever hears that it is ready may send SIGTERM at once.

@@ -19,7 +19,11 @@ use bytes::Bytes;
 use millet_core::{
     AppError, CallError, ErrorKind, MethodId, MethodInfo, Outcome, PlatformError, Refusal, limits,
 };
-use millet_json::{named, parameters::Parameters, travel};
+use millet_json::{
+    named::{self, skipped},
+    parameters::Parameters,
+    travel,
+};
 use serde::{
     Serialize,
     de::{DeserializeOwned, DeserializeSeed},
@@ -27,6 +31,8 @@ use serde::{
 
 use arguments::Names;
 pub use arguments::{Arguments, argument};
+#[doc(hidden)]
+pub use millet_manifest::signature;
 pub use weight::heap_bytes;
 
 /// What may travel as an argument, result or error of a Rust-first method.
@@ -137,7 +143,7 @@ fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    named::reading(bytes, || rmp_serde::from_slice(bytes).map_err(|e| e.to_string()))
+    named::reading(bytes, || skipped::read(bytes, PhantomData).map_err(|e| e.to_string()))
         .map_err(|e| e.to_string())?
 }
 
@@ -187,7 +193,7 @@ fn read_arguments<A: Arguments>(
         return travel::unpack_for(bytes, Some(Parameters { names, aliases }), exact.reader())
             .map_err(|e| e.to_string());
     }
-    match exact.reader().deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes)) {
+    match skipped::read(bytes, exact.reader()) {
         Ok(arguments) => Ok(arguments),
         Err(_) => read_from_other_build(bytes, Parameters { names, aliases }),
     }
@@ -197,7 +203,8 @@ fn read_arguments<A: Arguments>(
 #[cold]
 fn read_from_other_build<A: Arguments>(bytes: &[u8], parameters: Parameters<'static>) -> Result<A, String> {
     let renamed = arguments::renamed(bytes, parameters).map_err(|e| e.to_string())?;
-    read_with_path(bytes, Names { known: parameters.names, renamed: Some(&renamed) }.reader())
+    let names = Names { known: parameters.names, renamed: Some(&renamed) };
+    skipped::read(bytes, names.reader()).or_else(|_| read_with_path(bytes, names.reader()))
 }
 
 fn decoding<T>(

@@ -15,7 +15,8 @@ impl Tls {
         Err("this build needs the feature `tls` to use an authority".into())
     }
 
-    pub(crate) fn lazy(&self, _: &Endpoint) -> Channel {
+    /// Cannot be called.
+    pub fn lazy(&self, _: &Endpoint) -> Channel {
         match *self {}
     }
 }

@@ -118,7 +118,11 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
     await press(card(page, "Inboxes").getByRole("link"));
     await press(page.getByLabel("Show rows of bag"));
     equal(page.url(), heroAddress);
-    for (const title of ["State", "Inbox", "Rows of bag"]) await shows(card(page, title), /<img src=x.*\\u\{202e\}/);
+    await shows(card(page, "Timeline"), /equip.*bag, motto/);
+    await press(page.getByLabel("Show change 1"));
+    for (const title of ["State", "Inbox", "Rows of bag", "Change 1"]) {
+      await shows(card(page, title), /<img src=x.*\\u\{202e\}/);
+    }
     ok(!(await page.textContent("main")).includes("\u202e"));
     equal(await page.locator("main img").count(), 0);
     await press(button(card(page, "Rows of bag"), "Next"));
@@ -217,7 +221,7 @@ test("an operator sees and steers a cluster with TLS and tokens, by keyboard", a
     await shows(page.locator(".state"), "18446744073709551608");
     await shows(card(page, "Inbox"), "needs the permission operate");
     equal(await button(page, "Call").count(), 0);
-    for (const method of ["CallGrain", "DrainNode", "RetryMessages", "ListRows", "ShowInbox"]) {
+    for (const method of ["CallGrain", "DrainNode", "RetryMessages", "ListRows", "ShowInbox", "DiffPast"]) {
       match(await ask(page, method, {}).catch(String), /needs the permission operate/);
     }
   });

@@ -5,6 +5,7 @@
 
 pub mod adapters;
 pub mod callers;
+mod deploys;
 pub mod launcher;
 #[cfg(feature = "logs")]
 pub mod logs;
@@ -27,6 +28,14 @@ pub use millet_security as security;
 pub use millet_world as world;
 pub use node::{DataFile, Figures, Memory, Node, NodeBuilder, StartError, Stats};
 pub use system_grains::*;
+
+/// What a build stores and serves, and what breaks between two builds.
+pub mod manifest {
+    pub use millet_manifest::{Finding, Manifest, ManifestError, Report, Severity, Stage, compare};
+
+    #[cfg(feature = "cluster")]
+    pub use crate::deploys::live::{CheckError, CheckOptions};
+}
 
 /// Where grains run, and calls to many of them.
 pub mod placement {

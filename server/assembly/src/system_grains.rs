@@ -73,6 +73,7 @@ impl topics::Topics for Node {
 
 /// Stored messages that each subscriber or reader goes through at its own pace.
 pub mod topics {
+    pub use millet_runtime::commit::history::{Cause as ChangeCause, ChangeTopic, GrainChange, ValueChange};
     pub use millet_topics::{
         AnyTopic, Batch, Message, Position, Start, Status, Topic, TopicCtx, TopicHandle, Topics, TurnTopic,
         outside,

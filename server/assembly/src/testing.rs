@@ -5,6 +5,7 @@
 
 mod calendar;
 mod crashes;
+mod deploy;
 mod fault;
 mod player;
 #[cfg(feature = "postgres")]
@@ -43,6 +44,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub struct Cluster {
     /// `None`: crashed or left. One that a fault has crashed stays, without its tasks.
     nodes: Vec<Option<Node>>,
+    /// The nodes that host nothing.
+    callers: Vec<usize>,
     faults: Arc<Faults>,
     describe: Describe,
     memory: Memory,
@@ -127,8 +130,17 @@ impl Cluster {
             failover,
             state: Default::default(),
         });
-        let mut cluster =
-            Self { nodes: Vec::new(), faults, describe, memory, world, clock, random, _backing: backing };
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            callers: Vec::new(),
+            faults,
+            describe,
+            memory,
+            world,
+            clock,
+            random,
+            _backing: backing,
+        };
         for _ in 0..nodes {
             cluster.add().await?;
         }
@@ -157,7 +169,10 @@ impl Cluster {
         memory.store = Arc::new(NodeStore { node: number, faults: self.faults.clone() });
         let builder = more((self.describe)(Node::builder())).sharing(memory).with_modules()?;
         let node = builder.gateway_for_its_clients().launch_in(world).await?;
-        node.ready().await;
+        if let Err(refusal) = node.started().await {
+            node.shutdown().await;
+            return Err(refusal);
+        }
         self.faults.state.lock().lives.insert(number, (life, Arc::downgrade(node.directory())));
         self.nodes.push(Some(node));
         Ok(number)
@@ -168,7 +183,7 @@ impl Cluster {
     /// # Errors
     /// As [`NodeBuilder::start`].
     pub async fn add_caller(&mut self) -> Result<usize, StartError> {
-        self.add_with(NodeBuilder::only_gateway).await
+        self.add_with(NodeBuilder::only_gateway).await.inspect(|number| self.callers.push(*number))
     }
 
     /// Starts the sequence of `ctx.random_u64()`, which all grains share, from this seed. A new cluster has the seed 0.

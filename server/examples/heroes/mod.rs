@@ -14,7 +14,7 @@ pub struct Hero {
 impl Grain for Hero {
     type Service = HeroService;
     fn options() -> GrainOptions {
-        GrainOptions::default().message_tries(1)
+        GrainOptions::default().message_tries(1).history(Duration::from_secs(86_400))
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self { gold: c.state("gold"), motto: c.state("motto"), bag: c.paged_table("bag") }

@@ -151,13 +151,14 @@ async fn lists_and_counts_cover_all_nodes_page_by_page() {
     assert_eq!(
         shown,
         [
+            ("millet.Job", "leased", 0, "text"),
             ("test.Board", "sharded", 8, "text"),
             ("test.Bumper", "leased", 0, "int"),
             ("test.Counter", "leased", 0, "int"),
         ]
     );
     assert_eq!(
-        (kinds[1].active, kinds[1].nodes.len(), &kinds[1].methods[..]),
+        (kinds[2].active, kinds[2].nodes.len(), &kinds[2].methods[..]),
         (150, 3, &["bump".to_owned()][..])
     );
 

@@ -8,6 +8,7 @@ mod members;
 mod nodes;
 mod pins;
 mod placement;
+mod reshard;
 mod secrets;
 mod states;
 

@@ -14,7 +14,7 @@ use millet_proto::{
     },
     wire::{MembersRequest, members_client::MembersClient, meta_client::MetaClient},
 };
-use millet_testkit::until_async;
+use millet_testkit::{until_async, until_some};
 use tonic::{Code, Request, transport::Channel};
 
 use crate::admin::{admin, dry, once};
@@ -53,6 +53,37 @@ async fn the_status_of_a_whole_cluster_names_everyone_and_a_lost_node_degrades_i
     };
     until_async("the lost member is named", lost, LIMIT).await;
     cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_and_metrics_name_the_build_and_a_refused_data_file() {
+    /// Of `[1]`.
+    const SHA256: &str = "080a9ed428559ef602668b4c00f114f1a11c3f6b02a435f0bdc154578e4d7f22";
+    let dir = tempfile::tempdir().expect("a folder");
+    let prices = dir.path().join("prices.json");
+    std::fs::write(&prices, "[1]").expect("written");
+    let mut config = settings(&dir.path().join("node"), "127.0.0.1:0", &[]);
+    config.node.admin_listen = "127.0.0.1:0".into();
+    let named = |name| builder(config.clone()).build_name(name).data_file::<Vec<u32>>(&prices);
+    let refused = named("two words").start().await.err().expect("refused").to_string();
+    assert!(refused.contains("without spaces"), "{refused}");
+    let node = named("1.4.2").start().await.expect("starts");
+    let client = ClusterServiceClient::new(admin(&node).await);
+
+    std::fs::write(&prices, "[dear]").expect("written");
+    let warned = async || {
+        let status = client.clone().get_status(GetStatusRequest {}).await.ok()?.into_inner();
+        status.warnings.iter().any(|it| it.contains("prices.json, and cannot restart")).then_some(status)
+    };
+    let status = until_some("the file is named", warned, LIMIT).await;
+    let told = &status.nodes[0];
+    assert_eq!((status.health(), &*told.build, &*told.files[0].sha256), (Health::Degraded, "1.4.2", SHA256));
+    let metrics = crate::observe::scrape(&node).await;
+    assert_eq!(metrics.get(r#"millet_build_info{build="1.4.2"}"#), Some(&1.0));
+    assert_eq!(
+        metrics.get(&format!(r#"millet_data_file_refused{{path="{}"}}"#, prices.display())),
+        Some(&1.0)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -71,7 +71,7 @@ async fn labels_are_required_and_preferred_for_leased_and_sharded_types() {
         assert_eq!(zoned::spread::<3>(&cluster, from, keys.clone()).await, [0, 0, 40]);
         assert_eq!(sharded::spread::<3>(&cluster, from, keys).await, [0, 0, 40]);
     }
-    assert_eq!(cluster.node(0).directory().view().type_names(), ["test.Sharded", "test.Zoned"]);
+    assert_eq!(cluster.node(0).directory().view().type_names(), ["millet.Job", "test.Sharded", "test.Zoned"]);
     cluster.leave(2).await;
     assert_eq!(zoned::spread::<2>(&cluster, 0, 0..40).await, [0, 40]);
     assert_eq!(sharded::spread::<2>(&cluster, 0, 0..40).await, [0, 40]);

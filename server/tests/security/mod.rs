@@ -3,7 +3,7 @@
 
 mod clients;
 mod issuers;
-mod log;
+pub mod log;
 mod papers;
 mod peers;
 mod rotation;

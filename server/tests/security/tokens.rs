@@ -252,3 +252,20 @@ async fn an_api_that_is_advertised_to_other_machines_opens_only_what_is_for_outs
     let inner = client.call::<house::OpenSafe>(1, house::OpenSafeArgs {}, CALL).await;
     assert_eq!(kind(inner), ErrorKind::PermissionDenied { method: "test.House.open_safe".into() });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_check_of_a_build_needs_view_for_manifests_and_operate_for_data() {
+    let guarded = guarded().await;
+    let admin = guarded.node.addresses().admin.expect("listens");
+    let mut options = millet::manifest::CheckOptions::new(admin.to_string());
+    options.authority = Some(guarded.authority.pem.clone().into_bytes());
+    for (token, limit, passes) in
+        [(SCRAPER, Some(0), false), (VIEWER, Some(0), true), (VIEWER, None, false), (OPERATOR, None, true)]
+    {
+        (options.token, options.limit) = (Some(Secret::new(token)), limit);
+        let checked = builder(Default::default()).grain::<House>().check_cluster(&options).await;
+        assert_eq!(checked.as_ref().ok().map(|it| it.is_safe()), passes.then_some(true), "{checked:?}");
+        // The node has not named its build, so it calls no `create` for a manifest.
+        assert!(checked.iter().all(|report| report.to_string().contains(".build_name(")), "{checked:?}");
+    }
+}

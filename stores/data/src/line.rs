@@ -60,6 +60,12 @@ fn value_field(value: &[u8]) -> String {
 }
 
 fn row_field(key: &[u8]) -> String {
+    let (name, json) = row_key(key);
+    format!(r#""{name}":{json}"#)
+}
+
+/// The name and the JSON of the field that holds a row's key.
+pub(crate) fn row_key(key: &[u8]) -> (&'static str, String) {
     let shown = |part| match part {
         KeyPart::Text(text) => json!(text),
         KeyPart::Unsigned(number) if number < ROUNDED => json!(number),
@@ -68,8 +74,8 @@ fn row_field(key: &[u8]) -> String {
         KeyPart::Negative(number) => json!({ "int": number.to_string() }),
     };
     match KeyPart::decode(key) {
-        Some(parts) => format!(r#""row":{}"#, parts.into_iter().map(shown).collect::<Value>()),
-        None => format!(r#""row_base64":"{}""#, BASE64_STANDARD.encode(key)),
+        Some(parts) => ("row", parts.into_iter().map(shown).collect::<Value>().to_string()),
+        None => ("row_base64", json!(BASE64_STANDARD.encode(key)).to_string()),
     }
 }
 

@@ -9,7 +9,7 @@ use millet_core::{
 
 use crate::{
     error::DataError,
-    stores::{Place, RECEIPTS, Stores},
+    stores::{HISTORY, Place, RECEIPTS, Stores},
     token,
 };
 
@@ -33,6 +33,20 @@ pub async fn list(stores: &Stores, ty: &GrainType, token: &str, limit: usize) ->
     Ok(Listed { grains: grains.collect(), token: page.end.as_ref().map(token::encode).unwrap_or_default() })
 }
 
+/// At most `limit` keys of grains that have a stored state, and the key to go on after, if more may follow.
+///
+/// Cancel safety: only reads.
+pub async fn keys_after(
+    stores: &Stores,
+    ty: &GrainType,
+    after: Option<Key>,
+    limit: usize,
+) -> Result<(Vec<Key>, Option<Key>), DataError> {
+    let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+    let page = grains(stores, Scan { from, wants_values: false, limit, ..Scan::all(ty, "") }).await?;
+    Ok((page.grains.into_keys().collect(), page.end))
+}
+
 /// Grains, each with all its states that have a value.
 #[derive(Default)]
 pub(crate) struct GrainPage {
@@ -46,9 +60,12 @@ pub(crate) async fn grains(stores: &Stores, scan: Scan) -> Result<GrainPage, Dat
     let mut page = GrainPage::default();
     let searched: Vec<_> = stores.distinct().filter(|(_, store)| store.has_tables()).collect();
     for (store_name, store) in searched {
-        // The counts of an inbox and the receipts of imports are no data of their grain.
-        for name in
-            store.slots(&scan.ty).await?.into_iter().filter(|name| name != INBOX_SLOT && name != RECEIPTS)
+        // The counts of an inbox and the receipts of imports are no data of their grain. A history fits only this store's versions.
+        for name in store
+            .slots(&scan.ty)
+            .await?
+            .into_iter()
+            .filter(|name| ![INBOX_SLOT, RECEIPTS, HISTORY].contains(&name.as_str()))
         {
             let found = store.scan(Scan { slot: name.clone(), ..scan.clone() }).await?;
             let end = found.items.last().filter(|_| found.has_more).map(|last| last.key.clone());

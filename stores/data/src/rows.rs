@@ -9,7 +9,7 @@ use millet_core::{
 use crate::{
     error::DataError,
     line::{self, Item},
-    stores::{Place, Stores},
+    stores::{HISTORY, Place, Stores},
     token,
 };
 
@@ -54,6 +54,10 @@ pub async fn rows(
 
 /// `None` if no table is stored under this name.
 async fn row_count(store: &dyn StateStore, grain: &GrainId, name: &str) -> Result<Option<u64>, DataError> {
+    // Its older entries may have a state that is secret now.
+    if name == HISTORY {
+        return Ok(None);
+    }
     let header = store.look(grain, name).await?.value.as_deref().and_then(TableHeader::decode);
     Ok(header.map(|header| if let TableHeader::Rows(count) = header { count } else { 0 }))
 }

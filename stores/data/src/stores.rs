@@ -15,16 +15,26 @@ pub(crate) const DEFAULT: &str = "default";
 /// The table in which a grain remembers the reminders and messages that imports have given it.
 pub(crate) const RECEIPTS: &str = "millet.imported";
 
+pub(crate) const HISTORY: &str = millet_runtime::commit::history::SLOT;
+
 pub(crate) type Store = Arc<dyn StateStore>;
 
 /// The stores of a node by name, the default one first.
 #[derive(Clone)]
-pub struct Stores(Vec<(String, Store)>);
+pub struct Stores {
+    all: Vec<(String, Store)>,
+    /// What `named` returns for the default one.
+    recording: Option<Store>,
+}
 
 impl Stores {
     pub(crate) fn new(mut stores: Vec<(String, Store)>) -> Self {
         stores.sort_by_cached_key(|(name, _)| (name != DEFAULT, name.clone()));
-        Self(stores)
+        Self { all: stores, recording: None }
+    }
+
+    pub(crate) fn with_recording(&self, recording: Option<Store>) -> Self {
+        Self { all: self.all.clone(), recording }
     }
 
     /// The names of all but the default one.
@@ -39,18 +49,23 @@ impl Stores {
 
     /// A store with several names comes once, under the first.
     pub(crate) fn distinct(&self) -> impl DoubleEndedIterator<Item = &(String, Store)> {
-        self.0.iter().filter(|(name, store)| self.name_of(store) == name)
+        self.all.iter().filter(|(name, store)| self.name_of(store) == name)
     }
 
     pub(crate) fn name_of(&self, store: &Store) -> &str {
-        self.0.iter().find(|(_, own)| Arc::ptr_eq(own, store)).map_or("", |(name, _)| name)
+        self.all.iter().find(|(_, own)| Arc::ptr_eq(own, store)).map_or("", |(name, _)| name)
     }
 
     pub(crate) fn named(&self, name: &str) -> Result<&Store, DataError> {
-        self.0.iter().find(|(own, _)| own == name).map(|(_, store)| store).ok_or_else(|| {
-            let known: Vec<_> = self.0.iter().map(|(name, _)| name.as_str()).collect();
-            DataError::Invalid(format!("there is no store {name:?}; name one of: {}", known.join(", ")))
-        })
+        let recording = |store| self.recording.as_ref().filter(|_| self.name_of(store) == DEFAULT);
+        self.all
+            .iter()
+            .find(|(own, _)| own == name)
+            .map(|(_, store)| recording(store).unwrap_or(store))
+            .ok_or_else(|| {
+                let known: Vec<_> = self.all.iter().map(|(name, _)| name.as_str()).collect();
+                DataError::Invalid(format!("there is no store {name:?}; name one of: {}", known.join(", ")))
+            })
     }
 }
 
@@ -59,6 +74,12 @@ impl Stores {
 pub(crate) struct Place {
     pub(crate) store: String,
     pub(crate) name: String,
+}
+
+impl Place {
+    pub(crate) fn in_default(name: &str) -> Self {
+        Self { store: DEFAULT.into(), name: name.into() }
+    }
 }
 
 impl fmt::Display for Place {

@@ -18,10 +18,14 @@ enum Rule {
     Disconnect,
 }
 
+/// The type whose rows are counters and sequences of ids.
+pub(crate) const COUNTERS: &str = "millet.Counters";
+
 /// Each system type, with its states that are not copied as they are.
-const TYPES: [(&str, &[(&str, Rule)]); 12] = [
+const TYPES: [(&str, &[(&str, Rule)]); 13] = [
     ("millet.Bans", &[]),
-    ("millet.Counters", &[]),
+    (COUNTERS, &[]),
+    ("millet.Job", &[]),
     // The epoch in the id of a push only makes it unique.
     ("millet.Outbox", &[]),
     ("millet.Push", &[]),
@@ -36,6 +40,11 @@ const TYPES: [(&str, &[(&str, Rule)]); 12] = [
     ("millet.Topics", &[]),
     ("millet.User", &[("session", Rule::Disconnect), ("stream", Rule::Omit)]),
 ];
+
+/// Whether a type or a state of this name is Millet's.
+pub(crate) fn is_own(name: &str) -> bool {
+    name.starts_with("millet.")
+}
 
 /// What an export has of a stored value.
 pub(crate) fn exported(ty: &GrainType, place: &Place, value: Bytes) -> Option<Bytes> {

@@ -1,5 +1,7 @@
 //! Export, import, list, erasure and expiry against stores in memory.
 
+mod replace;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -23,7 +25,7 @@ use crate::{
     stores::{DEFAULT, Held, Place, Store},
 };
 
-const KEEP: ImportOptions = ImportOptions { overwrite: false, unread: false, dry_run: false };
+const KEEP: ImportOptions = ImportOptions { overwrite: false, unread: false, dry_run: false, rewind: false };
 const OVERWRITE: ImportOptions = ImportOptions { overwrite: true, ..KEEP };
 
 fn grain(key: u64) -> GrainId {

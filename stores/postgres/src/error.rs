@@ -54,6 +54,11 @@ impl Error {
     pub fn is_fatal(&self) -> bool {
         !matches!(self, Self::Down(_) | Self::DiskFull(_) | Self::OtherCluster(_))
     }
+
+    /// Whether server, database or role has no room for another connection.
+    pub(crate) fn is_connection_limit(&self) -> bool {
+        matches!(self, Self::Down(text) if text.contains("(SQLSTATE 53300)"))
+    }
 }
 
 impl From<Error> for StoreError {

@@ -3,6 +3,7 @@
 //! - `store`: the [`PostgresStore`], which sends each operation to the built-in store or to the database.
 //! - `watch` finds the primary and its owner, `history` decides what a change of them means, `admin`, `health` and
 //!   `findings` serve operators, and `moving` copies from the built-in store.
+//! - `reader` reads a restored copy, without a cluster.
 //! - `link`: the database while nothing about it changes, with `groups` for operations on states and `reads` for pages.
 //! - `pool`, `connection`, `schema`, `numbers`, `codec`, `settings`: how to talk to it.
 //!   The folder `sql` has what runs in the server.
@@ -20,6 +21,7 @@ mod link;
 mod moving;
 mod numbers;
 mod pool;
+mod reader;
 mod reads;
 mod schema;
 mod settings;
@@ -30,6 +32,7 @@ mod watch;
 pub use self::{
     deps::{Deps, Dial, Socket},
     error::Error,
+    reader::DatabaseReader,
     schema::{check, drop_schema},
     settings::Settings,
     stats::Stats,

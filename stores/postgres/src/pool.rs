@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use deadpool::managed::{self, Metrics, Object, PoolError, QueueMode, RecycleError, RecycleResult};
 use millet_core::{BootTime, store::StoreError};
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_postgres::Row;
 
 use crate::{
@@ -19,6 +20,8 @@ use crate::{
 const IDLE_TIME: Duration = Duration::from_secs(120);
 /// So is an older one: it keeps the settings that its role and database had at its login.
 const LIFE_TIME: Duration = Duration::from_secs(3600);
+/// For so long the pool is smaller by one, after the server had no room for a connection.
+const LOGIN_PAUSE: Duration = Duration::from_secs(5);
 
 pub(crate) struct Pool {
     pub(crate) endpoint: Arc<Endpoint>,
@@ -28,6 +31,16 @@ pub(crate) struct Pool {
     pub(crate) resets: u64,
     pub(crate) health: Mutex<Health>,
     connections: managed::Pool<Opener>,
+    /// One permit for each connection that may be in use.
+    permits: Arc<Semaphore>,
+    /// The permits of refused logins, with the time of the refusal.
+    paused: Mutex<Vec<(BootTime, OwnedSemaphorePermit)>>,
+}
+
+/// A connection in use. It returns to the pool before its permit does.
+struct Taken {
+    connection: Object<Opener>,
+    _permit: OwnedSemaphorePermit,
 }
 
 struct Opener(Arc<Endpoint>);
@@ -37,7 +50,17 @@ impl Pool {
         let builder = managed::Pool::builder(Opener(endpoint.clone())).queue_mode(QueueMode::Lifo);
         let connections = builder.max_size(endpoint.settings.pool_size).build().expect("it has no timeouts");
         let resets = history.lock().stats.resets;
-        Self { endpoint, facts, history, resets, health: Mutex::default(), connections }
+        let permits = Arc::new(Semaphore::new(endpoint.settings.pool_size));
+        Self {
+            endpoint,
+            facts,
+            history,
+            resets,
+            health: Mutex::default(),
+            connections,
+            permits,
+            paused: Mutex::default(),
+        }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -69,10 +92,10 @@ impl Pool {
     /// Calls a procedure that takes the connection's id, and returns its count if it writes.
     pub(crate) async fn call(&self, sql: &str, arguments: &[&dyn Argument]) -> Result<Row, Failure> {
         let answer = async {
-            let connection = self.take().await?;
-            let (stamp, id) = (self.facts.stamp.as_str(), connection.id);
+            let taken = self.take().await?;
+            let (stamp, id) = (self.facts.stamp.as_str(), taken.connection.id);
             let all = [&[&stamp as &dyn Argument, &id], arguments].concat();
-            let rows = self.send(connection, sql, &all).await;
+            let rows = self.send(taken, sql, &all).await;
             let row =
                 only(rows.inspect_err(|failure| self.health.lock().note_failed_write(failure, self.now()))?)?;
             let marked: Option<i64> = column(&row, "marked")?;
@@ -96,11 +119,11 @@ impl Pool {
     /// Closes a connection that is read-only or leads to another server, and the idle ones, which may be like it.
     async fn send(
         &self,
-        mut connection: Object<Opener>,
+        mut taken: Taken,
         sql: &str,
         arguments: &[&dyn Argument],
     ) -> Result<Vec<Row>, Failure> {
-        let answer = connection.query(sql, arguments).await;
+        let answer = taken.connection.query(sql, arguments).await;
         let (host, mut health) = (&self.endpoint.host, self.health.lock());
         let error = match &answer {
             Ok(_) => {
@@ -119,16 +142,16 @@ impl Pool {
         };
         health.note_bad_connection(error);
         drop(health);
-        drop((Object::take(connection), self.connections.retain(|_, _| false)));
+        drop((Object::take(taken.connection), self.connections.retain(|_, _| false)));
         answer
     }
 
-    async fn take(&self) -> Result<Object<Opener>, Failure> {
+    async fn take(&self) -> Result<Taken, Failure> {
         let limit = self.endpoint.settings.connect_timeout;
-        let taken = tokio::time::timeout(limit, self.connections.get()).await;
+        let taken = tokio::time::timeout(limit, self.wait_for_connection()).await;
         let error = match taken {
             _ if self.is_outdated() => Error::Down("the server has changed".into()),
-            Ok(Ok(connection)) => return Ok(connection),
+            Ok(Ok(taken)) => return Ok(taken),
             Ok(Err(PoolError::Backend(error))) => error,
             Ok(Err(_)) | Err(_) => Error::Down(format!("no connection was free within {limit:?}")),
         };
@@ -137,6 +160,23 @@ impl Pool {
             self.health.lock().note_bad_connection(error.clone());
         }
         Err(Failure::Unsent(error))
+    }
+
+    /// If the server has no room for another connection, this waits for one of those that exist.
+    async fn wait_for_connection(&self) -> Result<Taken, PoolError<Error>> {
+        self.paused.lock().retain(|(since, _)| self.now().since(*since) < LOGIN_PAUSE);
+        loop {
+            let permit = self.permits.clone().acquire_owned().await.map_err(|_| PoolError::Closed)?;
+            let refusal = match self.connections.get().await {
+                Err(PoolError::Backend(error)) if error.is_connection_limit() && self.size() > 0 => error,
+                result => return result.map(|connection| Taken { connection, _permit: permit }),
+            };
+            let mut paused = self.paused.lock();
+            if paused.len() + 1 >= self.endpoint.settings.pool_size {
+                return Err(PoolError::Backend(refusal));
+            }
+            paused.push((self.now(), permit));
+        }
     }
 
     pub(crate) fn is_outdated(&self) -> bool {

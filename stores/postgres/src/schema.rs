@@ -133,8 +133,12 @@ pub(crate) struct Facts {
 
 impl Facts {
     pub(crate) async fn read(connection: &mut Connection) -> Result<Self, Error> {
-        let missing = || Error::Schema("it has no tables of Millet; check `schema` in the URL".into());
         Self::find(connection).await?.ok_or_else(missing)
+    }
+
+    /// As [`read`](Self::read), also on a replica.
+    pub(crate) async fn read_any_server(connection: &mut Connection) -> Result<Self, Error> {
+        Self::ask(connection, true).await?.ok_or_else(missing)
     }
 
     /// Makes the schema, unless another node is first.
@@ -149,6 +153,10 @@ impl Facts {
 
     /// `None` if the schema is not made.
     pub(crate) async fn find(connection: &mut Connection) -> Result<Option<Self>, Failure> {
+        Self::ask(connection, false).await
+    }
+
+    async fn ask(connection: &mut Connection, may_be_replica: bool) -> Result<Option<Self>, Failure> {
         const ASK: &str = "select o.*, @.stamp(o), @.timeline(), pg_postmaster_start_time() as started, \
             current_setting('transaction_read_only')::bool as is_read_only from @.owner o";
         let answer = connection.query(ASK, &[]).await;
@@ -164,7 +172,9 @@ impl Facts {
             return Err(Error::Schema(why).into());
         }
         let timeline: Option<i64> = column(row, "timeline")?;
-        let timeline = timeline.ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?;
+        let timeline = timeline
+            .or(may_be_replica.then_some(0))
+            .ok_or_else(|| Error::Replica(connection.endpoint.host.to_string()))?;
         let count = |name| column(row, name).map(i64::cast_unsigned);
         let phase = match column(row, "phase")? {
             "waiting" => MovePhase::Waiting,
@@ -192,6 +202,10 @@ impl Facts {
     pub(crate) fn target(&self) -> String {
         format!("the PostgreSQL schema with the id {}", self.id)
     }
+}
+
+fn missing() -> Error {
+    Error::Schema("it has no tables of Millet; check `schema` in the URL".into())
 }
 
 /// Asks all servers at once. Of several primaries, the one with the highest timeline wins.

@@ -5,6 +5,7 @@ mod caller;
 mod commits;
 mod host;
 mod returns;
+mod signatures;
 
 use proc_macro2::TokenStream;
 use quote::quote;

@@ -40,8 +40,8 @@ impl Grain for Bucket {
 
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
-            counters: c.paged_table("counters").cache_bytes(CACHE_BYTES),
-            sequences: c.paged_table("sequences").cache_bytes(CACHE_BYTES),
+            counters: c.paged_table("counters").cache_bytes(CACHE_BYTES).never_restored(),
+            sequences: c.paged_table("sequences").cache_bytes(CACHE_BYTES).never_restored(),
         }
     }
 

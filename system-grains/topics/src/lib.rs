@@ -4,10 +4,14 @@
 //! - `registry`: a node's topics. `acknowledged`: its publishes by a call. `lane`: joins concurrent ones.
 //! - `partition`: the grain that appends, with a `feed` for each subscriber and a `keeper` that has old messages removed.
 //! - `log`: what a partition stores, and the rules of retention; pure. `stored`: reads of the store.
+//! - `changes`: publishes for a type with history.
 //! - `epochs`: finds the gaps that an erasure or import leaves. `parked`: retries and skips in a batch that fails.
+//! - `deploys`: compares the declarations with what is stored.
 
 mod acknowledged;
 mod batch;
+mod changes;
+mod deploys;
 mod epochs;
 mod handle;
 mod in_turn;

@@ -6,6 +6,8 @@ use crate::batch::{JsonBatch, JsonMessage};
 
 /// The partition's table of [`Chunk`]s. The key of each is the offset of its last message.
 pub(crate) const TABLE: &str = "messages";
+/// The partition's state that has its [`Terms`].
+pub(crate) const UPKEEP: &str = "upkeep";
 /// The messages of one publish (`TooLarge`), and of one batch. Either must fit into a send.
 pub(crate) const BATCH_BYTES: usize = 768 * 1024;
 /// The messages of one batch. A subscriber's turn can make a few sends or rows for each.

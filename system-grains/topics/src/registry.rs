@@ -34,6 +34,10 @@ impl Registry {
         Self(all)
     }
 
+    pub(crate) fn declarations(&self) -> impl Iterator<Item = &Declaration> {
+        self.0.values().map(|topic| &topic.declaration)
+    }
+
     pub(crate) fn find(&self, name: &str) -> Option<&Arc<Registered>> {
         self.0.get(name)
     }

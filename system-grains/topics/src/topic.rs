@@ -38,6 +38,7 @@ pub struct Declaration {
     pub(crate) admit: fn(&str) -> Result<String, millet_json::Error>,
     /// Whether a stored message fits the type.
     pub(crate) can_read: fn(&str) -> bool,
+    pub(crate) tracer: millet_manifest::Tracer,
 }
 
 impl<T: RowValue> Topic<T> {
@@ -55,6 +56,7 @@ impl<T: RowValue> Topic<T> {
             message_type: TypeId::of::<T>,
             admit: |json| Ok(millet_json::save(&millet_json::parse::<T>(json)?, None)?.json),
             can_read: |json| millet_json::load::<T>(json.as_bytes()).is_ok(),
+            tracer: millet_manifest::Tracer::of::<T>(),
         };
         Self { declaration, message: PhantomData }
     }

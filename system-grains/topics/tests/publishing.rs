@@ -10,7 +10,7 @@ use millet::{
     topics::{Topic, Topics, outside::PartitionService},
 };
 
-use crate::trader::{RECENT, TRADES, Trade, axes, node};
+use crate::trader::{CHANGES, PUBLISHES_CHANGES, RECENT, TRADES, Trade, Trader, TraderService, axes, node};
 
 async fn row_count(cluster: &Cluster, partition: &str) -> usize {
     let grain = grain_id::<PartitionService>(Key::text(partition).unwrap());
@@ -76,6 +76,8 @@ async fn old_messages_leave_the_store_by_size_and_by_age_without_a_call() {
 async fn what_would_break_order_or_types_or_bounds_is_refused_and_stores_nothing() {
     const WIDER: Topic<Trade> = TRADES.partitions(8);
     let mut cluster = Cluster::start(1, node).await.unwrap();
+    // Once the topic is stored, such a node no longer starts.
+    cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap();
     let (trades, trade) = (cluster.node(0).topic(&TRADES), Trade { price: 1 });
     let at = trades.publish("axe", &trade).await.unwrap();
     for error in [
@@ -84,7 +86,6 @@ async fn what_would_break_order_or_types_or_bounds_is_refused_and_stores_nothing
     ] {
         assert!(matches!(error.unwrap().kind(), ErrorKind::TooLarge { .. }));
     }
-    cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap();
     let far_key = (0..100).map(|key| key.to_string()).find(|key| WIDER.partition_of(key) >= 2).unwrap();
     for (error, words) in [
         (cluster.node(1).topic(&WIDER).publish(far_key, &trade).await.err(), "with 2 partitions, not 8"),
@@ -120,4 +121,30 @@ async fn a_topic_that_keeps_little_takes_more_messages_than_a_commit_has_rows() 
     let cluster = Cluster::start(1, |node| node.topics(&[&TINY])).await.unwrap();
     let stored = cluster.node(0).topic(&TINY).publish_all(axes(0..10_001)).await.unwrap();
     assert_eq!(stored[10_000].offset, 10_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_type_publishes_each_stored_change_once_and_needs_its_topic() {
+    PUBLISHES_CHANGES.set(true);
+    let refusal = Cluster::start(1, node).await.map(drop).unwrap_err().to_string();
+    assert!(refusal.contains("no topic \"changes\""), "{refusal}");
+    let mut cluster =
+        Cluster::start(1, |node| node.grain::<Trader>().topics(&[&TRADES, &CHANGES])).await.unwrap();
+    let trader = cluster.get::<TraderService>(1);
+    trader.sell("axe".into(), 1).await.unwrap();
+    trader.sell_if_even(3).await.unwrap_err();
+    trader.sell_if_even(4).await.unwrap();
+    cluster.crash(0);
+    let heir = cluster.add().await.unwrap();
+    pass(Duration::from_secs(20)).await;
+    let batch = cluster.node(heir).topic(&CHANGES).read(0, 0).await.unwrap();
+    let [first, second] = &Vec::from_iter(batch.messages.into_iter().map(|message| message.value))[..] else {
+        panic!("two changes were stored")
+    };
+    assert_eq!(
+        (&*second.grain, second.number, &*second.causes[0].method),
+        ("topics.Trader/1", 2, "sell_if_even")
+    );
+    assert_eq!((&first.values[0].old, &first.values[0].new), (&None, &second.values[0].old));
+    assert!(second.values[0].new.as_ref().unwrap().contains(r#""sold":[1,4]"#));
 }

@@ -111,8 +111,7 @@ async fn a_later_build_cannot_add_partitions_that_a_subscriber_would_miss() {
     let mut cluster = Cluster::start(1, node).await.unwrap();
     cluster.get::<TraderService>(1).watch().await.unwrap();
     pass(Duration::from_secs(1)).await;
-    cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap();
-    let refusal = cluster.node(1).topic(&WIDER).publish_all(axes(0..1)).await.unwrap_err().to_string();
+    let refusal = cluster.add_with(|node| node.topics(&[&WIDER])).await.unwrap_err().to_string();
     assert!(refusal.contains("with 2 partitions, not 8"), "{refusal}");
 }
 

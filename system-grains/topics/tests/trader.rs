@@ -1,12 +1,12 @@
 //! The topics of the tests, and a grain that publishes and subscribes. docs/topics.md quotes this file.
 
-use std::{ops::Range, time::Duration};
+use std::{cell::Cell, ops::Range, time::Duration};
 
 use millet::{
     NodeBuilder,
     prelude::*,
     testing::eventually,
-    topics::{Batch, Start, Topic, TopicCtx},
+    topics::{Batch, GrainChange, Start, Topic, TopicCtx},
 };
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,14 @@ pub const RECENT: Topic<Trade> = Topic::new("recent").keep_bytes(6400).keep_for(
 
 pub fn node(builder: NodeBuilder) -> NodeBuilder {
     builder.grain::<Trader>().topics(&[&TRADES, &RECENT])
+}
+
+pub const CHANGES: Topic<GrainChange> = Topic::new("changes");
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+thread_local! {
+    /// For the nodes that this thread builds.
+    pub static PUBLISHES_CHANGES: Cell<bool> = const { Cell::new(false) };
 }
 
 /// With prices of three digits, each counts 64 bytes.
@@ -50,7 +58,11 @@ pub struct Trader {
 impl Grain for Trader {
     type Service = TraderService;
     fn options() -> GrainOptions {
-        GrainOptions::default().message_tries(2)
+        let options = GrainOptions::default().message_tries(2);
+        if !PUBLISHES_CHANGES.get() {
+            return options;
+        }
+        options.history(30 * DAY).publishes_changes(&CHANGES)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self { book: c.state("book") }

@@ -12,6 +12,7 @@ pub mod edge;
 pub mod grain;
 pub mod holder;
 pub mod replica;
+pub mod reshard;
 pub mod scenario;
 pub mod shard;
 pub mod store;

@@ -42,10 +42,13 @@ pub enum Aim {
     /// Grains step down under load while workers keep losing the leader. Shows a grant that is used again while its
     /// release is under way.
     Releases,
+    /// Numbers of shards change again and again, while owners stall, are cut off or crash, and leaders crash. Shows
+    /// `D6Revoke` and `D6Floor`.
+    Reshard,
 }
 
 impl Aim {
-    /// Every aim that a run can have.
+    /// The aims that seeds take in turn. `Reshard` must be asked for.
     pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,
@@ -76,12 +79,13 @@ impl Aim {
             Self::Repeats => "repeats",
             Self::Shards => "shards",
             Self::Releases => "releases",
+            Self::Reshard => "reshard",
         }
     }
 
     /// The aim of that name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|aim| aim.name() == name)
+        Self::ALL.into_iter().chain([Self::Reshard]).find(|aim| aim.name() == name)
     }
 
     /// Aims a run.
@@ -166,6 +170,17 @@ impl Aim {
                 (params.workers, params.keys, params.pause_ms) = (2, 3, 80);
                 params.split = false;
                 params.clients = vec![(Workload::Counter, 4), (Workload::Register, 1)];
+            }
+            Self::Reshard => {
+                params.kinds = vec![Kind::Reshard, Kind::Partition, Kind::Crash, Kind::LeaderCrash];
+                params.kinds.extend([Kind::PointStall; 4]);
+                params.points = vec![Point::BeforeSave];
+                (params.keys, params.pause_ms, params.deadline_ms) = (48, 150, 400);
+                // With two at once, faults also hit a change that is under way.
+                params.at_once = if params.seed.is_multiple_of(2) { 2 } else { 1 };
+                (params.gap_ms, params.step_ms, params.split) = (400, 7, false);
+                params.clients =
+                    vec![(Workload::Account, 8), (Workload::Counter, 1), (Workload::Register, 1)];
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

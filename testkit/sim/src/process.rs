@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use millet::{Directory, Node};
-use millet_core::{Clock as _, GrainId, SessionId};
+use millet::{Directory, Node, world::Dial};
+use millet_core::{Clock as _, GrainId, GrainType, SessionId};
 use millet_directory::HandedTo;
-use millet_raft_meta::Member;
+use millet_raft_meta::{Member, client::SteerClient};
 use millet_runtime::Migrated;
 use millet_workload::{Bank, Host, Players, install};
 use parking_lot::Mutex;
@@ -40,6 +40,8 @@ pub enum Order {
     Drain,
     /// Move these grains to that session.
     Move(Vec<GrainId>, SessionId),
+    /// Give this type the first of these numbers of shards that it does not have.
+    Reshard(&'static str, [u32; 2]),
 }
 
 /// What a node's process lets one look at, as long as it lives.
@@ -93,6 +95,12 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
         match order {
             Order::Drain => _ = outcome.set(drain(&node, &machine).await),
             Order::Move(grains, to) => _ = outcome.set(move_grains(&node, &grains, to).await),
+            Order::Reshard(ty, counts) => {
+                let dial = Dial::new(machine.world().net).or_failing();
+                let leader = SteerClient::new(&shared.cluster_id.borrow(), &shared.params.members(), dial);
+                let changed = tokio::time::timeout(PATIENCE, reshard(&node, &leader, ty, counts)).await;
+                let _ = outcome.set(changed == Ok(Some(())));
+            }
             Order::Leave => {
                 probe.lock().orders = None;
                 node.shutdown().await;
@@ -120,4 +128,16 @@ async fn move_grains(node: &Node, grains: &[GrainId], to: SessionId) -> bool {
     let moves = grains.iter().map(|grain| node.runtime().migrate(grain, to, PATIENCE));
     let arrived = |moved: &Migrated| matches!(moved, Migrated::Handed(HandedTo::Holder(holder)) if holder.session == to);
     futures::future::join_all(moves).await.iter().any(arrived)
+}
+
+/// `None` if no change began. It asks the leader without pausing the type, so the change meets running turns.
+async fn reshard(node: &Node, leader: &SteerClient, ty: &str, counts: [u32; 2]) -> Option<()> {
+    let ty = GrainType::new(ty).expect("a name of the workload");
+    let view = node.directory().view();
+    let shards = counts.into_iter().find(|count| view.shard_count(&ty) != Some(*count))?;
+    leader.reshard(&ty, view.type_row(&ty)?.generation, shards, false).await.ok()?;
+    while node.directory().view().shard_count(&ty) != Some(shards) {
+        tokio::time::sleep(AGAIN).await;
+    }
+    Some(())
 }

@@ -2,12 +2,13 @@
 
 use std::process::Command;
 
-/// Runs a seed with these further arguments; its trace and how many events that has.
+/// Runs a seed with these further arguments, which must pass every check. Returns its trace and how many events that has.
 fn trace(seed: u64, more: &[&str]) -> (String, u64) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_millet-sim"));
     let output = command.args(["--seed", &seed.to_string()]).args(more).output().expect("it starts");
     let text = String::from_utf8_lossy(&output.stdout);
     let complaints = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "seed {seed}: {text}{complaints}");
     let outcome: serde_json::Value =
         serde_json::from_str(text.trim()).unwrap_or_else(|e| panic!("{e}: {text}{complaints}"));
     let hash = outcome["trace"].as_str().expect("a trace has a hash").to_owned();

@@ -16,6 +16,7 @@ const RACES: u32 = 32;
 /// At the first thing the store does wrong.
 pub async fn run_commits<S: StateStore>(make: impl AsyncFn() -> S) {
     g8_all_parts_are_stored_once_however_often_they_come(&make().await).await;
+    g8_the_widest_transaction_is_stored(&make().await).await;
     g8_one_refused_part_refuses_all(&make().await).await;
     g8_a_part_that_only_checks_refuses_too(&make().await).await;
     g8_commits_that_were_handed_over_each_have_their_own_outcome(&make().await).await;
@@ -48,6 +49,12 @@ async fn g8_all_parts_are_stored_once_however_often_they_come(s: &impl StateStor
     assert_eq!(commit(s, [save(1, 1, ""), part(2, 1, Change::Clear)]).await, Ok(()));
     assert_eq!(look(s, 1).await, stored(2, ""));
     assert_eq!(look(s, 2).await.value, None);
+}
+
+async fn g8_the_widest_transaction_is_stored(s: &impl StateStore) {
+    let last = millet_core::limits::TRANSACTION_PARTS as u64;
+    assert_eq!(commit(s, Vec::from_iter((1..=last).map(|key| save(key, 0, "a")))).await, Ok(()));
+    assert_eq!([look(s, 1).await, look(s, last).await], [stored(1, "a"), stored(1, "a")]);
 }
 
 pub(super) async fn g8_one_refused_part_refuses_all(s: &impl StateStore) {

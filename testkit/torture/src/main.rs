@@ -1,8 +1,9 @@
 //! Real processes under every fault a machine can make: `run` drives a cluster of three metadata members
 //! and three workers, its clients and its faults, and judges what came of it; `node` is one such process.
 //!
-//! Start it with `cargo xtask torture --seconds 60`. `bank` is the driver of `cargo xtask bank`.
+//! Start it with `cargo xtask torture --seconds 60`. `bank` and `bad-deploy` are the drivers of the tasks with these names.
 
+mod bad_deploy;
 mod bank;
 mod cluster;
 mod host;
@@ -34,6 +35,8 @@ enum Command {
     Run(run::Options),
     /// Runs transfers, sends, repeated requests and audits while each node is killed and paused in turn.
     Bank(bank::Options),
+    /// Rolls out a build that doubles a reward, rolls it back, and repairs the wallets by the runbook.
+    BadDeploy(bad_deploy::Options),
     /// Runs one node of such a cluster; the driver starts these.
     Node {
         /// The file that describes it.
@@ -45,10 +48,10 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     let cli = Cli::parse();
     let default = match &cli.command {
-        Command::Run(run::Options { json: true, .. }) | Command::Bank(bank::Options { json: true, .. }) => {
-            "error"
-        }
-        Command::Run(_) | Command::Bank(_) => "warn,millet_torture=info",
+        Command::Run(run::Options { json: true, .. })
+        | Command::Bank(bank::Options { json: true, .. })
+        | Command::BadDeploy(bad_deploy::Options { json: true, .. }) => "error",
+        Command::Run(_) | Command::Bank(_) | Command::BadDeploy(_) => "warn,millet_torture=info",
         Command::Node { .. } => "info,openraft=error",
     };
     tracing_subscriber::fmt()
@@ -65,6 +68,7 @@ fn main() -> anyhow::Result<()> {
             drive(run::run(options, room))
         }
         Command::Bank(options) => drive(bank::run(options)),
+        Command::BadDeploy(options) => drive(bad_deploy::run(options)),
     }
 }
 

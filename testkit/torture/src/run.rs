@@ -184,7 +184,7 @@ fn choose(only: Option<&str>, equipment: &Equipment) -> Result<(Vec<Kind>, Vec<S
         let names: Vec<_> = Kind::all().map(Kind::name).collect();
         bail!("no fault {name:?}; faults are {}", names.join(", "));
     }
-    let wanted = Kind::all().filter(|k| only.is_none_or(|name| k.name() == name));
+    let wanted = Kind::all().filter(|k| only.map_or(*k != Kind::Reshard, |name| k.name() == name));
     let (mut kinds, mut skipped) = (Vec::new(), Vec::new());
     for kind in wanted {
         match kind.need(equipment) {

@@ -19,6 +19,8 @@ pub enum Hosts {
     WorkloadAndBank,
     /// Both, and the kit.
     All,
+    /// The game of `bad-deploy`, in one of its two builds.
+    Game { is_bad: bool },
 }
 
 /// One node process.

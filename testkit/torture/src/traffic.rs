@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use millet::{
     adapters::meta::{Clients, ClusterStore},
     client::Client,
-    world::{Dial, OsClock, OsNet, Tasks},
+    world::{OsClock, OsNet},
 };
 use millet_oracle::{
     Header, Verdict,
@@ -21,7 +21,6 @@ use millet_oracle::{
     check_history,
     history::{Invariant, Limits, Workload},
 };
-use millet_raft_meta::client::ClientOptions;
 use millet_workload::{
     Bank, Players, Recorder, Settings, StoreRegisters, client, converge, read_back, store_client,
 };
@@ -30,7 +29,7 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 
-use crate::{cluster::Cluster, host::clocks::true_time, kit, nemesis::Kind, node::routes::Routed};
+use crate::{cluster::Cluster, host::clocks::true_time, kit, nemesis::Kind};
 
 /// A call that has no answer for so long is unknown to its client, who goes on.
 const DEADLINE: Duration = Duration::from_secs(6);
@@ -175,15 +174,9 @@ impl Traffic {
     }
 }
 
-/// The cluster's state store as a client of ours reaches it: through the proxies, too.
+/// The cluster's state store.
 fn store(cluster: &Cluster) -> ClusterStore {
     let clients = Arc::new(Clients::default());
-    let known = cluster.all().map(|i| cluster.node(i).heard().cluster).find(|c| !c.is_empty());
-    clients.join(&ClientOptions {
-        cluster: known.unwrap_or_default(),
-        members: cluster.members.keys().cloned().collect(),
-        dial: Dial::new(Arc::new(Routed(cluster.members.clone()))).or_failing(),
-        spawner: Arc::new(Tasks::new(tokio::runtime::Handle::current())),
-    });
+    clients.join(&cluster.client_options());
     ClusterStore(clients)
 }

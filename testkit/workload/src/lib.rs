@@ -34,7 +34,7 @@ pub use host::{Host, recorded};
 pub use leases::Leases;
 pub use load::client;
 pub use players::Players;
-pub use read_back::{converge, read_back};
+pub use read_back::{converge, read_account, read_back};
 pub use recorder::{Buffer, Recorder};
 pub use settings::{Role, Settings};
 pub use stop::Stop;

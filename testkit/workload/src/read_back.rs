@@ -79,6 +79,13 @@ pub async fn read_back<W: Way>(
     unread
 }
 
+/// Reads an account that the load does not use, for the history. Each `number` is an account and a client of its own.
+pub async fn read_account<W: Way>(way: &W, recorder: &Recorder, number: u32) {
+    let client = 2 * FIRST_CLIENT + number;
+    let _recorded =
+        perform(way, recorder, (client, Workload::Account, client.into()), |_| Call::Account, TRY).await;
+}
+
 /// Waits until an alarm has no reminder left. One that it still has at `until` is missing from its ledger (I6).
 async fn until_reminded<W: Way>(ways: &[W], key: u64, until: Instant) {
     for way in ways.iter().cycle() {

@@ -22,6 +22,7 @@ pub const MATRIX: &[(&str, &[&str])] = &[
             "auth.jwtSecret=jwt",
             "auth.jwtAudience=game",
             "auth.toolsSecret=tools",
+            "buildCheck={my-game,check}",
             "postgres.url=postgres://millet@db/game",
             "postgres.passwordSecret=db-app",
             "postgres.caSecret=db-ca",
@@ -73,6 +74,7 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["postgres.url=db:5432"], "not a PostgreSQL URL"),
     (&["postgres.url=postgres://me@db/game", "postgres.urlSecret=db"], "both name the database"),
     (&["postgres.passwordSecret=db"], "the members would keep the state"),
+    (&["buildCheck={my-game,check}"], "needs the permission operate"),
     (&["pod.uid=0"], "uid"),
     (&["auth.tokensSecret=tokens"], "auth.toolsSecret is empty"),
     (

@@ -98,28 +98,28 @@ const CLIENTS: &[Step] = &[
 /// Nothing here goes by a real clock, so it may run beside other work.
 const SIMULATION: &[Step] = &[
     BUILD,
-    // Without the largest models.
+    // Every control, and the smaller bounds of each model. The larger ones are named, so a new or renamed model runs.
     step(
         "models",
-        "cargo test --workspace --test proof --test same_seed -- --skip g10_2_faults --skip sharded_grain_4 --skip opens_1_node",
+        "cargo test --workspace --test proof -- $(printf -- '--skip ::%s ' g10_2_ exits_ batches_ c1_2_ c1_3_ \
+        c4_2_logins_2_ sharded_grain_ c2_2_ c2_1_gateway_2_messages_1_move c2_1_gateway_2_messages_any stalls_ opens_ \
+        elections_ late_ pauses_ rates_1_ d6_2_)",
     ),
-    // Fencing, players, the bank, and a run that is empty. Each control ends with its seed and all rules on.
-    step(
-        "sim",
-        "for off in Fence E10 Gate faults; do cargo xtask sim --as-tests --jobs 1 --controls --only $off || exit; done",
-    ),
+    // One seed with players and one without, each twice.
+    step("seeds", "cargo test --workspace --test same_seed"),
+    // A control of the bank, which ends with its seed and all rules on.
+    step("sim", "cargo xtask sim --as-tests --jobs 1 --controls --only Gate"),
 ];
 
 const FAULTS: &[Step] = &[
     BUILD,
-    step("tools", "cargo test --benches -p millet-workload -p millet-torture"),
     // Without the suites that try a fault at every step.
     step(
         "storage",
         "cargo test --workspace --test storage -- golden:: old_damage:: log_damage:: full:: kill::g2_the_log",
     ),
     step("torture", "cargo xtask torture --seconds 60"),
-    step("torture-controls", "cargo xtask torture --controls"),
+    step("torture-controls", "cargo xtask torture --controls --quick"),
     step("bank", "cargo xtask bank --seconds 5"),
 ];
 
@@ -128,6 +128,7 @@ const DEPLOY: &[Step] = &[
     step("released", "cargo test --benches --package millet-released"),
     step("upgrade", "cargo xtask skew --retries"),
     step("first-hour", "cargo xtask first-hour"),
+    step("bad-deploy", "cargo xtask bad-deploy --players 60 --json"),
     step("chart", "cargo xtask chart --quick"),
 ];
 
@@ -142,16 +143,25 @@ const LONG: &[Step] = &[
     step("many-seeds", "cargo xtask sim --seeds 1..61"),
     step("many-players", "cargo xtask sim --seeds 1..7 --players"),
     step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
+    step("many-reshards", "cargo xtask sim --seeds 1..21 --aim reshard"),
+    step("bank-reshards", "cargo xtask sim --seeds 1..11 --aim reshard --bank"),
     // A seed is 25 programs.
     step("many-programs", "MILLET_PROGRAMS=0..380 cargo test -p millet-programs in_memory -- --nocapture"),
     step(
         "postgres-programs",
         "MILLET_PROGRAMS=380..400 cargo test -p millet-programs on_postgres -- --nocapture",
     ),
+    step("tools", "cargo test --benches -p millet-workload -p millet-torture"),
+    step("all-torture-controls", "cargo xtask torture --controls"),
     step("torture-player-controls", "cargo xtask torture --controls --players"),
     step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
     step("torture-bank-controls", "cargo xtask torture --controls --bank"),
+    step("torture-reshard", "cargo xtask torture --seconds 60 --bank --only reshard"),
     step("whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
+    step("whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
+    step("postgres-bad-deploy", "cargo xtask bad-deploy --players 10000 --json --postgres"),
+    step("bad-deploy-unrepaired", "cargo xtask bad-deploy --players 60 --json --control no-repair,no-once"),
+    step("bad-deploy-restored", "cargo xtask bad-deploy --players 60 --json --control restore"),
     step("getting-started", "cargo xtask new-project"),
     step(
         "all-storage",

@@ -31,7 +31,7 @@ pub struct Stage<'a> {
 pub type Act = (&'static str, bool, fn(&mut Stage<'_>) -> Result<String>);
 
 /// In this order: an act begins with what the one before has left.
-pub const ACTS: [Act; 11] = [
+pub const ACTS: [Act; 12] = [
     // Instead of all others.
     ("published", false, published),
     ("install", true, install),
@@ -44,6 +44,7 @@ pub const ACTS: [Act; 11] = [
     ("machine", false, dead_machine),
     ("disk", false, lost_disk),
     ("move", false, moved),
+    ("build-check", false, build_check),
 ];
 
 impl Stage<'_> {
@@ -269,4 +270,21 @@ fn moved(stage: &mut Stage<'_>) -> Result<String> {
     let deeds = reader.runs("milletctl grain call realm.Player/999999999 Ledger")?;
     ensure!(deeds.contains("4711"), "a deed from before the backup is lost: {deeds}");
     Ok("a new release on new volumes has the states of the backup".into())
+}
+
+/// The chart's hook passes a build with more types, and stops one that has lost them (docs/changing.md).
+fn build_check(stage: &mut Stage<'_>) -> Result<String> {
+    let (reader, upgrade) = (&stage.reader, "helm upgrade game helm/millet -f game.yaml");
+    reader.changes("buildCheck", "[my-grains, check]")?;
+    reader.changes("pod", r#"{ env: [{ name: REALM_PLAYERS, value: "true" }] }"#)?;
+    reader.runs(upgrade)?;
+    stage.all_ready()?;
+    let template = || reader.runs("kubectl get statefulset game-millet -o jsonpath='{.spec.template}'");
+    let before = template()?;
+    reader.changes("pod", "{}")?;
+    ensure!(reader.runs(upgrade).is_err(), "a build without the players' types passes the check");
+    let log = reader.runs("kubectl logs job/game-millet-build-check")?;
+    let finding = log.lines().find(|line| line.starts_with("breaking") && line.contains("game.Avatar"));
+    ensure!(template()? == before, "the refused upgrade has changed the pods");
+    Ok(format!("stopped for {:?}", finding.with_context(|| format!("the log names no lost type: {log}"))?))
 }

@@ -23,7 +23,7 @@ const SAMPLES: &[(&str, &str)] = &[
     ("docs/clients/traffic.md", "server/tests/edge"),
     ("docs/grains.md", "samples/guide/src"),
     ("docs/calling.md", "samples/guide/"),
-    ("docs/testing.md", "samples/ or kit/tests"),
+    ("docs/testing.md", "samples/ or kit/tests or runtime/commit/tests"),
     ("docs/sends.md", "samples/bank/src"),
     ("docs/transactions.md", "samples/bank/src"),
     ("docs/reminders.md", "samples/guide/src"),

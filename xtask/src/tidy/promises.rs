@@ -9,10 +9,10 @@ use super::{
 /// The page of promises and rules.
 pub const PAGE: &str = "docs/guarantees.md";
 
-/// The ownership rules, the commit rules and the edge rules.
+/// The rules of ownership, commits, history and the edge.
 fn ids() -> impl Iterator<Item = String> {
     let rules = |letter, last| (1..=last).map(move |number| format!("{letter}{number}"));
-    rules('R', 34).chain(rules('T', 17)).chain(rules('E', 32))
+    rules('R', 34).chain(rules('T', 17)).chain(rules('H', 7)).chain(rules('E', 32))
 }
 
 /// Checks the page against the tests in the tree.

@@ -72,6 +72,7 @@ const NAMED: &[Named] = &[
             "raft-meta/src/service",
             "raft-meta/src/client",
             "server/assembly/src/adapters",
+            "server/assembly/src/deploys/live.rs",
             "world/src",
             "server/assembly/src/node",
             "ports/admin/src/http",

@@ -3,6 +3,7 @@
 //! measured first. And it writes `Some(None)` as `None`: such a value is read back before it is sent.
 
 mod depth;
+pub mod skipped;
 mod survey;
 
 use serde::Serialize;
@@ -26,7 +27,10 @@ pub struct Written {
 /// More than [`LEVELS`] levels, or what the type's own `Serialize` says.
 pub fn write<T: Serialize + ?Sized>(value: &T) -> Result<Written, Error> {
     let survey::Found { levels, is_ambiguous, .. } = survey::of(value)?;
-    let bytes = room_for(levels, || rmp_serde::to_vec_named(value)).map_err(|e| Error::new(e.to_string()))?;
+    // Room for a few arguments, so that it need not grow.
+    let mut bytes = Vec::with_capacity(56);
+    room_for(levels, || rmp_serde::encode::write_named(&mut bytes, value))
+        .map_err(|e| Error::new(e.to_string()))?;
     Ok(Written { bytes, is_ambiguous })
 }
 

@@ -1,4 +1,4 @@
-//! Lists the texts of some JSON that could stand for numbers, and groups those that probably have the same type.
+//! Lists the texts of some JSON that could stand for numbers or bytes, and groups those that probably have the same type.
 
 use std::{
     borrow::Cow,
@@ -9,7 +9,7 @@ use crate::{
     Error, LEVELS,
     mismatch::Scalar,
     roomy,
-    scan::{Cursor, Number, number_in, odd_number},
+    scan::{Cursor, Number, is_base64, number_in, odd_number},
 };
 
 /// A group is converted when so many of its texts were refused. From the narrowest to the widest, its texts share:
@@ -35,30 +35,54 @@ impl Candidate {
     }
 }
 
-/// In the order of their addresses. A text counts as far as it is JSON.
+/// The texts that could be numbers, in the order of their addresses.
 pub(super) fn of(texts: &[&str]) -> Vec<Candidate> {
-    let mut found = Vec::new();
-    for (root, text) in texts.iter().enumerate() {
-        let mut walk = Walk { cursor: Cursor::new(text), root, found: &mut found };
-        drop(walk.value(Place::default()));
-    }
+    let mut found = Found::in_all(texts).numbers;
     found.sort_unstable_by_key(|it| it.address);
     found
+}
+
+/// The address and the field of each text that could be bytes, in order.
+pub(super) fn base64(texts: &[&str]) -> Vec<(usize, u64)> {
+    let mut found = Found::in_all(texts).base64;
+    found.sort_unstable();
+    found
+}
+
+#[derive(Default)]
+struct Found {
+    numbers: Vec<Candidate>,
+    base64: Vec<(usize, u64)>,
+}
+
+impl Found {
+    /// A text counts as far as it is JSON.
+    fn in_all(texts: &[&str]) -> Self {
+        let mut found = Self::default();
+        for (root, text) in texts.iter().enumerate() {
+            let mut walk = Walk { cursor: Cursor::new(text), root, found: &mut found };
+            drop(walk.value(Place::default()));
+        }
+        found
+    }
 }
 
 /// Where a value is, as hashes.
 #[derive(Clone, Copy, Default)]
 struct Place {
     path: u64,
+    /// The path without tags.
+    names: u64,
     step: u64,
     parent_step: u64,
     depth: usize,
 }
 
 impl Place {
-    fn child(self, in_path: impl Hash, step: impl Hash) -> Self {
+    fn child(self, tag: impl Hash, name: Option<&str>, step: impl Hash) -> Self {
         Self {
-            path: hash((self.path, in_path)),
+            path: hash((self.path, tag, name)),
+            names: hash((self.names, name)),
             step: hash(step),
             parent_step: self.step,
             depth: self.depth + 1,
@@ -73,7 +97,7 @@ fn hash(of: impl Hash) -> u64 {
 struct Walk<'a> {
     cursor: Cursor<'a>,
     root: usize,
-    found: &'a mut Vec<Candidate>,
+    found: &'a mut Found,
 }
 
 impl<'a> Walk<'a> {
@@ -84,6 +108,9 @@ impl<'a> Walk<'a> {
             b'{' if place.depth < LEVELS => roomy(place.depth, || self.object(place))?,
             b'"' => {
                 if let Cow::Borrowed(text) = self.cursor.string()? {
+                    if is_base64(text) {
+                        self.found.base64.push((text.as_ptr().addr(), hash((self.root, place.names))));
+                    }
                     return Ok((!self.add(text, place, false)).then_some(text));
                 }
             }
@@ -102,7 +129,7 @@ impl<'a> Walk<'a> {
         self.cursor.need(b'[')?;
         let mut index = 0_usize;
         while !self.cursor.take(b']')? {
-            self.value(place.child((), index))?;
+            self.value(place.child((), None, index))?;
             self.cursor.take(b',')?;
             index += 1;
         }
@@ -116,8 +143,8 @@ impl<'a> Walk<'a> {
         while !self.cursor.take(b'}')? {
             let key = self.cursor.key()?;
             let is_map = matches!(key, Cow::Borrowed(key) if self.add(key, place, true));
-            let name = (!is_map).then_some(&key);
-            let text = self.value(place.child((tag, name), name))?;
+            let name = (!is_map).then_some(&*key);
+            let text = self.value(place.child(tag, name, name))?;
             tag.get_or_insert_with(|| hash(text));
             self.cursor.take(b',')?;
         }
@@ -139,7 +166,7 @@ impl<'a> Walk<'a> {
         let form = (!is_key).then(|| number.map(Number::is_long));
         let shared = hash((self.root, place.depth, form));
         let groups = [place.path, place.step, place.parent_step, 0].map(|part| shared.wrapping_add(part));
-        self.found.push(Candidate { address: text.as_ptr().addr(), value, groups });
+        self.found.numbers.push(Candidate { address: text.as_ptr().addr(), value, groups });
         true
     }
 }

@@ -1,6 +1,6 @@
 //! Two grains: a greeter that counts its callers, and a guestbook that all greeters write to.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, process::ExitCode};
 
 use millet::{NodeBuilder, config::Config, prelude::*};
 
@@ -55,31 +55,44 @@ impl Guestbook {
 
 /// What every node hosts.
 fn grains(node: NodeBuilder) -> NodeBuilder {
-    node.grain::<Greeter>().grain::<Guestbook>()
+    node.build_name(env!("CARGO_PKG_VERSION")).grain::<Greeter>().grain::<Guestbook>()
 }
 
 #[tokio::main]
-async fn main() -> anyhow::Result<()> {
+async fn main() -> anyhow::Result<ExitCode> {
     let has = |word| std::env::args_os().skip(1).any(|arg| arg == word);
+    if has("manifest") {
+        // What this build stores and serves.
+        println!("{}", grains(Node::builder()).manifest()?.to_json());
+        return Ok(ExitCode::SUCCESS);
+    }
+    #[cfg(feature = "cluster")]
+    if has("check") {
+        // What this build would break in a running cluster.
+        return Ok(grains(Node::builder()).check_command(std::env::args().skip(2).collect()).await);
+    }
     if has("node") {
         // A node as the variables MILLET_… say, until Ctrl-C.
         let config = Config::from_env()?;
         #[cfg(feature = "cluster")]
         let _logging = millet::logs::start(&config);
         grains(Node::builder()).config(config).init(has("--init")).run().await?;
-        return Ok(());
+        return Ok(ExitCode::SUCCESS);
     }
     let node = grains(Node::builder()).in_memory().start().await?;
     for name in ["Ada", "Grace"] {
         println!("{}", node.get::<GreeterService>(Key::text("porter")?).hello(name.into()).await?);
     }
     node.shutdown().await;
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(test)]
 mod tests {
-    use millet::testing::{Cluster, eventually};
+    use millet::{
+        manifest::{Manifest, compare},
+        testing::{Cluster, eventually},
+    };
 
     use super::*;
 
@@ -93,6 +106,16 @@ mod tests {
         let porter = cluster.node(1).get::<GreeterService>(Key::text("porter")?);
         let greeting = eventually(async || porter.hello("Grace".into()).await.ok()).await;
         assert_eq!(greeting, "porter greets Grace, caller number 2; guests: 2");
+        Ok(())
+    }
+
+    /// With each deploy, write the file again: `cargo run -- manifest > manifest.json`.
+    #[test]
+    fn this_build_can_follow_the_deployed_one() -> anyhow::Result<()> {
+        let deployed = Manifest::from_json(include_str!("../manifest.json"))?;
+        let report = compare(&deployed, &grains(Node::builder()).manifest()?)?;
+        println!("{report}");
+        assert!(report.is_safe(), "mend or accept these changes");
         Ok(())
     }
 }

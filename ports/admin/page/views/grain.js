@@ -1,4 +1,4 @@
-// One grain: its activation, states, tables, reminders, inbox and lease history.
+// One grain: its activation, states, tables, reminders, timeline, inbox and lease history.
 
 import { callButton, operatorButton } from "../acts.js";
 import { ask, newId, status } from "../api.js";
@@ -7,6 +7,7 @@ import { count, duration, grainText, time } from "../format.js";
 import { paged, panel, refreshAll } from "../panels.js";
 import { badge, button, card, columns, empty, facts, heading, json, link, note, table } from "../widgets.js";
 import { phase, turn } from "./grains.js";
+import { timeline } from "./history.js";
 import { inbox } from "./messages.js";
 
 /** A larger stored state is not loaded. Nodes have the same limit for the states of an active grain. */
@@ -35,6 +36,7 @@ export function grain({ type = "", key = "" }) {
       card("Reminders", reminders(name)),
     ),
     rows,
+    timeline(name),
     card("Inbox", inbox(name)),
     card(
       "Lease history",

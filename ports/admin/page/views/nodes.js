@@ -20,6 +20,7 @@ export const nodes = () => [
           NODES,
         ),
       ),
+      files(cluster.nodes),
       card("Members", members(cluster)),
       card("Raft groups", table(cluster.groups, GROUPS)),
     ];
@@ -35,6 +36,7 @@ const NODES = {
     ["State", state, "wide"],
     ["Address", (node) => node.peerAddr],
     ["Version", (node) => node.version],
+    ["Build", (node) => node.build],
     ["Up for", (node) => node.answers && duration(node.uptimeMs), "number"],
     ["Grains", (node) => node.answers && count(node.activations), "number"],
     ["Turns", (node) => node.answers && count(node.turns), "number"],
@@ -61,6 +63,26 @@ function state(node) {
   if (!node.answers) return badge("no answer", "bad");
   if (node.state !== "alive") return badge(node.state, "warn");
   return node.ready ? badge("ready", "good") : [badge("not ready", "warn"), ` ${node.waitsFor}`];
+}
+
+/** @param {Admin.NodeState[]} nodes */
+function files(nodes) {
+  const rows = nodes.flatMap((node) => node.files.map((file) => ({ node, ...file })));
+  if (!rows.length) return [];
+  const listed = table(
+    rows.toSorted((a, b) => a.path.localeCompare(b.path)),
+    {
+      key: (file) => `${file.node.id} ${file.path}`,
+      empty: "",
+      columns: [
+        ["File", (file) => file.path],
+        ["Node", (file) => file.node.name],
+        ["SHA-256 in force", (file) => file.sha256.slice(0, 12)],
+        ["On disk", ({ problem }) => (problem === undefined ? "the same" : [badge("refused", "bad"), ` ${problem}`]), "wide"],
+      ],
+    },
+  );
+  return card("Data files", listed);
 }
 
 /** @param {Admin.GetStatusResponse} cluster */

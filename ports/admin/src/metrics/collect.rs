@@ -15,7 +15,7 @@ use millet_raft_meta::Member;
 use millet_reminders::{Calls, Counted};
 use millet_runtime::{Runtime, TypeFigures};
 use millet_security::{Expiry, Refusals};
-use millet_world::os;
+use millet_world::{file_status::FileStatuses, os};
 
 use super::{Exposition, Metric};
 
@@ -63,6 +63,7 @@ impl Sources {
         out.labelled(Metric::NodeInfo, &[&node, &self.name, env!("CARGO_PKG_VERSION")], 1);
         out.number(Metric::NodeReady, ready.into());
         if let Some(runtime) = self.runtime.upgrade() {
+            program(&mut out, &runtime);
             grains(&mut out, &runtime);
             super::commits::show(&mut out, &runtime);
         }
@@ -78,6 +79,14 @@ impl Sources {
         self.front.show(&mut out);
         process(&mut out);
         out.text()
+    }
+}
+
+fn program(out: &mut Exposition, runtime: &Runtime) {
+    out.labelled(Metric::BuildInfo, &[runtime.build_name()], 1);
+    for file in runtime.resource::<FileStatuses>().iter().flat_map(|files| files.all()) {
+        out.labelled(Metric::DataFileInfo, &[&file.path, &file.sha256], 1);
+        out.labelled(Metric::DataFileRefused, &[&file.path], file.problem.is_some().into());
     }
 }
 

@@ -22,6 +22,9 @@ pub(super) fn show(out: &mut Exposition, runtime: &Runtime) {
     {
         out.labelled(Metric::Transactions, &[outcome], read(counter));
     }
+    out.number(Metric::UnknownFieldsDropped, runtime.commits().drops().count());
+    out.number(Metric::UnknownFieldsSkipped, runtime.commits().drops().skipped_count());
+    out.number(Metric::UnknownFieldsInherited, runtime.commits().drops().inherited_count());
     let sweeps = runtime.resource::<Report>().unwrap_or_default();
     out.labelled(Metric::WakesMissed, &["send"], read(Counter::WakesMissed));
     out.labelled(Metric::WakesMissed, &["sweep"], sweeps.missed_count());

@@ -81,6 +81,12 @@ macro_rules! metrics {
 metrics! {
     NodeInfo = Gauge "millet_node_info" ["node", "name", "version"]
         "Always 1: which node this is, and which version of Millet it runs.";
+    BuildInfo = Gauge "millet_build_info" ["build"]
+        "Always 1: the name that the program has given its build.";
+    DataFileInfo = Gauge "millet_data_file_info" ["path", "sha256"]
+        "Always 1: the hash of each data file's content that is in force.";
+    DataFileRefused = Gauge "millet_data_file_refused" ["path"]
+        "1 while the file on disk is refused. The node keeps the old content, and could not start again.";
     NodeReady = Gauge "millet_node_ready" []
         "1 while the node says on /readyz that it takes calls.";
 
@@ -156,6 +162,12 @@ metrics! {
         "Attempts of transactions that were taken back and repeated, mostly because a grain was busy.";
     RequestsReplayed = Counter "millet_requests_replayed_total" []
         "Repeated requests with an id that got their stored answer.";
+    UnknownFieldsDropped = Counter "millet_unknown_fields_dropped_total" []
+        "States and rows that lost stored fields which this build does not know. The log names the fields.";
+    UnknownFieldsSkipped = Counter "millet_unknown_fields_skipped_total" []
+        "Calls, messages and results with fields that this build does not know. The log names the fields.";
+    UnknownFieldsInherited = Counter "millet_unknown_fields_inherited_total" []
+        "Rows without an id that changed and kept unknown fields, which may belong to a replaced value.";
 
     DatabaseUp = Gauge "millet_database_up" []
         "1 while this node can use the database of node.state_store; absent without that setting.";

@@ -45,6 +45,9 @@ impl ClusterService for Service {
         let (groups, members, apart) = table(&members);
         let leases = admin.member.as_ref().and_then(|m| m.leases()).map(|(rows, _)| rows);
         let (health, warnings) = judge(&groups, &members, &apart, &nodes, admin.member.is_some());
+        let (unowned, down) = super::unowned::find(&admin.directory()?.view());
+        let health = if down.is_empty() { health } else { Health::Down };
+        let warnings = [down, warnings].concat();
         Ok(Response::new(admin::GetStatusResponse {
             cluster,
             version: env!("CARGO_PKG_VERSION").into(),
@@ -56,6 +59,7 @@ impl ClusterService for Service {
             types,
             warnings,
             leases,
+            unowned,
         }))
     }
 
@@ -316,6 +320,10 @@ fn judge(
         if let Some(ms) = n.certificate_ends_in_ms {
             let left = Days(Duration::from_millis(ms));
             worse.push(format!("{name}: its certificate expires in {left} (docs/operate/certificates.md)"));
+        }
+        for (path, problem) in n.files.iter().filter_map(|file| Some((&file.path, file.problem.as_ref()?))) {
+            worse
+                .push(format!("{name} has refused {path}, and cannot restart until it is mended: {problem}"));
         }
         if n.state == "draining" {
             worse.push(format!("{name} is draining (milletctl node undrain {name})"));

@@ -1,5 +1,6 @@
 //! `DataService`: lists, exports, imports and erases stored grains. The crate `millet_data` does the work.
 
+pub(super) mod repair;
 pub(super) mod work;
 
 use std::{mem::take, sync::Arc};
@@ -74,6 +75,31 @@ impl DataService for Service {
         if dry_run { act.await } else { self.0.step(asking, act).await }
     }
 
+    async fn replace_grain(
+        &self,
+        request: Request<admin::ReplaceGrainRequest>,
+    ) -> Answer<admin::ReplaceGrainResponse> {
+        let (request, lines, asking) = WriteRequest::private(
+            "ReplaceGrain",
+            request,
+            |r| named(&mut r.operation_id),
+            |r| take(&mut r.lines),
+        );
+        let dry_run = request.dry_run;
+        let act = Box::pin(repair::replace(&self.0, admin::ReplaceGrainRequest { lines, ..request }));
+        if dry_run { act.await } else { self.0.step(asking, act).await }
+    }
+
+    async fn rename_type(
+        &self,
+        request: Request<admin::RenameTypeRequest>,
+    ) -> Answer<admin::RenameTypeResponse> {
+        let (request, asking) = WriteRequest::new("RenameType", request, |r| named(&mut r.operation_id));
+        let only_checks = request.remove.is_empty();
+        let act = Box::pin(repair::rename(&self.0, request));
+        if only_checks { act.await } else { self.0.step(asking, act).await }
+    }
+
     async fn export_work(
         &self,
         request: Request<admin::ExportWorkRequest>,
@@ -111,6 +137,7 @@ impl DataService for Service {
         let (message, asking) = WriteRequest::new("EraseGrain", request, |r| r.options.take());
         refuse_revision(&asking)?;
         let (grain, node) = (self.0.grain_named(message.name)?, self.0.runtime()?.detached());
+        require_host(&self.0, &grain.ty)?;
         let dry_run = asking.options.dry_run;
         let act = async move {
             let ends = format!("the activation of {grain} ends in good order, if there is one");
@@ -174,10 +201,10 @@ pub(super) async fn export(
 }
 
 async fn import(admin: &Admin, request: admin::ImportDataRequest) -> Answer<admin::ImportDataResponse> {
-    let admin::ImportDataRequest { lines, token, last, overwrite, unread, dry_run, .. } = request;
+    let admin::ImportDataRequest { lines, token, last, overwrite, unread, dry_run, rewind, .. } = request;
     let (node, view) = (admin.runtime()?.detached(), admin.directory()?.view());
     let kinds = |ty: &GrainType| view.type_row(ty).map(|row| row.keys);
-    let options = ImportOptions { overwrite, unread, dry_run };
+    let options = ImportOptions { overwrite, unread, dry_run, rewind };
     let done = millet_data::import(&node, (&lines, last), &token, &kinds, options).await.map_err(status)?;
     Ok(Response::new(admin::ImportDataResponse {
         taken_bytes: done.taken_bytes as u64,
@@ -185,6 +212,8 @@ async fn import(admin: &Admin, request: admin::ImportDataRequest) -> Answer<admi
         written: done.written_count,
         unchanged: done.unchanged_count,
         kept: done.kept.iter().map(name_of).collect(),
+        counters_kept: done.has_kept_counters,
+        rewound: Vec::from_iter(done.rewound),
     }))
 }
 
@@ -193,6 +222,20 @@ pub(super) fn other_host(admin: &Admin, ty: &str) -> Result<Option<SessionInfo>,
     let mut hosts = admin.nodes()?;
     hosts.retain(|host| host.node.types.iter().any(|declared| declared.ty.as_str() == ty));
     Ok(hosts.iter().all(|host| host.node.id != admin.node).then(|| hosts.pop()).flatten())
+}
+
+pub(super) fn is_hosted(admin: &Admin, ty: &str) -> Result<bool, Status> {
+    Ok(admin.nodes()?.iter().flat_map(|host| &host.node.types).any(|declared| declared.ty.as_str() == ty))
+}
+
+/// A call to a type without a host would wait for one until its deadline.
+pub(super) fn require_host(admin: &Admin, ty: &GrainType) -> Result<(), Status> {
+    match is_hosted(admin, ty.as_str())? {
+        true => Ok(()),
+        false => Err(Status::failed_precondition(format!(
+            "no node hosts {ty} now; start one that does, or move its data with `milletctl data rename`"
+        ))),
+    }
 }
 
 fn removed(ErasedGrain { state_count, row_count, message_count, reminder_count, .. }: ErasedGrain) -> String {

@@ -6,7 +6,7 @@ use millet_proto::{
 };
 use tonic::{Request, Response};
 
-use super::{Answer, data, inbox, inspect::Service, store};
+use super::{Answer, data, inbox, inspect::Service, job, store};
 
 #[tonic::async_trait]
 impl InspectData for Service {
@@ -18,6 +18,14 @@ impl InspectData for Service {
     async fn list(&self, request: Request<wire::InspectListRequest>) -> Answer<admin::ListStoredResponse> {
         self.check(&request.get_ref().cluster)?;
         data::list(&self.0, request.into_inner().request.unwrap_or_default()).await
+    }
+
+    async fn start_job(
+        &self,
+        request: Request<wire::InspectStartJobRequest>,
+    ) -> Answer<admin::StartJobResponse> {
+        self.check(&request.get_ref().cluster)?;
+        job::start(&self.0, request.into_inner().request.unwrap_or_default()).await
     }
 
     async fn inbox(&self, request: Request<wire::InspectInboxRequest>) -> Answer<admin::ShowInboxResponse> {

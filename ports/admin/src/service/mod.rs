@@ -6,10 +6,12 @@
 //! - `guard`: authorization.
 //! - `peers`: asking one node, or all of them at once.
 //! - `write`: runs a write. `operations`: deduplicates and records writes.
-//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `data`, `store`: one service each.
+//! - `cluster`, `node`, `grain`, `client`, `placement`, `members`, `reminder`, `inbox`, `history`, `job`, `data`, `store`: one service each.
 //! - `console`: what only the console asks for.
-//! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `ring`: single methods of those services.
+//! - `check`, `events`, `evict`, `hashes`, `labels`, `pins`, `rebalance`, `reshard`, `ring`: single methods of those services.
 //! - `moves`: shared code for moving, pinning and rebalancing shards.
+//! - `manifest`: the manifests of all nodes.
+//! - `unowned`: shards without an owner, for the status.
 //! - `ask_members`: asking the metadata members.
 //! - `inspect`, `inspect_data`: answer the requests of other nodes.
 
@@ -24,10 +26,13 @@ mod evict;
 mod grain;
 mod guard;
 mod hashes;
+mod history;
 mod inbox;
 mod inspect;
 mod inspect_data;
+mod job;
 mod labels;
+mod manifest;
 mod members;
 mod moves;
 mod node;
@@ -37,8 +42,10 @@ mod pins;
 mod placement;
 mod rebalance;
 mod reminder;
+mod reshard;
 mod ring;
 mod store;
+mod unowned;
 mod write;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -54,7 +61,8 @@ use millet_proto::{
     admin::{
         client_service_server::ClientServiceServer, cluster_service_server::ClusterServiceServer,
         console_service_server::ConsoleServiceServer, data_service_server::DataServiceServer,
-        grain_service_server::GrainServiceServer, inbox_service_server::InboxServiceServer,
+        grain_service_server::GrainServiceServer, history_service_server::HistoryServiceServer,
+        inbox_service_server::InboxServiceServer, job_service_server::JobServiceServer,
         node_service_server::NodeServiceServer, placement_service_server::PlacementServiceServer,
         reminder_service_server::ReminderServiceServer, store_service_server::StoreServiceServer,
     },
@@ -172,6 +180,7 @@ impl Admin {
     pub fn inspect_routes(self: &Arc<Self>, routes: Routes) -> Routes {
         routes
             .add_service(self.inspect())
+            .add_service(self.inspect_manifest())
             .add_service(InspectConsoleServer::new(inspect::Service(self.clone())))
             .add_service(InspectDataServer::new(inspect::Service(self.clone())))
     }
@@ -198,9 +207,12 @@ impl Admin {
         let data = data.max_decoding_message_size(data::IMPORT_BYTES);
         let routes = routes
             .add_service(ClusterServiceServer::new(cluster::Service(self.clone())))
+            .add_service(self.manifest_service())
             .add_service(NodeServiceServer::new(node::Service(self.clone())))
             .add_service(PlacementServiceServer::new(placement::Service(self.clone())))
             .add_service(ClientServiceServer::new(client::Service(self.clone())))
+            .add_service(JobServiceServer::new(job::Service(self.clone())))
+            .add_service(HistoryServiceServer::new(history::Service(self.clone())))
             .add_service(ReminderServiceServer::new(reminder::Service(self.clone())))
             .add_service(InboxServiceServer::new(inbox::Service(self.clone())))
             .add_service(StoreServiceServer::new(store::Service(self.clone())))

@@ -209,8 +209,10 @@ impl Admin {
     fn drain_plan(&self, node: &SessionInfo) -> Result<Vec<String>, Status> {
         let view = self.directory()?.view();
         let others = |ty: &GrainType| view.eligible(ty).filter(|s| s.node.id != node.node.id).count();
-        let alone: Vec<_> =
-            node.node.types.iter().filter(|d| others(&d.ty) == 0).map(|d| d.ty.as_str()).collect();
+        // Jobs wait for a host, so the only node of a build that has them may be drained and rolled back.
+        let jobs = <millet_jobs::JobService as millet_core::Service>::NAME;
+        let types = || node.node.types.iter().filter(|d| d.ty.as_str() != jobs);
+        let alone: Vec<_> = types().filter(|d| others(&d.ty) == 0).map(|d| d.ty.as_str()).collect();
         if !alone.is_empty() {
             let text = format!(
                 "{} is the last node that hosts {}: nobody could answer their calls; start another node, then drain",
@@ -229,6 +231,6 @@ impl Admin {
             };
             format!("{ty}: {what} move to {} other nodes", others(ty))
         };
-        Ok(node.node.types.iter().map(|d| line(&d.ty)).collect())
+        Ok(types().map(|d| line(&d.ty)).collect())
     }
 }

@@ -36,6 +36,16 @@ impl Pins {
         }
     }
 
+    /// The numbers of shards that a type had before they were changed.
+    pub(super) fn former_counts(&self, ty: &str) -> Vec<u32> {
+        self.told
+            .former_counts
+            .iter()
+            .filter(|former| former.r#type == ty)
+            .map(|former| former.shards)
+            .collect()
+    }
+
     /// The shards of a type that are pinned to nodes eligible in `view`.
     pub(super) fn held(&self, view: &View, ty: &GrainType) -> BTreeMap<ShardId, NodeId> {
         let its = self.told.pins.iter().filter(|pin| pin.r#type == ty.as_str());

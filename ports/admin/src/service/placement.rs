@@ -108,11 +108,17 @@ impl PlacementService for Service {
         let named = view.type_names().into_iter().filter(|name| only.is_empty() || *name == only);
         let mut shards: Vec<_> = named.flat_map(|name| shards_of(&view, name)).collect();
         let mut notes = Vec::new();
+        let former_counts = pins.as_ref().map(|pins| pins.former_counts(&only)).unwrap_or_default();
         match pins {
             Ok(pins) => pins.note(&mut shards),
             Err(status) => notes.push(format!("pins are not shown: {}", status.message())),
         }
-        Ok(Response::new(admin::ListShardsResponse { shards, revision: view.revision().0, notes }))
+        Ok(Response::new(admin::ListShardsResponse {
+            shards,
+            revision: view.revision().0,
+            notes,
+            former_counts,
+        }))
     }
 
     async fn plan_ring(&self, request: Request<admin::PlanRingRequest>) -> Answer<admin::PlanRingResponse> {
@@ -165,6 +171,11 @@ impl PlacementService for Service {
         let result = super::rebalance::rebalance(&self.0, request).await?;
         Ok(Response::new(admin::RebalanceShardsResponse { result: Some(result) }))
     }
+
+    async fn reshard(&self, request: Request<admin::ReshardRequest>) -> Answer<admin::ReshardResponse> {
+        let result = super::reshard::reshard(&self.0, request).await?;
+        Ok(Response::new(admin::ReshardResponse { result: Some(result) }))
+    }
 }
 
 /// The rows of one type; none for leased ones.
@@ -183,7 +194,9 @@ fn shards_of(view: &View, name: &str) -> Vec<ShardInfo> {
             // A holder whose session has ended holds nothing.
             (_, None) => ("free", None),
             (ShardState::Assigned { .. } | ShardState::Free, _) => ("assigned", None),
-            (ShardState::Revoking { to, .. }, _) => ("revoking", named(to)),
+            (ShardState::Revoking { session, to, .. }, _) => {
+                ("revoking", named(to).filter(|_| to != session))
+            }
         };
         let (grant, (node, node_name)) = of.map_or_else(Default::default, |(of, grant)| (grant.index, of));
         ShardInfo {

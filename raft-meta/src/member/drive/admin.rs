@@ -1,4 +1,4 @@
-//! Administrators' commands to the leader: evict a session, label a node, and move, pin or rebalance shards. `leader`
+//! Administrators' commands to the leader: evict a session, label a node, and move, pin, rebalance or reshard. `leader`
 //! decides; this module proposes the decision and answers once it is applied.
 
 use millet_core::{BootTime, GrainType, SessionId, ShardId};
@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use super::{Applied, Driver, InFlight, Outcome, Proposed, Term};
 use crate::{
     leader::Steering,
-    machine::{Command, Decision, Labelling, PINS_LEVEL, Pinning, Reply},
+    machine::{Command, Decision, Labelling, PINS_LEVEL, Pinning, Reply, Resharding},
     raft::ProposeError,
 };
 
@@ -34,6 +34,8 @@ pub(crate) enum AdminCommand {
     Label { labelling: Labelling, only_check: bool, to: ReplyTo<()> },
     /// Moves up to `bound` shards to even out their distribution; answers the moves.
     Rebalance { bound: usize, only_check: bool, to: ReplyTo<Vec<Decision>> },
+    /// Begins to change a type's number of shards; answers whether the change is under way or done.
+    Reshard { change: Resharding, only_check: bool, to: ReplyTo<bool> },
 }
 
 /// A proposed command, with the channel for its reply.
@@ -41,6 +43,7 @@ pub(super) enum PendingAdmin {
     Moved(Box<Steering>, ReplyTo<()>),
     Pinned(Pinning, ReplyTo<()>),
     Labelled(ReplyTo<()>),
+    Resharding(ReplyTo<bool>),
     Rebalanced(Vec<Decision>, ReplyTo<Vec<Decision>>),
 }
 
@@ -99,6 +102,14 @@ impl Driver {
                 tracing::info!(node = labelling.node, "an administrator labels a node");
                 in_flight.push(self.carry_out(term, Command::Label(labelling), PendingAdmin::Labelled(to)));
             }
+            AdminCommand::Reshard { change, only_check, to } => {
+                let is_new = self.machine.read().may_reshard(change);
+                if only_check || is_new != Ok(true) {
+                    return drop(to.send(is_new.map(|is_new| !is_new).map_err(AdminError::Refused)));
+                }
+                tracing::info!(?change, "an administrator changes a number of shards");
+                in_flight.push(self.carry_out(term, Command::Reshard(change), PendingAdmin::Resharding(to)));
+            }
             AdminCommand::Rebalance { to, .. } if self.machine.read().is_quiet() => {
                 let why = "after a recovery nothing is granted for one time to live; repeat in a moment";
                 drop(to.send(Err(AdminError::Refused(why.to_owned()))));
@@ -141,6 +152,11 @@ impl PendingAdmin {
                 }
                 drop(to.send(answer));
             }
+            Self::Resharding(to) => {
+                // As after a pin.
+                term.plan_at = term.ticks;
+                drop(to.send(done(applied).map(|()| true)));
+            }
             Self::Labelled(to) => drop(to.send(done(applied))),
             Self::Rebalanced(plan, to) => drop(to.send(begun(plan, applied))),
         }
@@ -156,7 +172,7 @@ fn moved(applied: Applied) -> Result<(), AdminError> {
     }
 }
 
-/// The result of a pin or label command.
+/// The result of a command that answers `Done`.
 fn done(applied: Applied) -> Result<(), AdminError> {
     match applied {
         Ok(Reply::Done) => Ok(()),

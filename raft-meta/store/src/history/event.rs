@@ -40,6 +40,7 @@ impl Cause {
             | Command::TypeSet { .. }
             | Command::Members(_)
             | Command::Pin(_)
+            | Command::Reshard(_)
             | Command::Label(_) => None,
         }
     }

@@ -46,6 +46,7 @@ impl CommandSummary {
             | Command::FeatureLevel(_)
             | Command::TypeSet { .. }
             | Command::Pin(_)
+            | Command::Reshard(_)
             | Command::Label(_) => None,
         };
         Self { cause: Cause::of(command), member }

@@ -12,7 +12,7 @@ use std::{
 use millet_core::{
     BootTime, GrainType, Grant, NodeId, SessionId, ShardId, limits, model::ShardState, wait::Backoff,
 };
-use millet_placement::{Move, Ring, join, place, rebalance};
+use millet_placement::{Move, Ring, join, place, place_evenly, rebalance};
 
 use super::{
     chosen::{Chosen, headed_for},
@@ -81,6 +81,11 @@ impl Planner {
             }
             let before = decisions.len();
             let mut plan = TypePlan::new(machine, ty, entry, now, self);
+            if machine.is_resharding(ty) {
+                plan.revoke_all(&mut decisions);
+                decisions.truncate(limits::DECISIONS);
+                continue;
+            }
             plan.undo(&mut decisions);
             plan.keep_pins(&mut decisions);
             plan.place(&mut decisions, &elsewhere);
@@ -297,14 +302,29 @@ impl<'a> TypePlan<'a> {
     /// shard.
     fn undo(&mut self, decisions: &mut Vec<Decision>) {
         for (state, n) in self.entry.shards().iter().zip(0..) {
-            let (shard, key) = (ShardId(n), (self.ty, ShardId(n)));
+            let shard = ShardId(n);
             let ShardState::Revoking { session, to, .. } = *state else { continue };
             let Some(owner) = self.machine.session(session) else { continue };
-            let since = self.planner.revoking.get(&key).map_or(self.now, |(_, at)| *at);
-            let is_stuck = self.now.since(since) > limits::REVOKE_BOUND + STUCK_AFTER;
             let is_pointless = !self.chosen.is(to) && self.chosen.is(session);
-            if is_stuck || is_pointless {
+            if self.is_stuck(shard) || is_pointless {
                 self.table[n as usize] = Some(owner.node.id);
+                self.decide(decisions, shard, ShardSet::Cancel);
+            }
+        }
+    }
+
+    fn is_stuck(&self, shard: ShardId) -> bool {
+        let since = self.planner.revoking.get(&(self.ty, shard)).map_or(self.now, |(_, at)| *at);
+        self.now.since(since) > limits::REVOKE_BOUND + STUCK_AFTER
+    }
+
+    /// Asks for all shards at once, for a change of their number (D6). Cancelling a stuck revoke gives the change up.
+    fn revoke_all(&mut self, decisions: &mut Vec<Decision>) {
+        for (state, shard) in self.entry.shards().iter().zip((0..).map(ShardId)) {
+            let Some(owner) = self.living_owner(*state) else { continue };
+            if matches!(state, ShardState::Assigned { .. }) {
+                self.decide(decisions, shard, ShardSet::Revoke { to: owner });
+            } else if self.is_stuck(shard) {
                 self.decide(decisions, shard, ShardSet::Cancel);
             }
         }
@@ -337,6 +357,8 @@ impl<'a> TypePlan<'a> {
 
     /// Assigns shards without a living owner, and revokes those of leaving sessions.
     fn place(&mut self, decisions: &mut Vec<Decision>, elsewhere: &BTreeMap<NodeId, usize>) {
+        let is_resharded = self.machine.former_shard_counts(self.ty).next().is_some();
+        let place = if is_resharded && self.table.iter().all(Option::is_none) { place_evenly } else { place };
         for placement in place(&self.chosen.ring, self.ty, &self.table, elsewhere) {
             let shard = placement.shard;
             if self.decided.contains(&shard) {

@@ -97,6 +97,9 @@ fn row<'a>(
     if entry.shards().is_empty() {
         return Err(format!("{ty} is leased: it has no shards; move its grains one by one"));
     }
+    if machine.is_resharding(ty.id()) {
+        return Err(format!("the number of shards of {ty} is changing; repeat afterwards"));
+    }
     let state = entry.shards().get(shard.0 as usize).copied().ok_or_else(|| {
         let last = entry.shards().len() - 1;
         format!("{ty} has no shard {}; they are 0 to {last}", shard.0)

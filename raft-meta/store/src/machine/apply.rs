@@ -91,6 +91,7 @@ impl Machine {
         };
         sabotage!(EpochKept, entry.grant_index -= self.recent.began().0);
         let reply = self.state.apply(&mut entry, command);
+        self.state.finish_reshards(&mut entry);
         self.recent.put_moved(entry.transitions);
         if entry.changes.is_empty() {
             return (reply, None);
@@ -123,6 +124,7 @@ impl Machine {
             | Command::TypeSet { .. }
             | Command::Members(_)
             | Command::Pin(_)
+            | Command::Reshard(_)
             | Command::Label(_) => None,
         }
     }
@@ -155,6 +157,7 @@ impl State {
             Command::Members(step) => self.members(entry.index, step),
             Command::Pin(pinning) => self.pin(entry.index, pinning),
             Command::Label(labelling) => self.label(entry.index, labelling),
+            Command::Reshard(resharding) => self.reshard(resharding),
         }
     }
 
@@ -191,6 +194,7 @@ impl State {
         }
         self.declare_types(entry, &open);
         open.node.types.retain(|d| self.head.types.get(&d.ty.id()).is_some_and(|row| row.row().ty == d.ty));
+        self.accept_former_counts(&mut open.node);
         let worker = self.head.workers.lease(id);
         let now_ms = self.head.time_ms;
         let session = self.head.sessions.open(id, open, now_ms, worker.map(|w| w.worker));
@@ -275,7 +279,7 @@ impl State {
         Reply::Swept { deleted: u32::try_from(dead.len()).unwrap_or(u32::MAX) }
     }
 
-    fn type_set(&mut self, entry: &mut Entry, ty: u64, ownership: Ownership) -> Reply {
+    pub(super) fn type_set(&mut self, entry: &mut Entry, ty: u64, ownership: Ownership) -> Reply {
         let Some(row) = self.head.types.get_mut(&ty) else {
             return Reply::Refused("no such grain type; a node that declares it has to join first".into());
         };

@@ -42,7 +42,8 @@ impl State {
 
     /// Whether a session may be given something new of a type.
     pub(super) fn may_receive(&self, session: SessionId, ty: u64) -> bool {
-        let row = self.head.types.get(&ty).filter(|entry| !entry.is_blocked());
+        let row =
+            self.head.types.get(&ty).filter(|entry| !entry.is_blocked() && !self.counts.is_changing(ty));
         let chosen = self.head.sessions.get(session).filter(|s| s.may_be_chosen());
         match (row, chosen) {
             (Some(entry), Some(s)) => s.declared(ty) == Some((entry.row().ownership, entry.row().keys)),
@@ -183,6 +184,7 @@ impl State {
         match (row, given_up) {
             (ShardState::Assigned { .. }, false) | (ShardState::Free, _) => {}
             (ShardState::Revoking { .. }, false) => {
+                self.counts.give_up(ty);
                 self.put_shard(entry, ty, shard, ShardState::Assigned { session, grant });
             }
             (ShardState::Assigned { .. }, true) => {

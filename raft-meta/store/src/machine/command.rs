@@ -88,6 +88,8 @@ pub enum Command {
     Pin(Pinning),
     /// Changes the labels of a node (feature level 5).
     Label(Labelling),
+    /// Begins to change a type's number of shards (feature level 9).
+    Reshard(Resharding),
 }
 
 impl Command {
@@ -250,6 +252,17 @@ pub struct Labelling {
     pub changes: Vec<(String, Option<String>)>,
 }
 
+/// The command that begins to change a type's number of shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Resharding {
+    /// The grain type, by its `GrainType::id`.
+    pub ty: u64,
+    /// The generation that is to end, so that a late repeat undoes no later change.
+    pub generation: u32,
+    /// The new number.
+    pub shards: u32,
+}
+
 /// One decision about one shard; applied only if the row still is as it was decided on (R8).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Decision {
@@ -273,7 +286,8 @@ pub enum ShardSet {
         /// The session that is to get the shard.
         to: SessionId,
     },
-    /// Asks the owner to hand the shard over; also redirects a revoke under way.
+    /// Asks the owner to hand the shard over; also redirects a revoke under way. While the type's number of shards
+    /// changes, `to` is the owner itself, and nobody gets the shard.
     Revoke {
         /// The session that is to get the shard.
         to: SessionId,

@@ -19,7 +19,8 @@ impl State {
                 self.may_receive(to, d.ty) && self.assign_shard(entry, d.ty, d.shard, to)
             }
             (ShardSet::Revoke { to }, Some((session, grant))) => {
-                let fits = to != session && self.may_receive(to, d.ty);
+                let fits =
+                    if to == session { self.counts.is_changing(d.ty) } else { self.may_receive(to, d.ty) };
                 if fits {
                     self.put_shard(entry, d.ty, d.shard, ShardState::Revoking { session, grant, to });
                 }
@@ -27,6 +28,7 @@ impl State {
             }
             (ShardSet::Cancel, Some((session, grant))) => match d.expect {
                 ShardState::Revoking { .. } => {
+                    self.counts.give_up(d.ty);
                     self.put_shard(entry, d.ty, d.shard, ShardState::Assigned { session, grant });
                     true
                 }

@@ -19,5 +19,11 @@ pub const COMMIT_LEVEL: u32 = 7;
 /// From this feature level on, the timed messages of an inbox have their own budget.
 pub const BUDGETS_LEVEL: u32 = 8;
 
+/// From this feature level on, a type's number of shards can change while its hosts run (D6).
+pub const RESHARD_LEVEL: u32 = 9;
+
+/// From this feature level on, a commit of several grains may have `limits::TRANSACTION_PARTS` parts.
+pub const WIDE_COMMIT_LEVEL: u32 = 9;
+
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
-pub const FEATURE_LEVEL: u32 = BUDGETS_LEVEL;
+pub const FEATURE_LEVEL: u32 = RESHARD_LEVEL;

@@ -2,7 +2,7 @@
 //! workers, and the watch events that tell of their changes. Pure and deterministic: `apply` sees the
 //! entry and nothing else.
 //!
-//! Input and output: `command`, `reply`. Rules: `apply`, `batch`, `decide`. Rows: `key`, `lease`, `session`, `shard`,
+//! Input and output: `command`, `reply`. Rules: `apply`, `batch`, `decide`, `reshard`. Rows: `key`, `lease`, `session`, `shard`,
 //! `worker`, `members`, `pins`, `labels`. `recover`: a start without the old quorum. `recent`: the watchers' backlog.
 //! `snapshot`: the encoding. `levels`: feature levels. Raft drives the machine through [`crate::meta_group`].
 
@@ -19,6 +19,7 @@ mod pins;
 mod recent;
 mod recover;
 mod reply;
+mod reshard;
 mod session;
 mod shard;
 pub(crate) mod snapshot;
@@ -43,12 +44,13 @@ use worker::Workers;
 
 pub use command::{
     CodecError, Command, Decision, FORMAT, Init, Labelling, MemberChange, MemberStep, Op, Open, Pinning,
-    Renewed, ShardSet, Tick,
+    Renewed, Resharding, ShardSet, Tick,
 };
 pub use key::{LeaseKey, Secret};
 pub use labels::{LABELS, LABELS_PER_NODE, Labels, NodeLabels};
 pub use levels::{
-    BUDGETS_LEVEL, COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL, STANDBY_LEVEL,
+    BUDGETS_LEVEL, COMMIT_LEVEL, FEATURE_LEVEL, MEMBERS_LEVEL, OUTCOMES_LEVEL, PINS_LEVEL, RESHARD_LEVEL,
+    STANDBY_LEVEL, WIDE_COMMIT_LEVEL,
 };
 pub use members::EndedChange;
 pub use millet_core::lease::OpResult;
@@ -92,10 +94,11 @@ struct More {
 struct State {
     head: Head,
     more: More,
-    /// Like `more`, this and the next two fields are optional trailing parts of a snapshot's head.
+    /// Like `more`, this and the next three fields are optional trailing parts of a snapshot's head.
     outcomes: members::Outcomes,
     pins: pins::Pins,
     pending: members::Pending,
+    counts: reshard::ShardCounts,
     leases: LeaseTable,
 }
 

@@ -31,6 +31,11 @@ pub(super) struct Pins {
 }
 
 impl Pins {
+    /// The type's first pinned shard.
+    pub(super) fn first_of(&self, ty: u64) -> Option<ShardId> {
+        self.rows.keys().find(|(of, _)| *of == ty).map(|(_, shard)| *shard)
+    }
+
     /// Removes a type's pins after its shard table was replaced.
     pub(super) fn forget_type(&mut self, index: u64, ty: u64) {
         let before = self.rows.len();
@@ -74,6 +79,9 @@ impl State {
         };
         if self.head.types.get(&ty).and_then(|kind| kind.shard(shard)).is_none() {
             return Reply::Refused("there is no such shard any more; look at the list of shards".into());
+        }
+        if self.counts.is_changing(ty) {
+            return Reply::Refused("the type's number of shards is changing; pin it afterwards".into());
         }
         match pins.rows.get(&key) {
             Some(pin) if pin.node == node => return Reply::Done,

@@ -44,7 +44,8 @@ impl Machine {
         };
         // A node that restarts under its old name gets its pinned shards and its labels back.
         let pins = self.state.pins.clone();
-        Self::from_state(State { head, more, pins, ..State::default() })
+        let counts = self.state.counts.recovered();
+        Self::from_state(State { head, more, pins, counts, ..State::default() })
     }
 }
 

@@ -61,10 +61,20 @@ impl Session {
         self.declared.get(&ty).copied()
     }
 
+    /// Replaces the node's declarations.
+    pub(super) fn redeclare(&mut self, node: NodeInfo) {
+        self.declared = declared(&node);
+        self.node = Arc::new(node);
+    }
+
     /// As watchers see it.
     pub fn info(&self) -> SessionInfo {
         SessionInfo { id: self.id, node: NodeInfo::clone(&self.node), state: self.state }
     }
+}
+
+fn declared(node: &NodeInfo) -> BTreeMap<u64, (Ownership, KeyKind)> {
+    node.types.iter().take(limits::TYPES).map(|d| (d.ty.id(), (d.ownership, d.keys))).collect()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -117,8 +127,7 @@ impl Sessions {
     /// Adds a session; its deadline counts from cluster time `now_ms`.
     pub(super) fn open(&mut self, id: SessionId, open: Open, now_ms: u64, worker: Option<u16>) -> &Session {
         let ttl_ms = open.ttl_ms.clamp(millis(limits::SESSION_TTL_MIN), millis(limits::SESSION_TTL_MAX));
-        let declared =
-            open.node.types.iter().take(limits::TYPES).map(|d| (d.ty.id(), (d.ownership, d.keys))).collect();
+        let declared = declared(&open.node);
         self.attempts.insert(open.incarnation, Attempt { attempt: open.attempt, session: id, ttl_ms });
         self.living.entry(id).or_insert(Session {
             id,

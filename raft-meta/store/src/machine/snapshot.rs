@@ -1,7 +1,7 @@
 //! Encodes the replicated state in one fixed order, for snapshots and for the hash that compares members.
 //!
 //! Layout: magic, version byte, length (u32), postcard of the head and of the optional parts (`More`, `Outcomes`,
-//! `Pins` with labels, `Pending`; trailing empty ones are left out), row count (u64), rows of 36 or 48 bytes each
+//! `Pins` with labels, `Pending`, `ShardCounts`; trailing empty ones are left out), row count (u64), rows of 36 or 48 bytes each
 //! behind a tag byte, xxh3-64 of all before. Numbers are little endian.
 
 use std::io::{self, Read, Write};
@@ -16,6 +16,7 @@ use super::{
     levels::FEATURE_LEVEL,
     members::{Outcomes, Pending},
     pins::Pins,
+    reshard::ShardCounts,
 };
 
 const MAGIC: [u8; 4] = *b"MLtM";
@@ -113,7 +114,8 @@ impl State {
 
     fn write_body(&self, out: &mut impl Write) -> io::Result<()> {
         let mut head = postcard::to_stdvec(&self.head).map_err(io::Error::other)?;
-        let pending = self.pending != Pending::default();
+        let counts = self.counts != ShardCounts::default();
+        let pending = counts || self.pending != Pending::default();
         let pins = pending || self.pins != Pins::default();
         let outcomes = pins || self.outcomes != Outcomes::default();
         if outcomes || self.more != More::default() {
@@ -127,6 +129,9 @@ impl State {
         }
         if pending {
             head = postcard::to_extend(&self.pending, head).map_err(io::Error::other)?;
+        }
+        if counts {
+            head = postcard::to_extend(&self.counts, head).map_err(io::Error::other)?;
         }
         let len = u32::try_from(head.len()).ok().filter(|n| *n <= HEAD_BYTES);
         let len = len.ok_or_else(|| damaged(format!("a head of {} bytes", head.len())))?;
@@ -171,7 +176,8 @@ impl State {
         let (more, rest) = part::<More>(rest)?;
         let (outcomes, rest) = part::<Outcomes>(rest)?;
         let (pins, rest) = part::<Pins>(rest)?;
-        let (pending, left) = part::<Pending>(rest)?;
+        let (pending, rest) = part::<Pending>(rest)?;
+        let (counts, left) = part::<ShardCounts>(rest)?;
         if !left.is_empty() {
             return Err(damaged(format!("{} bytes behind its head", left.len())));
         }
@@ -188,7 +194,7 @@ impl State {
         if from.take::<8>()? != sum.to_le_bytes() {
             return Err(damaged("its checksum differs"));
         }
-        Ok(Self { head, more, outcomes, pins, pending, leases })
+        Ok(Self { head, more, outcomes, pins, pending, counts, leases })
     }
 
     fn read_rows<T: Read>(from: &mut Hashing<T>) -> io::Result<LeaseTable> {

@@ -4,16 +4,23 @@
 //! - `loading`: all of a grain's stored fields, at its activation.
 //! - `staging`: encodes a turn's changes, for every kind of turn. `undo` rolls them back. `saving` stores them at once;
 //!   the `pipeline` and transactions store them later.
+//! - `versions`: upgrades of stored values. `moves`, with `departures`, `cargo` and `pairing`: unknown fields follow their
+//!   row. `drops` counts those that do not.
 //! - `purging`: removes the rows of a large table after it was cleared.
 //! - `reading`, `writing`: requests to a store, the loop that retries them, and what a failure means.
 //! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
 
 mod cache;
+pub(crate) mod cargo;
+mod departures;
+pub mod drops;
 pub mod field;
 mod key;
 pub mod loading;
+mod moves;
 mod owner;
 mod paged;
+mod pairing;
 pub mod purging;
 mod reading;
 mod rows;
@@ -24,10 +31,12 @@ pub mod stored;
 #[cfg(test)]
 mod tests;
 pub(crate) mod undo;
+mod versions;
 mod whole;
 pub mod writing;
 
 pub use key::RowKey;
+pub(crate) use key::show as show_key;
 pub use millet_core::store::KeyPart;
 pub use owner::Owner;
 pub use paged::PagedTable;

@@ -52,6 +52,35 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         Self { touched: self.touched.secret() }
     }
 
+    /// Keeps its rows through a restore, as `Persistent::never_restored` does.
+    #[must_use]
+    pub fn never_restored(self) -> Self {
+        Self { touched: self.touched.never_restored() }
+    }
+
+    /// See `Slot::make_unchecked`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unchecked(self) -> Self {
+        self.touched.rows.slot.make_unchecked();
+        self
+    }
+
+    /// As `Persistent::upgrade`, for its values. Each row has its own version, and keeps it until a turn touches it.
+    #[must_use]
+    #[track_caller]
+    pub fn upgrade<Old: RowValue, New: RowValue>(self, version: u32, upgrade: fn(Old) -> New) -> Self {
+        self.touched.rows.slot.add_upgrade(version, upgrade);
+        self
+    }
+
+    /// As `Persistent::downgrade`, for its values.
+    #[must_use]
+    pub fn downgrade<Old: RowValue>(self, downgrade: fn(V) -> Old) -> Self {
+        self.touched.rows.slot.add_downgrade(downgrade);
+        self
+    }
+
     /// The number of rows. It needs no read.
     pub fn len(&self) -> usize {
         self.touched.len()

@@ -155,10 +155,22 @@ impl Rows {
                 return Ok(());
             }
             let mut cursor = self.cursor(&Span::default(), false).map_err(|why| self.spoil(why))?;
-            let mut keys = Vec::new();
+            let (mut keys, mut with_unknown, mut bytes) = (Vec::new(), Vec::new(), 0);
             while cursor.has_more {
                 let page = cursor.next(CLEARED_ROWS).await.map_err(|why| self.spoil(why))?;
                 keys.extend(page.iter().map(|(key, _)| Bytes::copy_from_slice(key)));
+                // Code that has read no row with unknown fields cannot have put one elsewhere.
+                for (key, json) in page.into_iter().take_while(|_| self.slot.has_unknown()) {
+                    bytes += json.len();
+                    if bytes <= HELD_BYTES && !self.before.contains_key(&key) {
+                        let row = self.stored_row(&key, json).ok().filter(|row| row.has_unknown);
+                        with_unknown.extend(row.map(|row| (key, row)));
+                    }
+                }
+            }
+            with_unknown.iter().for_each(|(key, row)| self.depart(key, row, None, false));
+            if bytes > HELD_BYTES {
+                self.slot.note_unread_dropped();
             }
             self.clear(keys);
             Ok(())
@@ -222,7 +234,7 @@ impl Rows {
 
     /// A change has failed. The turn's other changes must not be stored without it (G8).
     fn spoil(&mut self, why: String) -> PlatformError {
-        self.failure.get_or_insert_with(|| why.clone());
+        self.failure.get_or_insert_with(|| why.as_str().into());
         unavailable(why)
     }
 }

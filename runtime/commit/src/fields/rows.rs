@@ -15,10 +15,16 @@ use millet_core::{
     limits,
     store::{RowChange, TableHeader, Version},
 };
+use millet_json::{
+    Kept,
+    known::{Known, has_id},
+};
 use parking_lot::Mutex;
 
 use crate::fields::{
     cache::Cache,
+    cargo::{Cargo, Carried, RowId, Unknown},
+    departures::{Departure, Departures, type_hash, without_version},
     key::{self, RowKey},
     owner::Owner,
     slots::Slot,
@@ -54,7 +60,8 @@ pub struct Rows {
     /// The turn has removed all stored rows without touching each.
     is_cleared: bool,
     /// A change has failed, so the turn must not be stored.
-    pub(crate) failure: Option<String>,
+    pub(crate) failure: Option<Box<str>>,
+    pub(crate) departures: Option<Box<Departures>>,
     /// The key from which the rows of a table that this activation has made void are still stored.
     pub(crate) purge_from: Option<Bytes>,
     pub(crate) paging: Option<Box<Paging>>,
@@ -69,8 +76,10 @@ pub(crate) struct Paging {
 
 pub(crate) struct Row {
     pub(crate) pair: Box<dyn Pair>,
-    /// As it was last loaded or encoded, with the fields that this build does not know. Empty for a new row.
-    json: Bytes,
+    /// As it was last loaded or encoded, with the fields that this build does not know. Empty for an inserted row.
+    pub(crate) json: Bytes,
+    /// False if `json` certainly has no such fields.
+    pub(crate) has_unknown: bool,
 }
 
 /// A table's part of a commit.
@@ -83,15 +92,30 @@ pub(crate) struct RowChanges {
 pub(crate) trait Pair: Any + Send + Sync {
     /// The value's JSON, with the unknown fields of `stored`.
     fn encode(&self, slot: &Slot, key: &[u8], stored: Option<&[u8]>) -> Result<Bytes, String>;
+    /// `None` for a value that cannot be encoded.
+    fn known(&self) -> Option<Known>;
+    /// Of the value.
+    fn type_name(&self) -> &'static str;
 }
 
-type Decode = fn(&Slot, &[u8], &[u8]) -> Result<Box<dyn Pair>, String>;
+type Decode = fn(&Slot, &[u8], &[u8]) -> Result<Parsed, String>;
+type Parsed = (Box<dyn Pair>, Option<Kept>);
 
 impl<K: RowKey, V: RowValue> Pair for (K, V) {
     fn encode(&self, slot: &Slot, key: &[u8], stored: Option<&[u8]>) -> Result<Bytes, String> {
         read_key::<K>(slot, key)?;
         let kept = stored.map(|json| slot.decode::<V>(json)).transpose()?.and_then(|loaded| loaded.kept);
-        Ok(slot.encode(&self.1, kept.as_ref())?.0)
+        let (json, kept) = slot.encode(&self.1, kept.as_ref())?;
+        if let (Some(kept), Some(stored)) = (&kept, stored) {
+            slot.note_if_inherited(stored, &json, kept);
+        }
+        Ok(json)
+    }
+    fn known(&self) -> Option<Known> {
+        Known::of(&self.1).ok()
+    }
+    fn type_name(&self) -> &'static str {
+        std::any::type_name::<V>()
     }
 }
 
@@ -135,7 +159,8 @@ impl Rows {
 
     pub(crate) fn new<K: RowKey, V: RowValue>(slot: Arc<Slot>) -> Self {
         Self::empty(slot, |slot, key, json| {
-            Ok(Box::new((read_key::<K>(slot, key)?, slot.decode::<V>(json)?.value)))
+            let (key, loaded) = (read_key::<K>(slot, key)?, slot.decode::<V>(json)?);
+            Ok((Box::new((key, loaded.value)), loaded.kept))
         })
     }
 
@@ -154,6 +179,7 @@ impl Rows {
             before,
             is_cleared,
             failure,
+            departures: None,
             purge_from,
             paging,
         }
@@ -185,6 +211,11 @@ impl Rows {
     }
 
     pub(crate) fn parse(&self, key: &[u8], json: &[u8]) -> Result<Box<dyn Pair>, String> {
+        self.parse_with_kept(key, json).map(|(pair, _)| pair)
+    }
+
+    #[inline]
+    pub(crate) fn parse_with_kept(&self, key: &[u8], json: &[u8]) -> Result<Parsed, String> {
         panic_as_error(|| (self.decode)(&self.slot, key, json)).map_err(|why| in_row(&self.slot, key, &why))
     }
 
@@ -196,9 +227,14 @@ impl Rows {
             let name = self.slot.name;
             return Err(format!("a turn may touch {HELD_BYTES} bytes of table {name:?}; use several turns"));
         }
-        let pair = self.parse(&key, &json)?;
-        self.held.insert(key, Row { pair, json });
+        let row = self.stored_row(&key, json)?;
+        self.held.insert(key, row);
         Ok(())
+    }
+
+    pub(crate) fn stored_row(&self, key: &[u8], json: Bytes) -> Result<Row, String> {
+        let (pair, kept) = self.parse_with_kept(key, &json)?;
+        Ok(Row { pair, json, has_unknown: kept.is_some() })
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&dyn Pair> {
@@ -212,8 +248,10 @@ impl Rows {
     }
 
     pub(crate) fn insert(&mut self, key: Bytes, pair: Box<dyn Pair>) -> Option<Box<dyn Pair>> {
-        let json = self.held.get(&key).map(|row| row.json.clone()).unwrap_or_default();
-        let old = self.held.insert(key.clone(), Row { pair, json });
+        let old = self.held.insert(key.clone(), Row { pair, json: Bytes::new(), has_unknown: false });
+        if let Some(old) = old.as_ref().filter(|_| self.slot.has_unknown()) {
+            self.depart(&key, old, self.carry(&key, old), true);
+        }
         let (old, json) = old.map(|row| (row.pair, row.json)).unzip();
         self.before.entry(key).or_insert(json);
         self.len += usize::from(old.is_none());
@@ -222,9 +260,41 @@ impl Rows {
 
     pub(crate) fn remove(&mut self, key: Bytes) -> Option<Box<dyn Pair>> {
         let row = self.held.remove(&key)?;
+        self.depart(&key, &row, self.carry(&key, &row), false);
         self.before.entry(key).or_insert(Some(row.json));
         self.len = self.len.saturating_sub(1);
         Some(row.pair)
+    }
+
+    /// Remembers a row that has left its key, in case the turn puts it elsewhere.
+    pub(crate) fn depart(&mut self, key: &Bytes, row: &Row, carried: Option<RowId>, is_overwritten: bool) {
+        if self.slot.has_unknown() && !row.json.is_empty() {
+            self.departures.get_or_insert_default().0.push(Departure {
+                key: key.clone(),
+                json: row.json.clone(),
+                ty: type_hash(row.pair.type_name()),
+                has_unknown: row.has_unknown,
+                is_overwritten,
+                carried,
+                is_taken: false,
+            });
+        }
+    }
+
+    /// Gives a row to the running transaction, if another grain may see it and could recognise it.
+    pub(crate) fn carry(&self, key: &[u8], row: &Row) -> Option<RowId> {
+        let cargo =
+            Cargo::current().filter(|_| !self.slot.is_secret() && !self.slot.name.starts_with("millet."))?;
+        let stored = without_version(&self.slot, &row.json)
+            .filter(|json| cargo.has_room(json.len()) && has_id(json))?;
+        let (ty, unknown) = (type_hash(row.pair.type_name()), self.unknown_in(key, row));
+        Some(cargo.add(Carried { ty, stored, unknown, is_taken: false }))
+    }
+
+    fn unknown_in(&self, key: &[u8], row: &Row) -> Option<Box<Unknown>> {
+        let (pair, kept) = row.has_unknown.then(|| self.parse_with_kept(key, &row.json))?.ok()?;
+        let fields = self.slot.listed(&kept?.all());
+        Some(Box::new(Unknown { known: pair.known()?.json, table: self.slot.name.into(), fields }))
     }
 
     /// Removes a row of a paged table that is stored, unless the turn has touched it.
@@ -238,7 +308,11 @@ impl Rows {
 
     /// Removes the rows in memory, and the `stored` ones.
     pub(crate) fn clear(&mut self, stored: Vec<Bytes>) {
-        let held = std::mem::take(&mut self.held).into_iter().map(|(key, row)| (key, row.json));
+        let held = std::mem::take(&mut self.held);
+        held.iter()
+            .filter(|(_, row)| row.has_unknown)
+            .for_each(|(key, row)| self.depart(key, row, None, false));
+        let held = held.into_iter().map(|(key, row)| (key, row.json));
         for (key, json) in held.chain(stored.into_iter().map(|key| (key, Bytes::new()))) {
             self.before.entry(key).or_insert(Some(json));
         }
@@ -249,6 +323,7 @@ impl Rows {
 
     /// Removes all rows of a paged table without knowing their keys.
     pub(crate) fn clear_unread(&mut self) {
+        self.slot.note_unread_dropped();
         (self.held, self.before, self.len, self.is_cleared) = (BTreeMap::new(), BTreeMap::new(), 0, true);
     }
 
@@ -259,7 +334,7 @@ impl Rows {
 
     /// Encodes what the turn has changed.
     pub(crate) fn changes(&mut self) -> Result<RowChanges, String> {
-        self.failure.clone().map_or(Ok(()), Err)?;
+        self.failure.as_deref().map_or(Ok(()), Err)?;
         if self.is_cleared && self.len > 0 && self.header != Some(TableHeader::Void) {
             return Err(format!(
                 "table {:?} had more than {CLEARED_ROWS} rows, so the turn that clears it cannot add any; add them in the next",
@@ -270,7 +345,7 @@ impl Rows {
         for (key, was) in &self.before {
             let mut json = None;
             if let Some(row) = self.held.get_mut(key) {
-                let stored = Some(&row.json[..]).filter(|json| !json.is_empty());
+                let stored = row.has_unknown.then_some(&row.json[..]);
                 row.json = panic_as_error(|| row.pair.encode(&self.slot, key, stored))
                     .map_err(|why| in_row(&self.slot, key, &why))?;
                 let json = json.insert(row.json.clone());
@@ -289,6 +364,13 @@ impl Rows {
 
     /// The store has accepted [`changes`](Self::changes).
     pub(crate) fn mark_saved(&mut self, version: Version) {
+        if let Some(departures) = self.departures.take() {
+            for row in departures.0.iter().filter(|row| row.has_unknown && row.carried.is_none()) {
+                if let Ok((_, Some(kept))) = self.parse_with_kept(&row.key, &row.json) {
+                    self.slot.note_dropped(&kept.all());
+                }
+            }
+        }
         (self.header, self.purge_from) = match self.becomes_void() {
             true => (Some(TableHeader::Void), Some(Bytes::new())),
             false => (Some(TableHeader::Rows(self.len as u64)), None),
@@ -313,14 +395,14 @@ impl Rows {
     /// Rolls back all changes since the last save (T9).
     pub(crate) fn restore(&mut self) -> Result<(), String> {
         let before = std::mem::take(&mut self.before);
-        (self.is_cleared, self.failure) = (false, None);
+        (self.is_cleared, self.failure, self.departures) = (false, None, None);
         if self.paging.is_some() {
             (self.held, self.held_bytes, self.len) = (BTreeMap::new(), 0, self.stored_len());
             return Ok(());
         }
         for (key, was) in before {
             match was {
-                Some(json) => self.held.insert(key.clone(), Row { pair: self.parse(&key, &json)?, json }),
+                Some(json) => self.held.insert(key.clone(), self.stored_row(&key, json)?),
                 None => self.held.remove(&key),
             };
         }

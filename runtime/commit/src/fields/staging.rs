@@ -47,7 +47,7 @@ pub(crate) struct Staged {
     refills_void: bool,
 }
 
-/// Encodes the fields that are due. Every other field of the store `checked` gets a check.
+/// Encodes the fields that are due. Every other field of the store `checked` gets a check, unless its slot is unchecked.
 ///
 /// # Errors
 /// Names the field that cannot be encoded.
@@ -56,11 +56,12 @@ pub(crate) fn encode(
     due: Due<'_>,
     checked: Option<&Arc<dyn StateStore>>,
 ) -> Result<Vec<Staged>, String> {
+    super::moves::follow(fields)?;
     let mut staged = Vec::with_capacity(4);
     try_each(fields, |field| {
         if field.dirty() && due.covers(field) {
             staged.push(Staged::change_of(field, due)?);
-        } else if checked.is_some_and(|store| Arc::ptr_eq(&field.slot().store, store)) {
+        } else if checked.is_some_and(|store| field.slot().is_checked_in(store)) {
             staged.push(Staged::check_of(field));
         }
         Ok(())

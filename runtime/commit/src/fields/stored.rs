@@ -3,14 +3,23 @@
 //! The form is `millet_json`'s: a state is saved only if it can be loaded again and is the same, and fields that
 //! only another build knows stay in it.
 
-use std::{any::Any, panic::AssertUnwindSafe};
+use std::{
+    any::Any,
+    borrow::Cow,
+    ops::RangeInclusive,
+    panic::{AssertUnwindSafe, Location},
+    sync::atomic::Ordering,
+};
 
 use bytes::Bytes;
 use millet_core::store::TableHeader;
-use millet_json::{Error, Kept, Loaded};
+use millet_json::{Error, Kept, Loaded, versioned};
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::fields::slots::Slot;
+use crate::fields::{
+    slots::Slot,
+    versions::{Lost, Step, Type},
+};
 
 /// What can be kept in a `Persistent`: stored as JSON, so fields may be added and removed over time
 /// (`#[serde(default)]`). What a build does not know of a stored value stays in it.
@@ -58,32 +67,119 @@ impl Slot {
                 self.name, self.quote(e)
             )
         })?;
-        if let Some(fields) = self.untold("dropped", &saved.dropped) {
-            tracing::warn!(
-                state = self.name,
-                fields,
-                "stored fields that this build does not know were dropped: what they belonged to has gone, or changed \
-                 so much that it may be something else"
-            );
-        }
-        Ok((saved.json.into(), saved.kept))
+        let is_bare = self.builds.versions.get().is_none() && !saved.json.starts_with('[');
+        let stored = if is_bare { saved.json.into() } else { self.with_version(saved.json, Type::of::<T>)? };
+        self.note_dropped(&saved.dropped);
+        Ok((stored, saved.kept))
     }
 
-    /// Parses a stored value.
-    pub fn decode<T: RowValue>(&self, json: &[u8]) -> Result<Loaded<T>, String> {
-        let loaded: Loaded<T> = millet_json::load(json).map_err(|e| {
-            format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e))
+    /// Parses a stored value, and upgrades it.
+    pub fn decode<T: RowValue>(&self, stored: &[u8]) -> Result<Loaded<T>, String> {
+        let loaded = if self.builds.versions.get().is_none() && versioned::split(stored).0 == 1 {
+            millet_json::load(stored)
+        } else {
+            self.check_versions(Type::of::<T>())?;
+            let (json, lost) = self.upgraded(stored)?;
+            millet_json::load(&json)
+                .map(|Loaded { value, kept }| Loaded { value, kept: Kept::with_lost(kept, lost) })
+        };
+        if let Ok(Loaded { kept: Some(kept), .. }) = &loaded {
+            self.note_kept(kept);
+        }
+        loaded
+            .map_err(|e| format!("stored state {:?} cannot be read: {}", self.name, self.why_unreadable(&e)))
+    }
+
+    /// Declares how a value of the version before becomes one of `version`.
+    ///
+    /// # Panics
+    /// If `version` is below 2, or has another function already.
+    #[track_caller]
+    pub fn add_upgrade<Old: RowValue, New: RowValue>(&self, version: u32, upgrade: fn(Old) -> New) {
+        assert!(version > 1, "state {:?} begins at version 1; write `.upgrade(2, …)`", self.name);
+        let versions = self.builds.versions.get_or_init(Default::default);
+        let known = versions.read().upgrades.get(&version).map(|step| step.declared_at);
+        match known {
+            None => drop(versions.write().upgrades.insert(version, Step::new(upgrade))),
+            Some(at) => assert!(
+                at == Location::caller(),
+                "state {:?} has its upgrade to version {version} at {at}; declare each version in one place",
+                self.name
+            ),
+        }
+    }
+
+    /// Declares how a value of the newest version becomes one of the version before.
+    pub fn add_downgrade<New: RowValue, Old: RowValue>(&self, downgrade: fn(New) -> Old) {
+        if !self.has_downgrade() {
+            self.builds.versions.get_or_init(Default::default).write().downgrade = Some(Step::new(downgrade));
+        }
+    }
+
+    /// The versions that it reads. It writes the last one, unless it has a downgrade.
+    pub fn versions(&self) -> RangeInclusive<u32> {
+        self.builds.versions.get().map_or(1..=1, |versions| versions.read().range())
+    }
+
+    /// Whether it writes the version before its last one, when that loses nothing.
+    pub fn has_downgrade(&self) -> bool {
+        self.builds.versions.get().is_some_and(|versions| versions.read().downgrade.is_some())
+    }
+
+    /// A stored value as JSON of the newest version, and the unknown fields that it has lost on the way. A version that
+    /// this build does not know is an error, so it is never written (D5).
+    pub fn upgraded<'a>(&self, stored: &'a [u8]) -> Result<(Cow<'a, [u8]>, Lost), String> {
+        let ((version, json), name, mut lost) = (versioned::split(stored), self.name, Lost::new());
+        let (oldest, newest) = self.versions().into_inner();
+        if !(oldest..=newest).contains(&version) {
+            return Err(format!(
+                "stored state {name:?} has version {version}, and this build reads versions {oldest} to {newest}; it \
+                 stays as it is; run a build with `.upgrade({}, …)`",
+                if version < oldest { version + 1 } else { version }
+            ));
+        }
+        let Some(versions) = self.builds.versions.get().filter(|_| version < newest) else {
+            return Ok((json.into(), lost));
+        };
+        let upgraded = versions.read().upgrade(version, json, &mut lost).map_err(|(to, e)| {
+            format!("stored state {name:?} cannot be upgraded to version {to}: {}", self.why_unreadable(&e))
         })?;
-        if let Some(kept) = &loaded.kept
-            && let Some(fields) = self.untold("kept", &kept.names())
+        Ok((upgraded.into(), lost))
+    }
+
+    fn with_version(&self, json: String, own: fn() -> Type) -> Result<Bytes, String> {
+        match self.builds.versions.get() {
+            None if versioned::split(json.as_bytes()).0 == 1 => Ok(json.into()),
+            None => {
+                Err(format!("state {:?} has the form that marks a version; put it into a struct", self.name))
+            }
+            Some(versions) => self.check_versions(own()).map(|()| versions.read().stored(json).into()),
+        }
+    }
+
+    fn check_versions(&self, own: Type) -> Result<(), String> {
+        let checked = self.builds.versions.get().map_or(Ok(()), |versions| versions.read().check(own));
+        checked.map_err(|fix| format!("the versions of state {:?} do not fit together: {fix}", self.name))
+    }
+
+    #[cold]
+    fn note_kept(&self, kept: &Kept) {
+        let state = self.name;
+        self.builds.has_unknown.store(true, Ordering::Relaxed);
+        if let Some(fields) = self.untold("kept", &kept.names()) {
+            tracing::info!(state, fields, "stored fields that this build does not know are kept as they are");
+        }
+        if let Some((missing, unknown)) = kept.renamed()
+            && let Some(missing) = self.untold("missing", &[missing.as_str()].into())
         {
-            tracing::info!(
-                state = self.name,
-                fields,
-                "stored fields that this build does not know are kept as they are"
+            tracing::warn!(
+                state,
+                missing,
+                unknown = self.quote(unknown),
+                "a field got its default beside a stored one that this build does not know; if they are one field, \
+                 give it one stored name with #[serde(rename)]"
             );
         }
-        Ok(loaded)
     }
 
     fn why_unreadable(&self, error: &Error) -> String {
@@ -97,7 +193,10 @@ impl Slot {
 
     /// JSON for operators, of at most `limit` bytes, or the reason why it is not shown.
     pub fn show<T: RowValue>(&self, value: &T, kept: Option<&Kept>, limit: usize) -> Result<String, String> {
-        millet_json::show(value, kept, limit).map_err(|e| format!("state {:?} is not shown: {e}", self.name))
+        let version = *self.versions().end();
+        let limit = limit.saturating_sub(versioned::join(version, String::new()).len());
+        let json = millet_json::show(value, kept, limit);
+        Ok(versioned::join(version, json.map_err(|e| format!("state {:?} is not shown: {e}", self.name))?))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tables on the memory store, through the real loading and saving: against a `BTreeMap`, at their limits, under faults.
 
 mod bench;
+mod builds;
 
 use std::{
     collections::BTreeMap,

@@ -76,7 +76,9 @@ impl Undo {
 impl Before {
     /// Notes that the field has this value again.
     fn mark(&self, field: &mut dyn Field) {
-        if !self.was_dirty {
+        if self.was_dirty {
+            field.leave_behind();
+        } else {
             field.saved(field.version(), self.digest);
         }
     }

@@ -35,6 +35,28 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
         self
     }
 
+    /// Keeps its rows through a restore, as `Persistent::never_restored` does.
+    #[must_use]
+    pub fn never_restored(self) -> Self {
+        self.rows.slot.make_never_restored();
+        self
+    }
+
+    /// As `Persistent::upgrade`, for its values. Each row has its own version, and keeps it until a turn touches it.
+    #[must_use]
+    #[track_caller]
+    pub fn upgrade<Old: RowValue, New: RowValue>(self, version: u32, upgrade: fn(Old) -> New) -> Self {
+        self.rows.slot.add_upgrade(version, upgrade);
+        self
+    }
+
+    /// As `Persistent::downgrade`, for its values.
+    #[must_use]
+    pub fn downgrade<Old: RowValue>(self, downgrade: fn(V) -> Old) -> Self {
+        self.rows.slot.add_downgrade(downgrade);
+        self
+    }
+
     /// The number of rows.
     pub fn len(&self) -> usize {
         self.rows.len

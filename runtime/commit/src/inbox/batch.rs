@@ -16,8 +16,8 @@ use crate::{
     errors::reason,
     fields::undo::Undo,
     loan::Loan,
-    message::{Message, Parked},
-    once::{FORGET, OnRefusal},
+    message::{FORGET, Message, Parked},
+    once::OnRefusal,
     rules::{fault::Fault, plan::Step},
     state::Reader,
 };
@@ -85,6 +85,7 @@ impl Active {
     }
 
     fn end_transaction(&self, work: &mut Work, next: &Next, outcome: Outcome) -> Result<(), ErrorKind> {
+        self.forget_sender(&next.entry.message);
         match outcome {
             Ok(_) => work.taken(self, next),
             Err(CallError::Platform(error)) if error.ran() == Ran::Unknown || error.kind().is_followed() => {
@@ -101,6 +102,7 @@ impl Active {
     fn call_of(&self, Next { entry, step, .. }: &Next) -> Envelope {
         let deadline = self.owner().now().after(limits::DEFAULT_DEADLINE);
         let may_have_failed = *step == Step::Retry || self.state().deaths.has(entry.id);
+        self.note_sender(&entry.message);
         entry.message.to_call(&self.owner().grain(), may_have_failed, deadline)
     }
 }
@@ -153,6 +155,7 @@ impl Loan<'_> {
             _ => {
                 let (outcome, fault) =
                     self.turn(self.active.call_of(next), Cause::Message, undo, OnRefusal::Fail).await;
+                self.active.forget_sender(message);
                 outcome.map(drop).map_err(|error| (fault, describe(error)))
             }
         };

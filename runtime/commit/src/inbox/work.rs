@@ -12,8 +12,7 @@ use millet_core::{
 use crate::{
     Active, Counter,
     loan::Needs,
-    message::Message,
-    once::FORGET,
+    message::{FORGET, Message},
     rules::{
         deaths::{ACTIVATION, PARKED_AT},
         fault::Fault,

@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 
 use crate::{
     Retry, Try,
+    fields::drops::Drops,
     message::OnDrop,
     rules::{allowance::Allowances, plan::Failures},
     tries::LastCalls,
@@ -54,6 +55,7 @@ pub struct Node {
     alone: Arc<tokio::sync::Mutex<()>>,
     /// Calls of `#[once]` methods that a retry of their turn would double.
     unsafe_calls: AtomicU64,
+    drops: Arc<Drops>,
     numbers: AtomicU64,
     counts: [AtomicU64; Counter::COUNT],
 }
@@ -82,6 +84,7 @@ impl Node {
             allowances: Mutex::default(),
             alone: Arc::default(),
             unsafe_calls: AtomicU64::new(0),
+            drops: Arc::default(),
             numbers,
             counts,
         })
@@ -120,6 +123,11 @@ impl Node {
 
     pub(crate) fn has_ended(&self, session: SessionId) -> bool {
         self.owners.until_ended(session).now_or_never().is_some()
+    }
+
+    /// The unknown fields that its grains have dropped.
+    pub fn drops(&self) -> &Arc<Drops> {
+        &self.drops
     }
 
     /// Reads a counter.

@@ -14,16 +14,15 @@ use millet_core::{
 use super::table::SLOT;
 use crate::{
     Node, Retry,
+    history::recorder::trim_time_of,
     loan::Loan,
-    message::Message,
+    message::{FORGET, Message},
     node::reading::{FIRST_PARKED, following},
     rules::is_change,
     state::{Record, RequestKey},
     wire::{decode, encode},
 };
 
-/// The method of these messages.
-pub(crate) const FORGET: &str = "(forget)";
 /// The rows that one message looks at.
 const ROWS: usize = 512;
 /// The shortest time between two rounds.
@@ -55,6 +54,9 @@ impl Loan<'_> {
 
     /// The turn of a [`FORGET`] message.
     pub(crate) async fn forget(&mut self, args: &[u8]) -> Result<(), PlatformError> {
+        if let Some(due_ms) = trim_time_of(args) {
+            return Ok(self.active.trim_history(due_ms).await?);
+        }
         let (round_ms, start): (u64, RequestKey) = decode(args)?;
         let (node, now_ms, kept_ms) = (self.active.node().clone(), self.now_ms(), self.kept_ms());
         let requests = self.requests().await?;

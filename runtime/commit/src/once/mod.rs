@@ -8,5 +8,6 @@ mod players;
 mod table;
 mod turn;
 
-pub(crate) use forget::{FORGET, without_answers};
+pub(crate) use forget::without_answers;
+pub(crate) use table::SLOT;
 pub(crate) use turn::OnRefusal;

@@ -6,13 +6,12 @@ use millet_core::{Envelope, ErrorKind, PlatformError};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use crate::{
+    history::causes::USER,
     loan::Loan,
     rules::allowance::Used,
     state::{Record, RequestKey},
 };
 
-/// The entry of a request context in which a gateway names the user.
-const USER: &str = "millet.user";
 /// Before a login, the connection stands for the player.
 const CONNECTION: &str = "millet.connection";
 /// What a row takes beside its key and answer.

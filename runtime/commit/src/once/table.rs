@@ -17,7 +17,7 @@ use crate::{
     state::Requests,
 };
 
-pub(super) const SLOT: &str = "millet.requests";
+pub(crate) const SLOT: &str = "millet.requests";
 /// Retries are rare, and come soon.
 const CACHE_BYTES: usize = 4096;
 

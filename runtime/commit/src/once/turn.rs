@@ -97,8 +97,12 @@ impl Loan<'_> {
             {
                 return self.lent.replay(&call, cause, outcome);
             }
+            let noted = self.active.cause_of(&call, cause);
             let Finished { outcome, has_failed, has_failed_send } =
                 self.lent.run(call, cause, running.clone()).await;
+            if let Some(noted) = noted.filter(|_| !self.lent.is_broken()) {
+                self.active.clone().note_cause(&mut self.fields(), *noted);
+            }
             if matches!((&outcome, refusal), (Err(CallError::Platform(_)), _) | (Err(_), OnRefusal::Fail)) {
                 return outcome;
             }

@@ -118,6 +118,16 @@ impl Members {
 
     /// Adds a grain, or its state after a later call.
     pub fn add(&mut self, member: Member) {
+        // An owner has died while the type's number of shards changed. No commit holds two generations (D6).
+        let generation = |member: &Member| member.hold.0.grant.generation;
+        if self
+            .held
+            .iter()
+            .any(|known| generation(known) != generation(&member) && known.grain.ty == member.grain.ty)
+        {
+            let why = format!("the shards of {} have changed", member.grain.ty);
+            self.abort(Abort::Retryable(Fault::Blocked.named_in(why)));
+        }
         match self.held.iter_mut().find(|known| known.grain == member.grain) {
             Some(known) if known.hold == member.hold && known.call_count > member.call_count => {}
             Some(known) if known.hold == member.hold => *known = member,

@@ -14,6 +14,7 @@ use super::scope::record_answer;
 use crate::{
     Active, Cause, Counter, Retry,
     errors::{fail, reason},
+    history::entry::name_partners,
     rules::{
         Attempt, Timestamp, Verdict, ending,
         fault::Fault,
@@ -103,7 +104,7 @@ impl Coordinator {
             }
             self.root.node().count(Counter::Repeated, 1);
             self.attempt = self.attempt.next(self.root.node().clock.wall_ms());
-            joined = self.try_again(abort).await;
+            joined = Box::pin(self.try_again(abort)).await;
         };
         let counter = match &outcome {
             Ok(_) => Counter::Committed,
@@ -121,11 +122,17 @@ impl Coordinator {
             && grain != self.call.target
         {
             let longer_ms = millis(self.until.since(self.call.deadline));
-            let join = Kind::Join(Join { attempt: self.attempt, holds_others: false, longer_ms, call: None });
+            let join = Kind::Join(Join {
+                attempt: self.attempt,
+                holds_others: false,
+                longer_ms,
+                call: None,
+                rows: None,
+            });
             let sender = Some(Sender { session: self.attempt.timestamp.session, epoch: None });
             let (request, chain) = (self.call.request, self.call.chain.clone());
             let envelope = Envelope { sender, request, chain, ..join.to(&grain, self.call.deadline) };
-            record_answer(&mut members, &grain, self.root.node().owners.call(envelope).await);
+            record_answer(&mut members, &grain, self.root.node().owners.call(envelope).await, None);
         }
         match &members.abort {
             Some(abort) => (fail(abort.error()), members),
@@ -138,7 +145,10 @@ impl Coordinator {
         let call = Some((self.call.clone(), if taken.is_some() { Cause::Message } else { Cause::Call }));
         let callers =
             (attempt.count > 0 && !holds_others).then(|| self.root.callers_of(&self.call)).flatten();
-        self.root.join(LockRequest { attempt, holds_others, until, call, taken, callers }, self.call.deadline)
+        self.root.join(
+            LockRequest { attempt, holds_others, until, call, taken, callers, cargo: None },
+            self.call.deadline,
+        )
     }
 
     /// Commits or aborts an attempt. Returns the answer, or why there should be another attempt.
@@ -166,7 +176,8 @@ impl Coordinator {
     /// A method's own error rests on reads too, so these are checked. The first grain has taken its changes back then, and
     /// may have added the stored answer of a request with an id.
     async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
-        let parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
+        let mut parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
+        name_partners(&mut parts);
         let has_changes = parts.iter().any(is_change);
         let stored = match Commit::new(parts) {
             Ok(commit) if commit.parts().is_empty() => Ok(()),

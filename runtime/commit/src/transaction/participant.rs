@@ -1,6 +1,6 @@
 //! A grain in a transaction: waits for its lock, runs the holder's calls, and applies the verdict.
 
-use std::time::Duration;
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
@@ -14,7 +14,8 @@ use super::Scope;
 use crate::{
     Active, Cause, Commits,
     errors::{fail, unanswered},
-    fields::{field::try_each, undo::Undo},
+    fields::{cargo::Cargo, field::try_each, undo::Undo},
+    history::journal::{Recorded, next_versions},
     loan::{Loan, Needs},
     once::{OnRefusal, without_answers},
     rules::{
@@ -27,7 +28,7 @@ use crate::{
     },
     state::{Callers, Joined, Joining, LockRequest},
     storing::check_store,
-    wire::{Join, Returned, encode},
+    wire::{Join, Returned, encode, encode_with_rows},
 };
 
 /// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
@@ -41,7 +42,12 @@ impl Active {
         join: Join,
         envelope: Envelope,
     ) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
-        let Join { attempt, holds_others, longer_ms, call } = join;
+        let Join { attempt, holds_others, longer_ms, call, rows } = join;
+        let cargo = rows.map(|rows| {
+            let cargo = Arc::<Cargo>::default();
+            cargo.receive(rows, call.as_ref().map(|(_, args)| args));
+            cargo
+        });
         let (grain, deadline) = (envelope.target.clone(), envelope.deadline);
         let until = deadline.after(Duration::from_millis(longer_ms).min(limits::MAX_DEADLINE));
         let callers = call.is_none().then(|| self.callers_of(&envelope)).flatten();
@@ -50,14 +56,24 @@ impl Active {
         if let Some(why) = call.as_ref().and_then(|(call, _)| self.why_not_joined(call.method)) {
             return Box::pin(async { Err(ErrorKind::Aborted { why }) });
         }
-        let joined =
-            self.join(LockRequest { attempt, holds_others, until, call, taken: None, callers }, deadline);
+        let joined = self.join(
+            LockRequest { attempt, holds_others, until, call, taken: None, callers, cargo: cargo.clone() },
+            deadline,
+        );
+        let node = self.node().clone();
         Box::pin(async move {
             let (outcome, mut members) = joined.await?;
             if let Err(CallError::Platform(error)) = &outcome {
                 members.abort(Abort::of(&error.clone().at(&grain)));
             }
-            let answer = encode(&(Returned::of(&outcome), &members));
+            let answer = (Returned::of(&outcome), &members);
+            let answer = match cargo {
+                None => encode(&answer),
+                Some(cargo) => encode_with_rows(&answer, &cargo).unwrap_or_else(|alone| {
+                    cargo.finish(node.drops());
+                    alone
+                }),
+            };
             if answer.len() <= limits::MESSAGE_BYTES {
                 return Ok(answer);
             }
@@ -165,9 +181,18 @@ async fn hold(mut loan: Loan<'_>) {
         match begin(&mut loan).await {
             Ok(undo) => {
                 let (number, parts) = (first.number, Vec::new());
-                Held { loan: &mut loan, undo, number, call_count: 0, parts, has_handed: false }
-                    .serve(first)
-                    .await;
+                Held {
+                    loan: &mut loan,
+                    undo,
+                    number,
+                    call_count: 0,
+                    parts,
+                    recorded: None,
+                    has_handed: false,
+                    last_stops: Vec::new(),
+                }
+                .serve(first)
+                .await;
             }
             Err(why) => first.refuse(why),
         }
@@ -196,7 +221,11 @@ struct Held<'a, 'g> {
     call_count: u32,
     /// As its last answer has carried them.
     parts: Vec<Part>,
+    /// The last of them is that of the history.
+    recorded: Option<Box<Recorded>>,
     has_handed: bool,
+    /// Removed rows that no answer takes further, as at the transaction's first grain.
+    last_stops: Vec<Arc<Cargo>>,
 }
 
 impl Held<'_, '_> {
@@ -235,7 +264,7 @@ impl Held<'_, '_> {
 
     async fn run(
         &mut self,
-        LockRequest { attempt, until, call, taken, .. }: LockRequest,
+        LockRequest { attempt, until, call, taken, cargo, .. }: LockRequest,
     ) -> (Outcome, Members) {
         let (active, mut members) = (self.loan.active.clone(), Members::default());
         let (grain, token, mut outcome) = (active.owner().grain(), active.owner().token(), Ok(Bytes::new()));
@@ -246,19 +275,27 @@ impl Held<'_, '_> {
                 Cause::Joined => OnRefusal::Keep,
                 Cause::Message => OnRefusal::Fail,
             };
-            let scope = Scope::new(active.clone(), attempt, until, chain, call.request);
-            let turn = self.loan.turn(call, cause, &self.undo, refusal);
+            let (is_last_stop, cargo) = (cargo.is_none(), cargo.unwrap_or_default());
+            cargo.contents().turn = (token.session.0, self.number, self.call_count);
+            let scope = Scope::new(active.clone(), attempt, until, chain, call.request, cargo.clone());
             let fault;
-            ((outcome, fault), members) = scope.around(turn).await;
+            ((outcome, fault), members) = {
+                let turn = pin!(self.loan.turn(call, cause, &self.undo, refusal));
+                cargo.around(pin!(scope.around(turn))).await
+            };
             if let (Err(error), Fault::Blocked | Fault::Unclear) = (&outcome, fault) {
                 // The method may have made an error of its own of that (T16).
                 members.abort(Abort::Final(fault.named_in(format!("{grain}: {error}"))));
             }
             if !matches!(outcome, Err(CallError::Platform(_))) {
-                match self.collect(taken, outcome.is_err()).await {
+                let collected = cargo.around(pin!(self.collect(attempt, taken, outcome.is_err()))).await;
+                match collected {
                     Ok(has_changed) => members.has_changed |= has_changed,
                     Err(why) => outcome = fail(why),
                 }
+            }
+            if is_last_stop && outcome.is_ok() && !cargo.contents().rows.is_empty() {
+                self.last_stops.push(cargo);
             }
             if let Err(CallError::App(_)) = outcome {
                 members.note_refusal(&grain);
@@ -276,23 +313,36 @@ impl Held<'_, '_> {
     }
 
     /// Returns whether the last turn has changed anything. The stored answer of a refusal does not count.
-    async fn collect(&mut self, taken: Option<MessageId>, has_failed: bool) -> Result<bool, ErrorKind> {
-        let parts = self.loan.changes(&self.undo, Vec::from_iter(taken).into()).await?.parts;
-        let earlier = std::mem::replace(&mut self.parts, parts);
-        self.has_handed |= self.parts.iter().any(is_change);
-        if has_failed {
-            return Ok(without_answers(&earlier) != without_answers(&self.parts));
+    async fn collect(
+        &mut self,
+        attempt: Attempt,
+        taken: Option<MessageId>,
+        has_failed: bool,
+    ) -> Result<bool, ErrorKind> {
+        // One entry has all changes of the transaction, so it is made anew.
+        if self.recorded.take().is_some() {
+            self.parts.pop();
         }
-        Ok(!earlier
-            .iter()
-            .filter(|part| is_change(part))
-            .eq(self.parts.iter().filter(|part| is_change(part))))
+        let changes =
+            self.loan.changes(&self.undo, Vec::from_iter(taken).into(), Some(attempt.timestamp)).await?;
+        let earlier = std::mem::replace(&mut self.parts, changes.parts);
+        self.recorded = changes.recorded;
+        let own = &self.parts[..self.parts.len() - usize::from(self.recorded.is_some())];
+        self.has_handed |= own.iter().any(is_change);
+        if has_failed {
+            return Ok(without_answers(&earlier) != without_answers(own));
+        }
+        Ok(!earlier.iter().filter(|part| is_change(part)).eq(own.iter().filter(|part| is_change(part))))
     }
 
     async fn end(self, verdict: Verdict) {
         let active = self.loan.active.clone();
         match ending::of(verdict, self.has_handed) {
             Ending::Keep => {
+                if let Some(recorded) = self.recorded {
+                    recorded.accept(&next_versions(&self.parts));
+                }
+                self.last_stops.iter().for_each(|cargo| cargo.finish(active.node().drops()));
                 for part in self.parts.iter().filter(|part| is_change(part)) {
                     active.mark_saved(&mut self.loan.fields(), part, part.write().version.next());
                 }

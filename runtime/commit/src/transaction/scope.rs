@@ -2,6 +2,7 @@
 //! also one that is kept in a field.
 
 use std::{
+    pin::Pin,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use crate::{
     Active, Commits, Try,
     errors::{fail, unanswered},
+    fields::cargo::Cargo,
     rules::{
         Attempt,
         fault::Fault,
@@ -44,6 +46,7 @@ pub struct Scope {
     request: RequestId,
     detached: OnceLock<Arc<Try>>,
     members: Mutex<Members>,
+    cargo: Arc<Cargo>,
     /// Calls that the method no longer waits for. Their answers name the grains that need a verdict.
     dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Outcome>)>>,
 }
@@ -62,9 +65,10 @@ impl Scope {
         until: BootTime,
         chain: Chain,
         request: RequestId,
+        cargo: Arc<Cargo>,
     ) -> Arc<Self> {
         let (detached, members, dropped) = Default::default();
-        Arc::new(Self { active, attempt, until, chain, request, detached, members, dropped })
+        Arc::new(Self { active, attempt, until, chain, request, detached, members, cargo, dropped })
     }
 
     /// Gives calls through detached references the same ids in every attempt, apart from those of the turn's other calls.
@@ -74,18 +78,26 @@ impl Scope {
         self.detached.get_or_init(begin).clone()
     }
 
-    /// Runs the turn. Returns what its calls have done, too.
+    /// Runs the turn. Returns what its calls have done, too. The turn is pinned, because each wrapper would copy it.
     pub(super) async fn around(
         self: Arc<Self>,
-        turn: impl Future<Output = (Outcome, Fault)>,
+        turn: Pin<&mut impl Future<Output = (Outcome, Fault)>>,
     ) -> ((Outcome, Fault), Members) {
         let (outcome, fault) = SCOPE.scope(self.clone(), turn).await;
+        let has_dropped = !self.dropped.lock().is_empty();
+        if has_dropped {
+            Box::pin(self.wait_for_dropped(&outcome)).await;
+        }
+        ((outcome, fault), std::mem::take(&mut *self.members.lock()))
+    }
+
+    async fn wait_for_dropped(&self, outcome: &Outcome) {
         let (grains, answers): (Vec<_>, Vec<_>) =
             std::mem::take(&mut *self.dropped.lock()).into_iter().unzip();
         let answers = join_all(answers).await;
-        let mut members = std::mem::take(&mut *self.members.lock());
+        let mut members = self.members.lock();
         for (grain, answer) in grains.iter().zip(answers) {
-            record_answer(&mut members, grain, answer);
+            record_answer(&mut members, grain, answer, None);
             if outcome.is_ok() {
                 members.abort(Abort::Final(format!(
                     "a call to {grain} was dropped; await every call of a transaction"
@@ -94,7 +106,6 @@ impl Scope {
             // The method cannot know what the call has done, so its own error must abort (T5).
             members.has_changed = true;
         }
-        ((outcome, fault), members)
     }
 
     /// Refuses an output that a repeat of the transaction would double, and aborts it (T8). `what` is "a tell", say.
@@ -135,8 +146,10 @@ impl Scope {
                 holds_others: true,
                 longer_ms: millis(self.until.since(deadline)),
                 call: Some((call.method.0, call.args.clone())),
+                rows: None,
             };
-            let (method, args, chain) = (wire::METHOD, wire::encode(&Kind::Join(join)), self.chain.clone());
+            let (Ok(args) | Err(args)) = wire::encode_with_rows(&Kind::Join(join), &self.cargo);
+            let (method, chain) = (wire::METHOD, self.chain.clone());
             let envelope = Envelope { method, args, deadline, chain, ..call };
             let sent = self.active.node().owners.call_within(envelope, OWNER_PATIENCE);
             let mut flight = Flight { scope: &self, grain: &grain, answer: None };
@@ -148,7 +161,7 @@ impl Scope {
             {
                 members.abort(Abort::Conflict(grain.clone()));
             }
-            match (record_answer(&mut members, &grain, answer), &members.abort) {
+            match (record_answer(&mut members, &grain, answer, Some(&self.cargo)), &members.abort) {
                 (Some(returned), None | Some(Abort::Refused(_))) => returned.into_outcome(),
                 (_, abort) => fail(abort.as_ref().map_or_else(unanswered, Abort::error)),
             }
@@ -178,9 +191,14 @@ impl Drop for Flight<'_> {
 }
 
 /// Adds the answer to a [`Join`]. Returns what the method has returned, if it has.
-pub(super) fn record_answer(members: &mut Members, grain: &GrainId, answer: Outcome) -> Option<Returned> {
+pub(super) fn record_answer(
+    members: &mut Members,
+    grain: &GrainId,
+    answer: Outcome,
+    cargo: Option<&Cargo>,
+) -> Option<Returned> {
     let answer = match answer {
-        Ok(bytes) => wire::decode(&bytes).map_err(PlatformError::new),
+        Ok(bytes) => wire::decode_with_rows(&bytes).map_err(PlatformError::new),
         Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {
             Err(ErrorKind::Aborted {
                 why: "its node has a build without transactions; finish the upgrade".into(),
@@ -190,7 +208,10 @@ pub(super) fn record_answer(members: &mut Members, grain: &GrainId, answer: Outc
         Err(CallError::Platform(error)) => Err(error),
         Err(CallError::App(_)) => Err(unanswered().into()),
     };
-    let (returned, below) = answer.inspect_err(|error| members.note_failure(grain, error)).ok()?;
+    let ((returned, below), rows) = answer.inspect_err(|error| members.note_failure(grain, error)).ok()?;
     members.merge(below);
+    if let (Some(cargo), Some(rows)) = (cargo, rows) {
+        cargo.receive(rows, if let Some(Returned::Value(value)) = &returned { Some(value) } else { None });
+    }
     returned
 }

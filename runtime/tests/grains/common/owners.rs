@@ -41,6 +41,7 @@ pub struct FakeOwners {
     /// Sharded grains take the plain path.
     pub is_undecided: AtomicBool,
     pub prefers_here: AtomicBool,
+    pub has_old_nodes: AtomicBool,
     here: Mutex<Weak<Runtime>>,
     /// Where calls go that are not for here.
     pub elsewhere: Mutex<Option<Arc<Runtime>>>,
@@ -69,6 +70,7 @@ impl FakeOwners {
             after_claim: Interlude::default(),
             is_undecided: AtomicBool::new(false),
             prefers_here: AtomicBool::new(true),
+            has_old_nodes: AtomicBool::new(false),
             here: Mutex::default(),
             elsewhere: Mutex::default(),
             remote_calls: AtomicU64::new(0),
@@ -119,6 +121,9 @@ impl FakeOwners {
 }
 
 impl Owners for FakeOwners {
+    fn has_old_nodes(&self) -> bool {
+        self.has_old_nodes.load(Ordering::SeqCst)
+    }
     fn claim<'a>(&'a self, grain: &'a GrainId) -> BoxFuture<'a, Result<Claim, ErrorKind>> {
         Box::pin(async move {
             // A round trip: another task may run.

@@ -38,7 +38,7 @@ pub trait Arguments: Default {
 
 impl Arguments for () {
     fn read_one<'de, M: MapAccess<'de>>(&mut self, _: usize, map: &mut M) -> Result<bool, M::Error> {
-        map.next_value().map(|IgnoredAny| true)
+        map.next_value().map(|Unread| true)
     }
 
     fn read_all<'de, S: SeqAccess<'de>>(_: S) -> Result<Self, S::Error> {
@@ -57,6 +57,15 @@ impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Res
 
     fn read_all<'de, S: SeqAccess<'de>>(mut list: S) -> Result<Self, S::Error> {
         Ok((list.next_element()?.map(|Sent(first)| first), Rest::read_all(list)?))
+    }
+}
+
+/// An argument without a parameter. Unlike `IgnoredAny`, it does not count as a skipped field.
+struct Unread;
+
+impl<'de> Deserialize<'de> for Unread {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(IgnoredAny).map(|_| Self)
     }
 }
 

@@ -14,6 +14,7 @@ use super::{
     stores::{Joining, Stores},
 };
 
+#[derive(Clone)]
 pub(super) struct Outside;
 
 impl Outside {
@@ -28,6 +29,10 @@ impl Outside {
     pub(super) fn serve(&self, node: &Assembly<'_>, _: &mut Listeners) -> Result<Vec<Reporter>, StartError> {
         node.api.closed.cancel();
         Ok(Vec::new())
+    }
+
+    pub(super) fn running(&self) -> millet_core::BoxFuture<'static, crate::deploys::build::Running> {
+        Box::pin(async { (Vec::new(), vec!["asking other nodes takes the feature `cluster`".into()]) })
     }
 
     pub(super) fn joined(&self, _: String) {}

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use millet_config::{Config, SecuritySettings, ports::PortId};
 use millet_core::{BoxFuture, SessionLease, limits, model::NodeInfo};
 use millet_directory::{Directory, KeeperSettings, Residents};
@@ -33,6 +34,7 @@ use crate::adapters::{
     keeper,
     launcher::{Launcher, Reports},
 };
+use crate::deploys::start::StartCheck;
 
 /// Open streams have this long to end when a listener stops.
 pub(super) const LISTENER_GRACE: Duration = Duration::from_millis(500);
@@ -54,6 +56,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     hosting.run_checks(world.clock.wall_ms())?;
     let mut polled =
         hosting.files.drain(..).map(|file| file.open(&*world.disk)).collect::<Result<Vec<_>, _>>()?;
+    let file_statuses = hosting.file_statuses.clone();
     // A session in memory ends with the process.
     let launcher = launcher.filter(|_| !in_memory);
     let Opened { world, security, mut ports, stores } = match in_memory {
@@ -69,6 +72,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         polled.push(rules.open(&*world.disk)?);
     }
 
+    let warns = pools.is_some() && !in_memory;
     let assembly = Assembly {
         world: &world,
         config: &config,
@@ -81,10 +85,13 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         stop: &stop,
     };
     let outside = serve(&assembly, &mut ports, leaving.clone())?;
+    let check = start_check(&assembly, outside.clone(), warns);
     security.keep_up(&world, stop.clone());
     parts.start_store_tasks(&world, &stores, &stop);
 
     let finish = Finish {
+        check,
+        stop: stop.clone(),
         world: world.clone(),
         ttl: config.ttl(),
         directory: parts.directory.clone(),
@@ -100,7 +107,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
     finish.after_joining(&stores, &config, stop.clone()).await?;
     reminders::start(&world, &parts.directory, &parts.runtime, leaving.clone());
     rebalance::start(&world, &config.node, &parts.directory, &parts.runtime, leaving.clone());
-    files::keep_up(&world, polled, stop.clone());
+    files::keep_up(&world, polled, file_statuses, stop.clone());
     trim::start(&world, leaving.clone());
     tracing::info!(node = %stores.node, peer = ?addresses.peer, api = ?addresses.api, client = ?client_address, "node started");
     Ok(Node {
@@ -116,6 +123,7 @@ async fn assembled(world: World, config: Config, plan: Plan) -> Result<Node, Sta
         api,
         clients: parts.clients,
         client_address,
+        verdict: parts.verdict,
         stop,
         leaving,
         launcher,
@@ -187,8 +195,31 @@ fn serve(
     Ok(outside)
 }
 
+fn start_check(
+    &Assembly { world, stores, parts, transport, .. }: &Assembly<'_>,
+    outside: Outside,
+    warns: bool,
+) -> StartCheck {
+    StartCheck {
+        build: parts.build.clone(),
+        node: stores.node,
+        hosted: parts.info.types.iter().map(|own| own.ty.clone()).collect(),
+        clock: world.clock.clone(),
+        directory: parts.directory.clone(),
+        transport: transport.clone(),
+        runtime: Arc::downgrade(&parts.runtime),
+        store: parts.named.default.clone(),
+        stores: millet_data::stores(&parts.runtime.detached()),
+        running: Box::new(move || outside.running()),
+        warns,
+        verdict: parts.verdict.clone(),
+    }
+}
+
 /// The last steps, once the cluster is known.
 struct Finish {
+    check: StartCheck,
+    stop: CancellationToken,
     world: World,
     ttl: Duration,
     directory: Arc<Directory>,
@@ -241,7 +272,25 @@ impl Finish {
         let (fatal, runtime) = (self.world.fatal.clone(), self.runtime);
         let fatal =
             Arc::new(move |why: String| fatal(why + &keeper::suspects(&runtime, limits::WATCHDOG / 2)));
-        keeper::start(&World { fatal, ..self.world }, &self.directory, self.info, settings, link, begins)
-            .map_err(|source| StartError::System { what: "the keeper's thread", source })
+        let World { spawner, fatal: end, .. } = self.world.clone();
+        let world = World { fatal, ..self.world };
+        let open_session = move || {
+            keeper::start(&world, &self.directory, self.info, settings, link, begins)
+                .map_err(|source| StartError::System { what: "the keeper's thread", source })
+        };
+        let check = self.check;
+        let later = if check.is_strict() { Some(open_session) } else { open_session().map(|()| None)? };
+        let checking = async move {
+            if let Some(open_session) = later {
+                if !check.before_session().await {
+                    return;
+                }
+                open_session().unwrap_or_else(|error| end(error.to_string()));
+            }
+            check.with_session().await;
+        };
+        // On the grains' threads, because it runs users' code.
+        spawner.spawn("start check", Box::pin(self.stop.run_until_cancelled_owned(checking).map(drop)));
+        Ok(())
     }
 }

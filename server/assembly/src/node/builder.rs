@@ -1,5 +1,7 @@
 //! Collects a node's grains and settings, and starts it.
 
+mod deploys;
+
 use std::{any::TypeId, path::Path, sync::Arc, time::SystemTime};
 
 use millet_config::Config;
@@ -176,6 +178,16 @@ impl NodeBuilder {
         self.resource(file)
     }
 
+    /// Names this build of the program, by its version or its commit: up to 64 ASCII characters without spaces.
+    /// `milletctl status`, the console and the metrics show it. Give each build that you deploy another name.
+    ///
+    /// It also lets the node's check and scans call `create` for grains that they never activate, to learn their states.
+    #[must_use]
+    pub fn build_name(mut self, name: impl Into<String>) -> Self {
+        self.plan.hosting.build_name = name.into();
+        self
+    }
+
     /// Uses these settings.
     #[must_use]
     pub fn config(mut self, config: Config) -> Self {
@@ -262,11 +274,16 @@ impl NodeBuilder {
             if is_founder {
                 node.form_cluster().await?;
             }
-            node.ready().await;
-            Ok::<_, StartError>(())
+            node.started().await
         };
         tokio::select! {
-            started = starting => started.map(|()| node),
+            started = starting => match started {
+                Err(refusal @ StartError::Incompatible(_)) => {
+                    node.shutdown().await;
+                    Err(refusal)
+                }
+                started => started.map(|()| node),
+            },
             signal = ended => {
                 tracing::info!("{signal}: leaving before the node was ready");
                 node.shutdown().await;
@@ -344,6 +361,8 @@ impl NodeBuilder {
             let wrong = |why| BuildError::BadModule { selector: selector.clone(), why };
             if labels::matches(&own, &selector).map_err(wrong)? {
                 self = module(self);
+            } else {
+                self.plan.hosting.terms.is_partial = true;
             }
         }
         Ok(self)

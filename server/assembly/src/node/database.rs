@@ -8,9 +8,9 @@ pub(crate) mod postgres;
 #[cfg(not(feature = "postgres"))]
 pub(super) use absent::{Checked, Postgres};
 #[cfg(feature = "postgres")]
-pub use postgres::drop_schema;
-#[cfg(feature = "postgres")]
 pub(super) use postgres::{Checked, Postgres};
+#[cfg(feature = "postgres")]
+pub use postgres::{drop_schema, read_database};
 
 /// What a node has seen of its database.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -26,6 +26,9 @@ pub enum StartError {
     /// A check that the program gave to `check_at_start` has failed.
     #[error("{0}")]
     Check(String),
+    /// The build contradicts what its cluster has stored. The text has each finding and its fix.
+    #[error("this build does not fit the cluster:\n{0}")]
+    Incompatible(String),
     /// The data directory, or the metadata member in it.
     #[cfg(feature = "cluster")]
     #[error("{0} (node.data_dir)")]

@@ -1,6 +1,6 @@
 //! Files that a node reads again when they change: the application's data files, and a gateway's rules.
 //!
-//! A file that cannot be read or parsed stops a start. Later it is logged, and the last good value stays.
+//! A file that cannot be read or parsed stops a start. Later it is logged and shown in the status, and the last good value stays.
 
 use std::{
     hash::{DefaultHasher, Hasher as _},
@@ -12,12 +12,18 @@ use std::{
 
 use millet_config::ConfigError;
 use millet_core::{text, world::Disk};
-use millet_world::World;
+use millet_world::{
+    World,
+    file_status::{FileStatus, FileStatuses},
+};
 use parking_lot::RwLock;
+use sha2::{Digest as _, Sha256};
 use tokio_util::sync::CancellationToken;
 
 /// The largest file. Each is read whole at every poll.
 const FILE_BYTES: usize = 16 * 1024 * 1024;
+/// So much of a problem is in the status. A parser may quote the whole file.
+const PROBLEM_CHARS: usize = 300;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parsed content of a file; see [`NodeBuilder::data_file`](crate::NodeBuilder::data_file).
@@ -62,6 +68,8 @@ pub(super) struct Polled {
     path: PathBuf,
     apply: Apply,
     problem: Problem,
+    /// Of the content that is in force.
+    sha256: String,
     /// The hash of the content that was last applied or refused; `None` for a file that cannot be read.
     handled: Option<u64>,
     /// The same of the last poll. A change counts when it repeats, because the file may have been half written.
@@ -70,7 +78,7 @@ pub(super) struct Polled {
 
 impl Polled {
     pub(super) fn new(path: PathBuf, apply: Apply) -> Self {
-        Self { path, apply, problem: Problem::default(), handled: None, seen: None }
+        Self { path, apply, problem: Problem::default(), sha256: String::new(), handled: None, seen: None }
     }
 
     /// Reads it for the first time.
@@ -110,15 +118,29 @@ impl Polled {
         self.handled = self.seen;
         let bytes = content?;
         let text = text::read(&bytes).map_err(|e| format!("it {e}"))?;
-        catch_unwind(AssertUnwindSafe(|| (self.apply)(&text))).map_err(|_| "its parser has panicked")?
+        catch_unwind(AssertUnwindSafe(|| (self.apply)(&text))).map_err(|_| "its parser has panicked")??;
+        self.sha256 = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
+        Ok(())
+    }
+
+    fn status(&self) -> FileStatus {
+        let problem = self.problem.read().as_ref().map(|why| why.chars().take(PROBLEM_CHARS).collect());
+        FileStatus { path: self.path.display().to_string(), sha256: self.sha256.clone(), problem }
     }
 }
 
-/// Polls the files until `stop`.
-pub(super) fn keep_up(world: &World, mut files: Vec<Polled>, stop: CancellationToken) {
+/// Polls the files until `stop`, and keeps `statuses` current.
+pub(super) fn keep_up(
+    world: &World,
+    mut files: Vec<Polled>,
+    statuses: FileStatuses,
+    stop: CancellationToken,
+) {
     if files.is_empty() {
         return;
     }
+    let report = move |files: &[Polled]| statuses.set(files.iter().map(Polled::status).collect());
+    report(&files);
     let (spawner, disk) = (world.spawner.clone(), world.disk.clone());
     let task = async move {
         while stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
@@ -130,6 +152,7 @@ pub(super) fn keep_up(world: &World, mut files: Vec<Polled>, stop: CancellationT
             spawner.spawn_blocking("data files", Box::new(poll));
             let Ok(again) = polled.await else { return };
             files = again;
+            report(&files);
         }
     };
     world.spawner.spawn("data files", Box::pin(task));

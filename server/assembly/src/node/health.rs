@@ -1,6 +1,6 @@
 //! Reports readiness. A node is ready with a valid session. A metadata member must also be reached by every group's
 //! leader and have caught up, so that a rolling upgrade never restarts the next one too early. A node with a database
-//! must have tried to connect to it.
+//! must have tried to connect to it. Every node must have found that its build fits the cluster (D2).
 //!
 //! A ready node stays ready for ten seconds after it loses its leader or session, so that a metadata failover takes no
 //! node out of service (R4).
@@ -15,6 +15,7 @@ use millet_directory::Directory;
 use tokio_util::sync::CancellationToken;
 
 use super::{database::Postgres, stores::Member};
+use crate::deploys::start::Verdict;
 
 /// How long a frozen node still counts as ready.
 const FROZEN_READY: Duration = Duration::from_secs(10);
@@ -52,11 +53,12 @@ pub(super) struct Conditions {
     /// If it is a metadata member.
     pub(super) member: Option<Weak<Member>>,
     pub(super) database: Option<Postgres>,
+    pub(super) verdict: Verdict,
 }
 
 /// Keeps the health service's answer right until the node is gone or leaves.
 pub(super) async fn report(
-    Conditions { directory, member, database }: Conditions,
+    Conditions { directory, member, database, verdict }: Conditions,
     clock: Arc<dyn Clock>,
     reporters: Vec<Reporter>,
     leaving: CancellationToken,
@@ -68,7 +70,7 @@ pub(super) async fn report(
         let member = member.as_ref().and_then(Weak::upgrade);
         let (now, waits) = (clock.boottime(), waits_for(&here, member.as_deref()));
         drop((here, member));
-        let waits = waits.or_else(|| database.as_ref()?.waits_for());
+        let waits = verdict.waits_for(waits.or_else(|| database.as_ref()?.waits_for()));
         let ready = readiness.look(waits.is_none(), now) && !leaving.is_cancelled();
         let waits =
             if leaving.is_cancelled() { "the node is leaving".into() } else { waits.unwrap_or_default() };

@@ -24,8 +24,13 @@ use millet_edge::{
 };
 use millet_gateway::{InterfaceError, Interfaces, JsonMethod, KeyOf};
 use millet_runtime::{Routed, RuntimeBuilder, Site};
+use millet_world::file_status::FileStatuses;
 
 use super::{StartError, files::Polled};
+use crate::deploys::build::Terms;
+
+/// The longest name of a build. Each entry of a grain's history stores it.
+const BUILD_NAME_BYTES: usize = 64;
 
 pub(super) type Step = Box<dyn FnOnce(RuntimeBuilder) -> RuntimeBuilder + Send>;
 type Check = Box<dyn FnOnce(SystemTime) -> Result<(), String> + Send>;
@@ -35,6 +40,7 @@ type Registration = (TypeId, fn(RuntimeBuilder) -> RuntimeBuilder);
 /// What the program has told the builder.
 #[derive(Default)]
 pub(super) struct Hosting {
+    pub(super) build_name: String,
     /// Resources and stores.
     pub(super) steps: Vec<Step>,
     pub(super) grains: Vec<Registration>,
@@ -61,6 +67,8 @@ pub(super) struct Hosting {
     views: Vec<(ServiceInfo, (&'static str, Audience))>,
     pub(super) middleware: Vec<Arc<dyn Middleware>>,
     pub(super) files: Vec<Polled>,
+    pub(super) file_statuses: FileStatuses,
+    pub(super) terms: Terms,
     pub(super) wants_clients: bool,
     /// The `install` of each crate of system grains that the program has asked for.
     pub(super) system_grains: BTreeMap<&'static str, fn(RuntimeBuilder) -> RuntimeBuilder>,
@@ -89,8 +97,20 @@ impl Hosting {
     }
 
     pub(super) fn run_checks(&mut self, wall_ms: u64) -> Result<(), StartError> {
+        let name = &self.build_name;
+        if name.len() > BUILD_NAME_BYTES || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(StartError::Check(format!(
+                "build name {name:?}: use up to {BUILD_NAME_BYTES} ASCII characters without spaces, such as a version or a commit"
+            )));
+        }
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(wall_ms);
         self.checks.drain(..).try_for_each(|check| check(now)).map_err(StartError::Check)
+    }
+
+    pub(super) fn terms(&self) -> Terms {
+        let opened = self.opened.iter().map(|(service, method, _)| (*service, *method)).collect();
+        let may_create = self.terms.is_strict || !self.build_name.is_empty();
+        Terms { name: self.build_name.clone(), opened, may_create, ..self.terms.clone() }
     }
 
     /// What the directory is to know of the interfaces in `versions`.
@@ -178,6 +198,7 @@ impl Hosting {
             0 => limits::share(limits::MAILBOX_BYTES, threads.memory(), 8),
             bytes => bytes,
         };
+        let builder = builder.build_name(&self.build_name).resource(self.file_statuses);
         let builder = builder.slow_turn(Duration::from_millis(node.slow_turn_ms));
         let builder = builder.mailbox_bytes(mailbox_bytes).site(Site {
             labels: labels::parse(&node.labels).expect("the settings were checked"),

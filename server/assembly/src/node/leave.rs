@@ -57,6 +57,9 @@ impl Node {
     async fn left(self) -> Departure {
         self.leaving.cancel();
         self.clients.iter().for_each(|clients| clients.gateway.fail_health_checks());
+        if let Some(left) = self.verdict.left() {
+            return self.end(left).await;
+        }
         if self.directory.session().is_none() {
             // No traffic was routed here, and there is nothing to hand over.
             return self.end(Left { activations: 0, shards: 0, closed: true }).await;
@@ -144,10 +147,17 @@ impl Node {
     }
 
     /// Runs until SIGTERM or SIGINT (Ctrl-C), then leaves gracefully. [`NodeBuilder::run`](super::NodeBuilder::run) hears
-    /// them from the start on.
+    /// them from the start on. A node that refuses to start leaves at once, with the error of [`Node::started`] inside.
     pub async fn until_signal(self) -> Result<Departure, std::io::Error> {
         let mut endings = Endings::new()?;
-        Ok(self.until(&mut endings).await)
+        tokio::select! {
+            signal = endings.next() => tracing::info!("{signal}: leaving"),
+            Err(refusal) = self.started() => {
+                self.shutdown().await;
+                return Err(std::io::Error::other(refusal));
+            }
+        }
+        Ok(self.shutdown().await)
     }
 
     pub(super) async fn until(self, endings: &mut Endings) -> Departure {

@@ -44,7 +44,7 @@ pub use assemble::assemble;
 pub use builder::NodeBuilder;
 pub use database::DatabaseFigures;
 #[cfg(feature = "postgres")]
-pub use database::drop_schema;
+pub use database::{drop_schema, read_database};
 pub use error::StartError;
 pub use files::DataFile;
 pub use health::waits_for;
@@ -90,6 +90,7 @@ pub struct Node {
     api: parts::ApiListener,
     clients: Option<clients::Clients>,
     client_address: Option<SocketAddr>,
+    verdict: crate::deploys::start::Verdict,
     /// Listeners stop taking connections.
     stop: CancellationToken,
     leaving: CancellationToken,
@@ -211,22 +212,41 @@ impl Node {
 
     /// Why the node is not ready, in words for people; `None` if it is ready.
     pub fn waits_for(&self) -> Option<String> {
-        waits_for(&self.directory, self.member().map(|member| &**member))
-            .or_else(|| self.stores.database.as_ref()?.waits_for())
+        let waits = waits_for(&self.directory, self.member().map(|member| &**member));
+        self.verdict.waits_for(waits.or_else(|| self.stores.database.as_ref()?.waits_for()))
     }
 
     /// Waits until [`Node::is_ready`]; says every few seconds in the log what it waits for.
     ///
+    /// # Panics
+    /// If the node refuses to start, and so will never be ready. [`started`](Self::started) returns that as an error.
+    ///
     /// Cancel safety: may be dropped at any time.
     pub async fn ready(&self) {
+        if let Err(refusal) = self.started().await {
+            panic!("{refusal}");
+        }
+    }
+
+    /// As [`ready`](Self::ready), with an error if the node refuses to start.
+    ///
+    /// # Errors
+    /// [`StartError::Incompatible`]. The node has given up its session; shut it down.
+    ///
+    /// Cancel safety: may be dropped at any time.
+    pub async fn started(&self) -> Result<(), StartError> {
         let mut waited = Duration::ZERO;
         while let Some(waits) = self.waits_for() {
+            if let Some(why) = self.verdict.refusal() {
+                return Err(StartError::Incompatible(why));
+            }
             tokio::time::sleep(READY_LOOK).await;
             waited += READY_LOOK;
             if waited.as_millis().is_multiple_of(READY_SAY.as_millis()) {
                 tracing::warn!(node = %self.id(), ?waited, waits, "the node is not ready yet");
             }
         }
+        Ok(())
     }
 }
 

@@ -8,7 +8,7 @@ use millet_admin::{
     service::{Admin, GrainCalls, Guard},
 };
 use millet_config::ports::{Door, PortId};
-use millet_core::limits;
+use millet_core::{BoxFuture, limits};
 use millet_gateway::{Api, PlainPost};
 use millet_listen::{Port, Signs, pulse};
 use millet_security::access::Access;
@@ -20,6 +20,7 @@ use super::{
     StartError, assemble::LISTENER_GRACE, database::Postgres, health::Reporter, listeners::Listeners,
     parts::Assembly,
 };
+use crate::deploys::build::Running;
 
 /// Calls that are under way when the port closes get their default deadline. Longer ones end as `Unknown`.
 const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
@@ -28,6 +29,7 @@ const API_GRACE: Duration = limits::DEFAULT_DEADLINE;
 type Bound = (Port, Box<dyn Listener>);
 
 /// The admin service, which also answers other nodes' admin services.
+#[derive(Clone)]
 pub(super) struct Outside(Arc<Admin>);
 
 impl Outside {
@@ -70,6 +72,17 @@ impl Outside {
             reporters.extend(self.serve_admin(node, bound, ports)?);
         }
         Ok(reporters)
+    }
+
+    /// Asks the other nodes for their manifests.
+    pub(super) fn running(&self) -> BoxFuture<'static, Running> {
+        let admin = self.0.clone();
+        Box::pin(async move {
+            match admin.other_manifests().await {
+                Ok(found) => (found.manifests, found.missing),
+                Err(status) => (Vec::new(), vec![status.message().into()]),
+            }
+        })
     }
 
     /// The node knows its cluster now.

@@ -11,7 +11,7 @@ use millet_gateway::Interfaces;
 use millet_listen::Addresses;
 use millet_peer::Transport;
 use millet_runtime::commit::sweeps::{Report, Sweeper};
-use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps};
+use millet_runtime::{Runtime, RuntimeBuilder, RuntimeDeps, declared::ManifestJson};
 use millet_security::Security;
 use millet_world::World;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,10 @@ use super::{
     named_stores::{DEFAULT, NamedStores},
     stores::Stores,
 };
-use crate::adapters::{caller::NodeCaller, json::JsonCaller};
+use crate::{
+    adapters::{caller::NodeCaller, json::JsonCaller},
+    deploys::{build::Build, start::Verdict},
+};
 
 /// The listener for callers outside: it closes before the node's session does, and calls that are under
 /// way may end.
@@ -67,7 +70,9 @@ pub(super) struct Parts {
     pub(super) interfaces: Arc<Interfaces>,
     pub(super) json: JsonCaller,
     pub(super) info: NodeInfo,
-    named: NamedStores,
+    pub(super) build: Arc<Build>,
+    pub(super) verdict: Verdict,
+    pub(super) named: NamedStores,
 }
 
 impl Parts {
@@ -89,7 +94,10 @@ impl Parts {
         let (interfaces, streams) = (Arc::new(hosting.interfaces()?), clients::budget(&config.node));
         let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
         let (called, views) = (hosting.known(), hosting.views(&interfaces)?);
+        let terms = hosting.terms();
         let builder = hosting.install(builder, &config.node, &world.threads, &streams);
+        #[cfg(feature = "cluster")]
+        let builder = if builder.types().is_empty() { builder } else { millet_jobs::install(builder) };
         let (builder, named) = NamedStores::wrap(builder, stores)?;
         let types = builder.types().into_iter().map(|(decl, placement)| TypeConfig { decl, placement });
         let types: Vec<_> = types.collect();
@@ -119,7 +127,11 @@ impl Parts {
         let (clock, entropy) = (world.clock.clone(), world.entropy.clone());
         let json =
             JsonCaller(millet_gateway::JsonCaller::new(interfaces.clone(), caller.clone(), clock, entropy));
-        let runtime = builder.resource(json.clone()).resource(Report::default()).build(owners)?;
+        let builder = builder.resource(json.clone()).resource(Report::default());
+        let (build, verdict) = (Arc::new(Build::new(terms, &builder)), Verdict::default());
+        let described = build.clone();
+        let runtime =
+            builder.resource(ManifestJson(Box::new(move || described.manifest_json()))).build(owners)?;
         if !views.is_empty() {
             let (clock, entropy, spawner) =
                 (world.clock.clone(), world.entropy.clone(), world.spawner.clone());
@@ -134,7 +146,20 @@ impl Parts {
             None => runtime.clone(),
         };
         directory.attach(residents.clone());
-        Ok(Self { directory, runtime, residents, clients, streams, caller, interfaces, json, info, named })
+        Ok(Self {
+            directory,
+            runtime,
+            residents,
+            clients,
+            streams,
+            caller,
+            interfaces,
+            json,
+            info,
+            build,
+            verdict,
+            named,
+        })
     }
 
     /// Starts the tasks that the stores need. They run on the grains' threads, because they call users' code.
@@ -163,6 +188,7 @@ impl Parts {
             directory: Arc::downgrade(&self.directory),
             member: stores.member().map(Arc::downgrade),
             database: stores.database.clone(),
+            verdict: self.verdict.clone(),
         }
     }
 }

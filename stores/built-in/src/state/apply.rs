@@ -158,6 +158,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     /// Fences the type's generations below that of an admitted token (R11). They are no longer granted, and a delayed
     /// write of their last owner may name a shard that no longer exists.
     fn raise_generation(&mut self, ty: &GrainType, grant: Grant) -> io::Result<()> {
+        sabotage!(D6Floor, return Ok(()));
         if grant.generation > self.generation(ty)? {
             self.put(
                 rows::generation_key(ty),

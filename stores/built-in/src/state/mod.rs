@@ -246,7 +246,7 @@ fn apply_ops<'a>(
         // Clients ask for the rest again.
         let wants_reply = entry.wanted && bytes < REPLY_BYTES;
         let result = rows.apply(op, terms, wants_reply)?;
-        show_accepted((entry.index, position * limits::COMMIT_PARTS), op, &result);
+        show_accepted((entry.index, position * limits::TRANSACTION_PARTS), op, &result);
         if wants_reply {
             bytes += read_bytes(&result);
             results.push(result);

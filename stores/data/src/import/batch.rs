@@ -23,7 +23,7 @@ const LINE_BYTES: usize = 128;
 /// Where an import stands between two batches.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Position {
-    line_count: u64,
+    pub(super) line_count: u64,
     /// The last grain, if more of its lines may follow.
     pub(super) grain: Option<(GrainId, Outcome)>,
     table: Option<OpenTable>,

@@ -4,11 +4,13 @@ mod batch;
 pub(crate) mod piece;
 pub(crate) mod plan;
 
+use std::collections::BTreeSet;
+
 use futures::{StreamExt as _, stream};
 use millet_core::{BoxFuture, GrainId};
 
 use crate::{error::DataError, line::KeyKinds, token};
-use batch::Batch;
+use batch::{Batch, Position};
 pub use piece::ImportOptions;
 use piece::{Outcome, Piece, Verdict};
 
@@ -32,6 +34,10 @@ pub struct Imported {
     pub unchanged_count: u64,
     /// Grains that have other values, and keep them.
     pub kept: Vec<GrainId>,
+    /// As `TYPE STATE`, in a dry run: what would be overwritten in some grain, although it never goes back otherwise.
+    pub rewound: BTreeSet<String>,
+    /// Counters would have gone down, and stay as they are.
+    pub has_kept_counters: bool,
 }
 
 pub(crate) async fn step(
@@ -52,7 +58,10 @@ pub(crate) async fn step(
     let mut outcomes =
         stream::iter(pieces.into_iter().map(one).collect::<Vec<_>>()).buffered(AT_ONCE).boxed();
     let mut done = Imported { taken_bytes, ..Imported::default() };
-    while let Some((grain, outcome)) = outcomes.next().await.transpose()? {
+    while let Some((grain, mut outcome)) = outcomes.next().await.transpose()? {
+        let states = std::mem::take(&mut outcome.rewound);
+        done.has_kept_counters |= std::mem::take(&mut outcome.has_kept_counters);
+        done.rewound.extend(states.iter().map(|state| format!("{} {state}", grain.ty)));
         match outcome.verdict {
             _ if is_unfinished => position.grain = Some((grain, outcome)),
             Verdict::Written => done.written_count += 1,
@@ -61,4 +70,24 @@ pub(crate) async fn step(
         }
     }
     Ok(Imported { token: token::encode(&position), ..done })
+}
+
+/// Cuts all lines of one grain into pieces.
+pub(crate) fn pieces_of(grain: &GrainId, mut lines: &str, first_line: u64) -> Result<Vec<Piece>, DataError> {
+    let (mut position, mut pieces) = (Position::default(), Vec::new());
+    position.line_count = first_line.saturating_sub(1);
+    while !lines.is_empty() {
+        let batch = Batch::cut(lines, true, position, &|_| Some(grain.key.kind()))?;
+        for (named, piece) in batch.pieces {
+            if named != *grain {
+                return Err(DataError::Invalid(format!(
+                    "the lines of {grain} have one of {named}; remove it"
+                )));
+            }
+            pieces.push(piece);
+        }
+        (lines, position) = (&lines[batch.taken_bytes..], batch.position);
+        position.grain = batch.is_unfinished.then(|| (grain.clone(), Outcome::default()));
+    }
+    Ok(pieces)
 }

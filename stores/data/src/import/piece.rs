@@ -1,10 +1,12 @@
 //! What an import sends to a grain's holder, and the answer.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use millet_core::store::Version;
 use serde::{Deserialize, Serialize};
 
-use crate::stores::Place;
+use crate::{replace::Wanted, stores::Place};
 
 /// How to import.
 #[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
@@ -15,6 +17,9 @@ pub struct ImportOptions {
     pub unread: bool,
     /// Only checks and counts.
     pub dry_run: bool,
+    /// Also lowers counters. A replacement also sets back what never goes back.
+    #[serde(default)]
+    pub rewind: bool,
 }
 
 /// Lines of one grain that fit into one message and one commit. Only its first entry may continue a table, and only its
@@ -55,13 +60,23 @@ impl Rows {
     pub(crate) fn count(&self) -> u64 {
         self.earlier_count.saturating_add(self.items.len() as u64)
     }
+
+    pub(crate) fn added_to(self, mut earlier: BTreeMap<Bytes, Bytes>) -> Wanted {
+        earlier.extend(self.items.into_iter().map(|(_, key, value)| (key, value)));
+        Wanted::Table(earlier)
+    }
 }
 
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     pub(crate) verdict: Verdict,
     /// The version of the void table that is being filled. An unfinished table without it is being compared.
     pub(crate) filling: Option<Version>,
+    /// The states that are overwritten, although they are declared never to go back.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) rewound: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_kept_counters: bool,
 }
 
 /// What becomes of an entry. For a grain, the highest of its entries counts.

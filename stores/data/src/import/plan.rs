@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     error::DataError,
-    stores::{Held, Store, Stores},
+    stores::{Held, Place, Store, Stores},
     system,
 };
 
@@ -46,10 +46,16 @@ impl<'a> Plan<'a> {
     ) -> Result<Self, DataError> {
         let reads: Vec<_> =
             piece.entries.iter().map(|entry| Step::read(stores, grain, token, entry)).collect();
-        let mut plan = Self { outcome: Outcome { filling: None, ..piece.earlier }, steps: Vec::new() };
+        let mut plan =
+            Self { outcome: Outcome { filling: None, ..piece.earlier.clone() }, steps: Vec::new() };
         for step in join_all(reads).await {
             let step = step?;
-            let verdict = step.judge(grain, piece.earlier, options).await?;
+            let overwrite = options.overwrite && (options.rewind || !step.may_lower_counters(grain).await?);
+            let verdict = step.judge(grain, &piece.earlier, ImportOptions { overwrite, ..options }).await?;
+            if verdict == Verdict::Kept && overwrite != options.overwrite {
+                plan.outcome.has_kept_counters = true;
+                continue;
+            }
             plan.outcome.verdict = plan.outcome.verdict.max(verdict);
             if verdict == Verdict::Written {
                 plan.outcome.filling = step.is_unfinished().then_some(step.stored.version);
@@ -64,6 +70,11 @@ impl<'a> Plan<'a> {
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.steps.iter().map(|step| step.entry)
+    }
+
+    /// The places where it replaces a stored value.
+    pub(crate) fn overwritten(&self) -> impl Iterator<Item = &Place> {
+        self.steps.iter().filter(|step| step.has_value()).map(|step| &step.entry.place)
     }
 
     /// Writes one commit to each store that has commits.
@@ -117,6 +128,29 @@ impl<'a> Step<'a> {
         TableHeader::decode(self.stored.value.as_ref()?)
     }
 
+    fn has_value(&self) -> bool {
+        self.stored.value.is_some() && self.header() != Some(TableHeader::Void)
+    }
+
+    /// A sequence that went down would give ids twice (H4). A table that is too large to compare at once may go down.
+    async fn may_lower_counters(&self, grain: &GrainId) -> Result<bool, StoreError> {
+        if grain.ty.as_str() != system::COUNTERS || !self.has_value() {
+            return Ok(false);
+        }
+        let Content::Table(Rows { earlier_count: 0, is_last: true, items, .. }) = &self.entry.content else {
+            return Ok(true);
+        };
+        let stored = self.store.rows(RowRange::all(grain, &self.entry.place.name)).await?.rows;
+        // A counter at 0 has no row.
+        let number = |json: &Bytes| serde_json::from_slice::<i128>(json).unwrap_or(0);
+        let mut rises = BTreeMap::from_iter(items.iter().map(|(_, key, value)| (key, number(value))));
+        for (key, value) in &stored.items {
+            let rise = rises.entry(key).or_default();
+            *rise = rise.saturating_sub(number(value));
+        }
+        Ok(stored.has_more || rises.values().any(|rise| *rise < 0))
+    }
+
     fn is_continued(&self) -> bool {
         matches!(self.entry.content, Content::Table(Rows { earlier_count: 1.., .. }))
     }
@@ -128,7 +162,7 @@ impl<'a> Step<'a> {
     async fn judge(
         &self,
         grain: &GrainId,
-        earlier: Outcome,
+        earlier: &Outcome,
         options: ImportOptions,
     ) -> Result<Verdict, DataError> {
         let is_void = self.header() == Some(TableHeader::Void);
@@ -141,8 +175,7 @@ impl<'a> Step<'a> {
                 self.entry.place
             )));
         }
-        let is_empty = is_void || self.stored.value.is_none();
-        let may_write = !self.is_continued() && (is_empty || options.overwrite);
+        let may_write = !self.is_continued() && (!self.has_value() || options.overwrite);
         let is_same = match &self.entry.content {
             Content::State(value) => self.stored.value == Some(self.value(grain, value)),
             // A later piece may differ, when it is too late to begin.

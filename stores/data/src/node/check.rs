@@ -1,5 +1,7 @@
 //! Checks a piece of an import against what its grain declares.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use millet_core::store::{INBOX_SLOT, Version};
 use millet_runtime::commit::fields::{field::Field, writing::panic_as_error};
 use millet_runtime::{RowKey as _, data::HostedGrain};
@@ -9,11 +11,11 @@ use crate::{
     error::DataError,
     expiry::{self, Expiry},
     import::piece::{Content, Entry, Piece},
-    stores::{DEFAULT, Place, RECEIPTS, Stores},
+    stores::{DEFAULT, HISTORY, Place, RECEIPTS, Stores},
 };
 
 /// The table in which `millet-commit` keeps the answers of `#[once]` methods. No grain declares it.
-const REQUESTS: &str = "millet.requests";
+pub(super) const REQUESTS: &str = "millet.requests";
 
 /// One of its rows.
 #[derive(Deserialize)]
@@ -29,6 +31,38 @@ pub(super) fn declared(grain: &HostedGrain, stores: &Stores) -> Result<Vec<Place
     let mut places = Vec::new();
     grain.visit(&mut |state| places.push(place_of(state, stores))).map_err(DataError::Refused)?;
     Ok(places)
+}
+
+/// What a grain declares about its states and tables.
+pub(super) struct Declarations {
+    /// Those that never go back (H4).
+    pub(super) stays: BTreeSet<Place>,
+    are_secret: BTreeMap<Place, bool>,
+}
+
+impl Declarations {
+    pub(super) fn of(grain: &HostedGrain, stores: &Stores) -> Result<Self, DataError> {
+        let (mut stays, mut are_secret) = (BTreeSet::from([Place::in_default(REQUESTS)]), BTreeMap::new());
+        let mut see = |state: &mut dyn Field| {
+            stays.extend(state.slot().is_never_restored().then(|| place_of(state, stores)));
+            are_secret.insert(place_of(state, stores), state.slot().is_secret());
+        };
+        grain.visit(&mut see).map_err(DataError::Refused)?;
+        Ok(Self { stays, are_secret })
+    }
+
+    pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
+        self.are_secret.keys()
+    }
+
+    pub(super) fn has(&self, place: &Place) -> bool {
+        self.are_secret.contains_key(place)
+    }
+
+    /// Also true of what this build does not declare, because another build may keep it secret.
+    pub(super) fn is_secret(&self, place: &Place) -> bool {
+        self.are_secret.get(place) != Some(&false)
+    }
 }
 
 /// Whether the grain could load the piece. With `unread`, only Millet's own states are checked.
@@ -68,7 +102,7 @@ fn check_own(entry: &Entry) -> Result<bool, DataError> {
     match (entry.place.name.as_str(), &entry.content) {
         _ if entry.place.store != DEFAULT => Ok(false),
         (expiry::NAME, _) => expiry_of(entry).map(|_| true),
-        (INBOX_SLOT | RECEIPTS, _) => Err(DataError::in_line(
+        (INBOX_SLOT | RECEIPTS | HISTORY, _) => Err(DataError::in_line(
             entry.line,
             format!("{} cannot be imported; remove the line", entry.place),
         )),

@@ -10,10 +10,14 @@ use millet_core::{
 use millet_reminders::Untyped;
 use millet_runtime::{
     Detached, NotWritten,
+    commit::OperatorWrite,
     data::{self, Holder, HostedGrain, Job},
 };
 
-use super::check;
+use super::{
+    check,
+    replace::{self, Replaced},
+};
 use crate::{
     erase::{self, ErasedGrain},
     error::DataError,
@@ -22,6 +26,7 @@ use crate::{
         piece::{ImportOptions, Outcome, Piece},
         plan::Plan,
     },
+    replace::Image,
     stores::{DEFAULT, Held, Stores},
     work::{
         self,
@@ -96,12 +101,24 @@ impl HeldGrain {
     }
 
     pub(super) async fn import(self, piece: Piece, options: ImportOptions) -> Result<Outcome, DataError> {
-        let plan = Plan::new(&self.stores, &self.grain.id, Some(self.holder.token), &piece, options).await?;
+        let stores = self.recording(OperatorWrite::Import);
+        let plan = Plan::new(&stores, &self.grain.id, Some(self.holder.token), &piece, options).await?;
         let expiry = plan.entries().find_map(|entry| check::expiry_of(entry).transpose()).transpose()?;
         if let Some(expiry) = expiry {
             self.remind(expiry.at_ms.max(self.now_ms() + IMPORT_GRACE_MS)).await?;
         }
         plan.write(self.held()).await
+    }
+
+    pub(super) async fn replace(self, image: Image, options: ImportOptions) -> Result<Replaced, DataError> {
+        replace::replace(
+            &self.grain,
+            &self.recording(OperatorWrite::Import),
+            Some(self.held()),
+            image,
+            options,
+        )
+        .await
     }
 
     pub(super) async fn import_work(
@@ -198,7 +215,12 @@ impl HeldGrain {
         Untyped { out: &self.holder.out, grain: &self.grain.id, by: self.holder.token.epoch }
     }
 
-    fn held(&self) -> Held<'_> {
+    /// The stores for a command whose writes get their entries, if the type has history (H1).
+    pub(super) fn recording(&self, command: OperatorWrite) -> Stores {
+        self.stores.with_recording(self.holder.history.as_ref().and_then(|active| active.recording(command)))
+    }
+
+    pub(super) fn held(&self) -> Held<'_> {
         Held { grain: &self.grain.id, shard: self.holder.shard, token: self.holder.token }
     }
 }

@@ -5,8 +5,13 @@
 
 mod check;
 pub(crate) mod ctx;
+mod history;
+pub(crate) mod history_of;
 mod jobs;
+mod names;
 pub(crate) mod pages;
+pub(crate) mod rename;
+pub(crate) mod replace;
 pub(crate) mod requests;
 mod serve;
 

@@ -6,8 +6,10 @@ use millet_directory::NodeCall;
 use millet_runtime::data::{self, HostedGrain};
 
 use super::{
-    check::check,
+    check::{Declarations, check},
+    history,
     jobs::{HeldGrain, due, order},
+    replace::{image_of, replace},
     requests::Request,
 };
 use crate::{
@@ -18,6 +20,7 @@ use crate::{
         plan::Plan,
     },
     stores::{DEFAULT, Stores},
+    system,
     work::{
         self,
         grain::Entry,
@@ -31,12 +34,21 @@ pub(super) async fn answer(grain: HostedGrain, request: Bytes) -> Result<Bytes, 
         return expire(&grain, &stores).await.map(|()| Bytes::new()).map_err(|error| error.into_parts().0);
     }
     Ok(match NodeCall::decode(&request)? {
+        Request::Names => NodeCall::encode(&super::names::declared(&grain.node, &grain.id)),
         Request::Erase => NodeCall::encode(&order(&grain, HeldGrain::erase).await?),
+        Request::History(query) => Box::pin(history::answer(&grain, &stores, query)).await?,
         Request::ImportWork(entries, options) => {
             let looked = work_without_token(&grain, &stores, &entries, options).await;
             NodeCall::encode(&match looked.transpose() {
                 Some(counts) => counts,
                 None => order(&grain, move |held| held.import_work(entries, options)).await?,
+            })
+        }
+        Request::Replace(lines, options) => {
+            NodeCall::encode(&match image_of(&grain, &stores, &lines, options) {
+                Ok(image) if options.dry_run => replace(&grain, &stores, None, image, options).await,
+                Ok(image) => order(&grain, move |held| held.replace(image, options)).await?,
+                Err(error) => Err(error),
             })
         }
         Request::Import(piece, options) => {
@@ -69,7 +81,12 @@ async fn outcome_without_writing(
     if options.overwrite && !options.dry_run {
         return Ok(None);
     }
-    let plan = Plan::new(stores, &grain.id, None, piece, options).await?;
+    let mut plan = Plan::new(stores, &grain.id, None, piece, options).await?;
+    if plan.overwritten().next().is_some() && grain.id.ty.as_str() != system::COUNTERS {
+        let stays = Declarations::of(grain, stores)?.stays;
+        plan.outcome.rewound =
+            plan.overwritten().filter(|place| stays.contains(place)).map(ToString::to_string).collect();
+    }
     Ok((options.dry_run || plan.entries().count() == 0).then_some(plan.outcome))
 }
 

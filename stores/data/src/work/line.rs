@@ -66,10 +66,15 @@ impl Line {
                 } else {
                     format!(r#""due_ms":{due_ms}"#)
                 };
+                let is_change = ROOTS.into_iter().any(|root| page(root) == *grain);
+                let owner = is_change.then(|| Message::decode(body)).flatten().map(|message| message.from);
+                let of = owner
+                    .map(|it| format!(r#""of":{},"#, json!([it.ty.as_str(), it.key.to_string()])))
+                    .unwrap_or_default();
                 (
                     grain,
                     format!(
-                        r#""message":{},{time},"value_base64":"{}""#,
+                        r#""message":{},{of}{time},"value_base64":"{}""#,
                         json!(method(body)),
                         BASE64_STANDARD.encode(body)
                     ),
@@ -81,7 +86,7 @@ impl Line {
     }
 
     /// A line and its origin. An error says what to change.
-    pub(super) fn decode(json: &str, kinds: KeyKinds<'_>) -> Result<(Self, String), String> {
+    pub(crate) fn decode(json: &str, kinds: KeyKinds<'_>) -> Result<(Self, String), String> {
         if json.len() > LINE_BYTES {
             return Err(format!("it is too long; write it as {UNCHANGED}"));
         }
@@ -111,6 +116,8 @@ fn message(fields: &mut Fields<'_>, name: &str) -> Result<Work, String> {
         (None, Some(true)) => MessageId::NEVER_MS,
         _ => return Err(r#"write either "due_ms", in milliseconds since 1970, or "parked":true"#.into()),
     };
+    // Only milletctl reads it.
+    let _of: Option<[String; 2]> = fields.typed("of", UNCHANGED)?;
     let body = fields.base64("value")?;
     if method(&body) != name {
         return Err(format!("the value is no message for this method; write both as {UNCHANGED}"));

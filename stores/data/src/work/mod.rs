@@ -10,5 +10,5 @@ pub(crate) mod grain;
 pub(crate) mod import;
 mod inbox;
 pub(crate) mod line;
-mod receipts;
+pub(crate) mod receipts;
 pub(crate) mod verdict;

@@ -8,9 +8,13 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use millet_core::{
     GrainId,
-    store::{Change, KeyPart, Part, RowRange, StateStore, StoreError, TableHeader, Version, remove_rows},
+    store::{
+        Change, KeyPart, MessageId, Part, RowRange, StateStore, StoreError, TableHeader, Version, remove_rows,
+    },
 };
+use millet_runtime::commit::sweeps::Reader;
 
+use super::{inbox::PAUSE, line::message_identity};
 use crate::stores::{Held, RECEIPTS};
 
 /// The rows that are read at a time.
@@ -80,6 +84,25 @@ impl Receipts {
         let rows = identities.iter().map(|identity| (key(*identity), Some(rerun.to_string().into())));
         Part::new(held.write(RECEIPTS, self.version), Change::Save(header)).with_rows(rows.collect())
     }
+}
+
+/// Whether `new` has a receipt for each message in the inbox of `old`.
+pub(crate) async fn cover_inbox(
+    store: &dyn StateStore,
+    old: &GrainId,
+    new: &GrainId,
+) -> Result<bool, StoreError> {
+    let mut inbox = Reader::new(store, old, MessageId::default());
+    while let Some(mut page) = inbox.next_page().await? {
+        page.retain(|message| message.body != PAUSE);
+        let identities = Vec::from_iter(page.iter().map(|message| message_identity(&message.body)));
+        let mut receipts = Receipts::read(store, new, None).await?;
+        receipts.look_up(store, new, &identities).await?;
+        if !identities.iter().all(|identity| receipts.has(*identity, 0)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn key(identity: u128) -> Bytes {

@@ -13,6 +13,6 @@ pub(crate) use self::{
     copy::CopyPage,
     open::{Raise, Read},
     pages::InboxRange,
-    queue::Queue,
+    queue::{Operation, Queue},
     save::Save,
 };

@@ -120,3 +120,16 @@ async fn what_holds_back_vacuum_is_named() {
     age();
     assert!(told(&store, "snapshot").await.contains("prepared transaction forgotten"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn statements_share_the_connections_that_the_server_allows() {
+    let Some(server) = Server::start() else { return };
+    let store = store(&server.url());
+    store.connect().await.unwrap();
+    commit(&store, part(1, 5, 0, "a")).await.unwrap();
+    server.admin("alter role millet connection limit 2");
+    let ty = ty();
+    let answers = futures::future::join_all((0..40).map(|_| store.slots(&ty))).await;
+    assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+    assert_eq!(store.stats().failures, 0);
+}

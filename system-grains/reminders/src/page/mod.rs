@@ -177,10 +177,12 @@ impl Page {
         Ok(true)
     }
 
-    /// A reminder of this page with its series here, and whether to ask the next page of its path.
+    /// A reminder of this page with its series here, and whether to ask the next page of its path. It counts as parked
+    /// only if an import has paused it, since no import may start another.
     async fn export(&self, _ctx: &Ctx<Self>, id: Id) -> (Option<(Portable, u64)>, bool) {
+        let parked = self.table.suspects.is_paused(&id);
         (
-            self.table.row(&id).map(|row| (self.table.export(row), row.series)),
+            self.table.row(&id).map(|row| (self.table.export(row).with_parked(parked), row.series)),
             self.table.sends_on(self.key, &id),
         )
     }

@@ -28,6 +28,17 @@ pub struct Portable {
     pub(crate) parked: bool,
 }
 
+impl Portable {
+    /// Its method, its arguments in base64, and the version of the interface that it needs. `None` if it is parked.
+    pub fn waiting_call(&self) -> Option<(&str, &str, Option<u32>)> {
+        (!self.parked).then_some((&self.call.method, &self.call.args, self.version))
+    }
+
+    pub(crate) fn with_parked(self, parked: bool) -> Self {
+        Self { parked, ..self }
+    }
+}
+
 impl Table {
     /// `None` until the page has begun a series or was given an era.
     pub fn era(&self) -> Option<u64> {

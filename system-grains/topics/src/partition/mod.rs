@@ -60,7 +60,7 @@ impl Grain for Partition {
     fn create(c: &mut Create<'_, Self>) -> Self {
         Self {
             head: c.state("head"),
-            upkeep: c.state("upkeep"),
+            upkeep: c.state(crate::log::UPKEEP),
             messages: c.paged_table(TABLE).cache_bytes(0),
             waiting: c.table("waiting"),
             groups: c.table("groups"),

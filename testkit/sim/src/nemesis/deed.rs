@@ -175,6 +175,7 @@ impl Nemesis {
             Kind::Leave => self.leave(cluster),
             Kind::Drain => self.drain(cluster),
             Kind::Move => self.move_grains(cluster),
+            Kind::Reshard => self.reshard(cluster),
             Kind::Replace => self.replace(cluster, sim),
             Kind::Stall => self.stall(cluster),
             Kind::PointStall => self.point_stall(cluster),

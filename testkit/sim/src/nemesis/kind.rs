@@ -39,10 +39,12 @@ pub enum Kind {
     ClockRate,
     /// A machine's wall clock jumps.
     WallJump,
+    /// The accounts get another number of shards.
+    Reshard,
 }
 
 impl Kind {
-    /// Every kind of fault.
+    /// The kinds that a seed chooses from. `Reshard` comes only with its aim.
     pub const ALL: [Self; 18] = [
         Self::Partition,
         Self::OneWay,
@@ -85,6 +87,7 @@ impl Kind {
             Self::FailingDisk => "failing_disk",
             Self::ClockRate => "clock_rate",
             Self::WallJump => "wall_jump",
+            Self::Reshard => "reshard",
         }
     }
 

@@ -1,4 +1,4 @@
-//! What operators do to a cluster under load: leaves, drains, moves, and a member replaced.
+//! What operators do to a cluster under load: leaves, drains, moves, other numbers of shards, and a member replaced.
 
 use std::time::Duration;
 
@@ -46,6 +46,20 @@ impl Nemesis {
         let to = &cluster.nodes[self.victim(cluster, |host| hosts_grains(host) && host.ip != from.ip)?];
         let grains = cluster.shared.leases.active(from.session()?);
         let outcome = from.order(Order::Move(grains, SessionId(to.session()?)))?;
+        Some(self.on(cluster, node, GRACE, Deed::Ordered(outcome), false))
+    }
+
+    /// The numbers divide the declared one, by which `Leases` groups the grains. A follower asks, so that other faults
+    /// can hit the leader and every worker.
+    pub(super) fn reshard(&self, cluster: &Cluster) -> Option<Begun> {
+        let node = self.victim(cluster, |host| host.member && host.is_ready() && !host.leads())?;
+        let (ty, declared) = match self.params.bank {
+            true if self.dice.below(2) == 0 => ("bank.Hot", 6),
+            true => ("bank.Sharded", 6),
+            false => ("proof.Account", 8),
+        };
+        let fewer = if self.dice.below(3) == 0 { declared / 2 } else { 2 };
+        let outcome = cluster.nodes[node].order(Order::Reshard(ty, [declared, fewer]))?;
         Some(self.on(cluster, node, GRACE, Deed::Ordered(outcome), false))
     }
 

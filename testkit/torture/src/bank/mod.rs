@@ -28,7 +28,7 @@ use crate::{
     traffic::{RECOVERY, bank_limits},
 };
 use counts::Counts;
-use schema::Schema;
+pub use schema::Schema;
 
 /// Each makes about three calls at once.
 const CALLERS: u64 = 12;

@@ -7,15 +7,15 @@ use millet::{
 };
 use millet_core::Clock as _;
 
-pub(super) struct Schema {
-    pub(super) url: DatabaseUrl,
+pub struct Schema {
+    pub url: DatabaseUrl,
     /// Its name, if the run has chosen it. Only such a schema is removed.
     own: Option<String>,
 }
 
 impl Schema {
     /// The schema that the URL names, or else a new one.
-    pub(super) fn choose(url: &DatabaseUrl) -> Result<Self> {
+    pub fn choose(url: &DatabaseUrl) -> Result<Self> {
         let mut text = url.expose().to_owned();
         let is_url = ["postgres://", "postgresql://"].iter().any(|scheme| text.starts_with(scheme));
         ensure!(is_url, "--store is not a PostgreSQL URL; write postgres://USER:PASSWORD@HOST/DATABASE");
@@ -28,7 +28,7 @@ impl Schema {
     }
 
     /// Removes the run's own schema, or says that it is left.
-    pub(super) async fn end(self, keeps: bool) {
+    pub async fn end(self, keeps: bool) {
         let Some(name) = self.own else { return };
         let mut config = Config::default();
         config.node.state_store = self.url;

@@ -18,6 +18,8 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use millet::config::DatabaseUrl;
+use millet::world::{Dial, Tasks};
+use millet_raft_meta::client::ClientOptions;
 
 pub use layout::{CLIENTS, Layout, MEMBERS, NODES, WORKERS};
 pub use process::{Ending, Heard, Process};
@@ -29,7 +31,7 @@ use crate::{
         image::Image,
         netns, shim,
     },
-    net::Links,
+    net::{Links, Routed},
     spec::Hosts,
 };
 
@@ -115,6 +117,17 @@ impl Cluster {
     /// One node's process.
     pub fn node(&self, i: usize) -> &Process {
         &self.nodes[i]
+    }
+
+    /// How a client of ours reaches the members: through the proxies, too.
+    pub fn client_options(&self) -> ClientOptions {
+        let known = self.all().map(|i| self.node(i).heard().cluster).find(|c| !c.is_empty());
+        ClientOptions {
+            cluster: known.unwrap_or_default(),
+            members: self.members.keys().cloned().collect(),
+            dial: Dial::new(Arc::new(Routed(self.members.clone()))).or_failing(),
+            spawner: Arc::new(Tasks::new(tokio::runtime::Handle::current())),
+        }
     }
 
     /// A member's image, where there are any.

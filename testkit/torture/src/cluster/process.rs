@@ -23,7 +23,7 @@ use crate::{
         netns,
         shim::Switch,
     },
-    spec::{DATABASE_VARIABLE, Line, NodeSpec, Stats},
+    spec::{DATABASE_VARIABLE, Hosts, Line, NodeSpec, Stats},
 };
 
 /// What a node has said.
@@ -171,6 +171,11 @@ impl Process {
     /// The cluster is made: no later start makes it again.
     pub fn is_made(&self) {
         self.spec.lock().init = false;
+    }
+
+    /// Changes what it hosts from its next start on.
+    pub fn set_hosts(&self, hosts: Hosts) {
+        self.spec.lock().hosts = hosts;
     }
 
     /// Everything on its disk is lost. It must not run.

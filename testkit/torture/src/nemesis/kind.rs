@@ -53,6 +53,8 @@ pub enum Kind {
     SlowLink,
     /// A wall clock jumps by an hour.
     ClockJump,
+    /// The accounts get other numbers of shards, while an owner is cut off and a node is killed. Only with `--only`.
+    Reshard,
 }
 
 /// What a fault must have for itself: faults that share none of these may overlap.
@@ -86,7 +88,7 @@ pub enum Series {
 use Series::{Members, Mild, Workers};
 
 /// Kind, name, weight, ground, series. Weights: how often real clusters see the like.
-const TABLE: [(Kind, &str, u64, Ground, Series); 21] = [
+const TABLE: [(Kind, &str, u64, Ground, Series); 22] = [
     // Alone, so that what is measured is this crash.
     (Kind::KillWorker, "kill_worker", 15, ALONE, Workers),
     (Kind::PauseWorker, "pause_worker", 15, WORKERS, Workers),
@@ -106,6 +108,7 @@ const TABLE: [(Kind, &str, u64, Ground, Series); 21] = [
     (Kind::Rolling, "rolling", 2, BOTH, Members),
     (Kind::KillAll, "kill_all", 1, BOTH, Members),
     (Kind::PowerCut, "power_cut", 3, BOTH, Members),
+    (Kind::Reshard, "reshard", 3, BOTH, Members),
     (Kind::ResetLinks, "reset_links", 5, MILD, Mild),
     (Kind::SlowLink, "slow_link", 5, MILD, Mild),
     (Kind::ClockJump, "clock_jump", 3, MILD, Mild),
@@ -157,6 +160,7 @@ impl Kind {
             | Self::Rolling
             | Self::KillAll
             | Self::ReplaceMember
+            | Self::Reshard
             | Self::ResetLinks
             | Self::SlowLink => Ok(()),
             Self::PacketDrop | Self::PacketReset => e.netns.clone(),

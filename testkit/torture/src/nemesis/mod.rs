@@ -2,13 +2,14 @@
 //! what each did. A fault that changed nothing is recorded as such: it proves nothing.
 //!
 //! - `kind`: the table of faults and their order.
-//! - `processes`, `network`, `disks`, `clocks`: the faults.
+//! - `processes`, `network`, `disks`, `clocks`, `shards`: the faults.
 
 mod clocks;
 mod disks;
 mod kind;
 mod network;
 mod processes;
+mod shards;
 
 use std::{
     sync::Arc,
@@ -186,6 +187,7 @@ async fn strike(stage: &Stage, kind: Kind, entropy: &SeededEntropy) -> Result<Ef
         Kind::PowerCut => disks::power_cut(stage).await,
         Kind::ClockJump => clocks::jump(stage, entropy).await,
         Kind::ClockRate => clocks::rate(stage, entropy).await,
+        Kind::Reshard => shards::reshard(stage, entropy).await,
         Kind::ReplaceMember => disks::replace_member(stage, entropy).await,
     }
 }

@@ -3,8 +3,11 @@
 //!
 //! - `links`: the proxies, and what becomes of them when a node is gone.
 //! - `pipe`: one direction of one connection.
+//! - `routes`: dials the proxies.
 
 mod links;
 mod pipe;
+mod routes;
 
 pub use links::{Links, Route};
+pub use routes::Routed;

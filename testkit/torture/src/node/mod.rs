@@ -1,8 +1,6 @@
 //! One node process: the production assembly on the real world, except that its connections go through
 //! the driver's proxies.
 
-pub mod routes;
-
 use std::{io::Write, path::Path, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
@@ -16,8 +14,10 @@ use millet_workload::{Bank, Host, Players, install};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
+    bad_deploy,
     host::clocks::true_time,
     kit,
+    net::Routed,
     probe::Probe,
     spec::{DATABASE_VARIABLE, Hosts, LOOK_MS, Line, NodeSpec, Stats},
 };
@@ -40,7 +40,7 @@ pub fn run(file: &Path) -> Result<()> {
     let grains = threads("millet-grains").build()?;
     let io = threads("millet-io").worker_threads(IO_THREADS).build()?;
     let mut world = World::real(grains.handle().clone(), io.handle().clone(), Arc::new(RealDisk));
-    world.net = Arc::new(routes::Routed(spec.routes.clone()));
+    world.net = Arc::new(Routed(spec.routes.clone()));
     io.block_on(serve(spec, world))
 }
 
@@ -54,6 +54,7 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
             Hosts::Bank => Bank::install(builder.resource(host.clone()), true_time()?),
             Hosts::WorkloadAndBank => Bank::install(workload(builder), true_time()?),
             Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
+            Hosts::Game { is_bad } => bad_deploy::install(builder, is_bad, &spec.dir),
         };
     }
     let io = tokio::runtime::Handle::current();
@@ -99,7 +100,7 @@ fn config(spec: &NodeSpec) -> Config {
     config.security.allow_plaintext = true;
     config.node.members = spec.members.clone();
     config.node.state_store = std::env::var(DATABASE_VARIABLE).unwrap_or_default().into();
-    if !spec.member && spec.hosts != Hosts::Bank {
+    if !spec.member && !matches!(spec.hosts, Hosts::Bank | Hosts::Game { .. }) {
         Players::configure(&mut config, spec.gateway.clone());
     }
     config

@@ -20,8 +20,9 @@ pub(super) const PREFIX: &str = "/console/api/";
 const RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 /// The methods that the page uses. A browser reaches no other.
-const NAMES: [&str; 25] = [
+const NAMES: [&str; 27] = [
     "CallGrain",
+    "DiffPast",
     "DrainNode",
     "GetActivity",
     "GetCaller",
@@ -31,6 +32,7 @@ const NAMES: [&str; 25] = [
     "GetRoom",
     "GetState",
     "GetStatus",
+    "ListChanges",
     "ListClients",
     "ListEvents",
     "ListInboxes",

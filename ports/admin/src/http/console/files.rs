@@ -22,6 +22,7 @@ const FILES: &[(&str, &str)] = files![
     "views/events.js",
     "views/grain.js",
     "views/grains.js",
+    "views/history.js",
     "views/messages.js",
     "views/nodes.js",
     "views/players.js",

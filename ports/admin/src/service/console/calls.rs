@@ -38,7 +38,7 @@ pub struct GrainCalls {
 }
 
 impl Admin {
-    pub(super) fn calls(&self) -> Result<&GrainCalls, Status> {
+    pub(in crate::service) fn calls(&self) -> Result<&GrainCalls, Status> {
         self.calls.get().ok_or_else(|| Status::unavailable("this node is starting; ask again"))
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn import(admin: &Admin, request: ImportWorkRequest) -> Answer<
 }
 
 /// With the code that such a node would answer itself.
-fn refuse_old_nodes(admin: &Admin) -> Result<(), Status> {
+pub(super) fn refuse_old_nodes(admin: &Admin) -> Result<(), Status> {
     match admin.runtime()?.detached().has_old_nodes() {
         true => Err(Status::unimplemented("a node runs a build before 0.1.2: upgrade all nodes first")),
         false => Ok(()),

@@ -1,4 +1,4 @@
-//! Actions that this node performs on request: drain, undrain, deactivate, migrate and release.
+//! Actions that this node performs on request: drain, undrain, deactivate, migrate, release and pause.
 
 use std::time::Duration;
 
@@ -47,6 +47,7 @@ pub(super) async fn act(admin: &Admin, request: InspectActRequest) -> Result<Ins
         Some(Act::Migrate(act)) => {
             migrate(admin, &admin.grain_named(act.name)?, SessionId(act.to), limit).await
         }
+        Some(Act::Pause(act)) => super::pause::pause(admin, &act, until).await,
         Some(Act::Release(act)) => {
             let grain = admin.grain_named(act.name)?;
             let done = admin.runtime()?.release(&grain);

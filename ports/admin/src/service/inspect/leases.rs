@@ -95,7 +95,12 @@ pub(super) fn pins(admin: &Admin) -> Result<InspectPinsResponse, Status> {
         values: of.values.into_iter().collect(),
         since: of.since.0,
     };
+    let former = |(ty, shards): (GrainType, u32)| inspect_pins_response::FormerCount {
+        r#type: ty.to_string(),
+        shards,
+    };
     Ok(InspectPinsResponse {
+        former_counts: member(admin)?.former_shard_counts().into_iter().map(former).collect(),
         pins: told.pins.into_iter().map(pin).collect(),
         revision: told.revision.0,
         unpinned: told.unpinned.0,

@@ -4,6 +4,7 @@ mod act;
 mod grains;
 mod leases;
 mod node;
+mod pause;
 mod state;
 
 use std::sync::Arc;

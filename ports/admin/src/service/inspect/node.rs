@@ -4,13 +4,16 @@ use std::collections::HashMap;
 
 use millet_core::model::Ownership;
 use millet_proto::{
-    admin::{NodeState, StateHash, TypeCount},
+    admin::{DataFileState, NodeState, StateHash, TypeCount},
     wire::{InspectNodeRequest, InspectNodeResponse},
 };
 use millet_raft_meta::MemberSummary;
 use millet_runtime::RuntimeStats;
 use millet_security::Expiry;
-use millet_world::os;
+use millet_world::{
+    file_status::{FileStatus, FileStatuses},
+    os,
+};
 use tonic::Status;
 
 use super::millis;
@@ -29,6 +32,8 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
         let (ownership, shards) = view.type_row(&ty).map_or(("", 0), |row| ownership(row.ownership));
         TypeCount { r#type: ty.to_string(), ownership: ownership.into(), shards, active }
     });
+    let files = runtime.resource::<FileStatuses>().into_iter().flat_map(|files| files.all());
+    let files = files.map(|FileStatus { path, sha256, problem }| DataFileState { path, sha256, problem });
     Ok(InspectNodeResponse {
         node: Some(NodeState {
             id: admin.node.0,
@@ -47,6 +52,8 @@ pub(super) async fn node(admin: &Admin, request: &InspectNodeRequest) -> Result<
             quarantined: stats.quarantined,
             labels: runtime.labels().clone().into_iter().collect(),
             certificate_ends_in_ms: admin.expiry.as_ref().and_then(Expiry::ending).map(millis),
+            build: runtime.build_name().into(),
+            files: files.collect(),
             ..NodeState::default()
         }),
         types: types.collect(),

@@ -82,6 +82,7 @@ fn commands() -> Vec<(&'static str, Command)> {
         ("unpin", Command::Pin(Pinning { ty: t, shard: ShardId(2), node: None })),
         ("label", Command::Label(Labelling { node: "n1".into(), changes: labels })),
         ("died", Command::Batch(vec![Op::Died { session: s }])),
+        ("reshard", Command::Reshard(Resharding { ty: t, generation: 3, shards: 64 })),
     ]
 }
 fn change() -> MemberChange {
@@ -179,6 +180,7 @@ pin: 0109a2220201026e31
 unpin: 0109a2220200
 label: 010a026e3102047a6f6e650101610367707500
 died: 0103010707
+reshard: 010ba2220340
 ";
 const GOLDEN_REPLIES: &str = "
 done: 0100

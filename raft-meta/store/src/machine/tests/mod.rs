@@ -8,6 +8,7 @@ mod members;
 mod pins;
 mod properties;
 mod recovered;
+mod reshard;
 mod sessions;
 mod shards;
 mod snapshots;

@@ -164,6 +164,9 @@ fn r24_bytes_behind_the_head_of_a_snapshot_are_refused() {
     assert!(with(&[&more[..], &outcomes, &pins].concat()).is_ok());
     let pending = postcard::to_stdvec(&super::super::members::Pending::default()).unwrap();
     assert!(with(&[&more[..], &outcomes, &pins, &pending].concat()).is_ok());
-    let error = with(&[&more[..], &outcomes, &pins, &pending, &[0]].concat()).unwrap_err().to_string();
+    let counts = postcard::to_stdvec(&super::super::reshard::ShardCounts::default()).unwrap();
+    let all = [more, outcomes, pins, pending, counts].concat();
+    assert!(with(&all).is_ok());
+    let error = with(&[&all[..], &[0]].concat()).unwrap_err().to_string();
     assert!(error.contains("1 bytes behind its head"), "{error}");
 }

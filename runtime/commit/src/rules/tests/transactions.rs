@@ -79,6 +79,15 @@ fn t7_only_its_verdict_or_its_next_attempt_ends_a_hold() {
 }
 
 #[test]
+fn d6_an_attempt_that_meets_two_generations_of_a_type_is_retried() {
+    let (mut members, mut later) = (Members::default(), member(2, 1, 1, Change::Check));
+    later.hold.0.grant.generation += 1;
+    members.add(member(1, 1, 1, Change::Check));
+    members.add(later);
+    assert!(matches!(members.abort, Some(Abort::Retryable(_))) && members.held.len() == 2, "{members:?}");
+}
+
+#[test]
 fn t1_t6_only_a_change_can_be_in_doubt() {
     let unknown = Err(StoreError::Unknown(String::new()));
     assert_eq!(

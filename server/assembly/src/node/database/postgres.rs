@@ -40,6 +40,15 @@ pub async fn drop_schema(world: &World, config: &Config) -> Result<(), StartErro
     millet_postgres::drop_schema(&settings(config)?, &deps(world)).await.map_err(refused)
 }
 
+/// Opens the database of `node.state_store` only to read it, for `millet export`.
+#[doc(hidden)]
+pub async fn read_database(world: &World, config: &Config) -> Result<millet_data::Backup, StartError> {
+    let reader =
+        millet_postgres::DatabaseReader::open(settings(config)?, deps(world)).await.map_err(refused)?;
+    let (cluster, types) = (reader.cluster.clone(), reader.types.clone());
+    Ok(millet_data::Backup { store: Arc::new(reader), cluster, types })
+}
+
 /// A database in whose settings the start has found no mistake. It may be down.
 pub(crate) struct Checked {
     settings: Settings,

@@ -1,0 +1,167 @@
+//! The description of one build, and its JSON. Everything has the name under which it is stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::shape::{Field, Shape, is_default};
+
+/// Fields with a default may be added without raising it.
+const FORMAT: u32 = 1;
+
+/// Whether a grain type or a state is Millet's own. Manifests leave those out.
+pub fn is_system(name: &str) -> bool {
+    name.starts_with("millet.")
+}
+
+/// What a build stores and serves: its grain types with their states and methods, and its topics.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Manifest {
+    millet_manifest: u32,
+    /// The name that the program has given to its build.
+    pub build: String,
+    /// The subjects of the findings that the program has accepted.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub accepted: BTreeSet<String>,
+    #[doc(hidden)]
+    pub types: BTreeMap<String, Grain>,
+    #[doc(hidden)]
+    pub topics: BTreeMap<String, Topic>,
+}
+
+/// A grain type.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Grain {
+    /// How its grains are found.
+    pub routing: Routing,
+    /// The oldest and the newest version of its interface.
+    pub versions: (u32, u32),
+    /// Its states and tables.
+    pub states: BTreeMap<String, State>,
+    /// Why `create` has not shown them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub states_unknown: Option<String>,
+    /// Whether its interface is a protobuf contract.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub protobuf: bool,
+    /// Its methods.
+    pub methods: BTreeMap<String, Method>,
+}
+
+/// What all nodes of a cluster must agree on for a type (D2).
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Routing {
+    /// `int` or `text`.
+    pub key: String,
+    /// `None` for a leased type.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub shards: Option<u32>,
+}
+
+/// A state or a table.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct State {
+    /// The name of its store.
+    pub store: String,
+    /// The oldest version that it reads, and the one that it writes.
+    pub versions: (u32, u32),
+    /// It is saved in the version before whenever that loses nothing.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub downgrades: bool,
+    /// Only a table has one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub row_key: Option<Shape>,
+    /// The state's value, or a row's.
+    pub value: Shape,
+}
+
+/// A method.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Method {
+    /// Its attributes that open it beyond the cluster: `outside`, `client(any)`, `view`, and so on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open_to: BTreeSet<String>,
+    /// Its answers are stored.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub once: bool,
+    /// It answers with a stream of results.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stream: bool,
+    /// Its parameters, or the fields of its request.
+    pub arguments: BTreeMap<String, Field>,
+    /// What it returns.
+    pub result: Shape,
+    /// Its own error.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub error: Option<Shape>,
+}
+
+/// A topic.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Topic {
+    /// The number of its partitions.
+    pub partitions: u32,
+    /// `outside_readers`, `outside_publishers`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open_to: BTreeSet<String>,
+    /// Its messages.
+    pub message: Shape,
+}
+
+/// Why two builds cannot be compared.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ManifestError {
+    /// The text is no manifest.
+    #[error("this is no manifest: {0}; let the deployed build write it again")]
+    Malformed(String),
+    /// A later release of Millet has written it.
+    #[error(
+        "the manifest has format {0}, and this build reads format {FORMAT}; compare with the newer build"
+    )]
+    Format(u32),
+    /// The builds share no grain type of their own.
+    #[error(
+        "this is another game: it has {old:?}, this build has {new:?}, and they share no grain type; name this game's \
+         manifest or cluster, or if all types are replaced on purpose, write `.accept_change({old:?})`"
+    )]
+    OtherGame {
+        /// A type of the deployed build.
+        old: String,
+        /// A type of the new one.
+        new: String,
+    },
+}
+
+impl Manifest {
+    #[doc(hidden)]
+    pub fn new(build: &str) -> Self {
+        let (accepted, types, topics) = Default::default();
+        Self { millet_manifest: FORMAT, build: build.into(), accepted, types, topics }
+    }
+
+    /// Reads what [`to_json`](Self::to_json) has written.
+    ///
+    /// # Errors
+    /// It is no manifest, or has a later format.
+    pub fn from_json(json: &str) -> Result<Self, ManifestError> {
+        #[derive(Deserialize)]
+        #[serde(expecting = "an object")]
+        struct Head {
+            millet_manifest: u32,
+        }
+        let json = json.trim_start_matches('\u{feff}');
+        let malformed =
+            |e: serde_json::Error| ManifestError::Malformed(e.to_string().replace(char::is_control, " "));
+        match serde_json::from_str::<Head>(json).map_err(malformed)?.millet_manifest {
+            FORMAT => serde_json::from_str(json).map_err(malformed),
+            other => Err(ManifestError::Format(other)),
+        }
+    }
+
+    /// Sorted and indented JSON, for a repository.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).expect("plain data always encodes")
+    }
+}

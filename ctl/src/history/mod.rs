@@ -1,0 +1,40 @@
+//! `milletctl history`: `search` lists and finds changes; `past` shows, compares and restores. `when` reads times.
+
+mod past;
+mod search;
+mod when;
+
+use clap::Subcommand;
+
+use crate::{exit::Trouble, output::Answer, session::Session};
+
+/// The history of grains.
+#[derive(Subcommand)]
+pub enum Command {
+    /// A grain's changes with their causes, the newest first.
+    List(search::List),
+    /// The grains of a type that a method or a build has changed.
+    Find(search::Find),
+    /// A grain's states and rows as they were.
+    Show(past::Show),
+    /// What has changed in a grain between two times, or by one change.
+    Diff(past::Diff),
+    /// Shows the difference, and puts a grain back in one commit. That can be undone too.
+    Restore(past::Restore),
+}
+
+impl Command {
+    pub fn is_read(&self) -> bool {
+        !matches!(self, Self::Restore(_))
+    }
+}
+
+pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, Trouble> {
+    match command {
+        Command::List(list) => list.run(session).await,
+        Command::Find(find) => find.run(session).await,
+        Command::Show(show) => show.run(session).await,
+        Command::Diff(diff) => diff.run(session).await,
+        Command::Restore(restore) => restore.run(session).await,
+    }
+}

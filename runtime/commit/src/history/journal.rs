@@ -1,0 +1,45 @@
+//! What an activation keeps for its history.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use millet_core::store::{Part, Version};
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+
+use super::{
+    causes::Causes,
+    recorder::{Draft, Recorder},
+};
+
+#[derive(Default)]
+pub(crate) struct Journal {
+    /// `None` until the first change. One turn can save two states at once, which then take turns.
+    pub(crate) recorder: Arc<tokio::sync::Mutex<Option<Recorder>>>,
+    pub(crate) causes: Mutex<Causes>,
+    /// Of the messages that run, by their request ids.
+    pub(crate) senders: Mutex<BTreeMap<u128, String>>,
+}
+
+/// An entry on its way into a commit. No other is made until it is accepted or dropped.
+pub(crate) struct Recorded {
+    pub(crate) journal: Arc<Journal>,
+    pub(crate) recorder: OwnedMutexGuard<Option<Recorder>>,
+    pub(crate) draft: Draft,
+}
+
+impl Recorded {
+    /// See [`Recorder::accept`].
+    pub(crate) fn accept(mut self, saved: &[(&Part, Version)]) -> Option<Part> {
+        saved.iter().for_each(|(part, _)| self.journal.causes.lock().forget(part.write().slot));
+        self.recorder.as_mut().expect("it has made the draft").accept(self.draft, saved)
+    }
+}
+
+/// The versions that the changes among these parts have after a commit of their own.
+pub(crate) fn next_versions(parts: &[Part]) -> Vec<(&Part, Version)> {
+    parts
+        .iter()
+        .filter(|part| crate::rules::is_change(part))
+        .map(|part| (part, part.write().version.next()))
+        .collect()
+}

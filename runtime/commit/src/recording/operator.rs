@@ -1,0 +1,134 @@
+//! The default store as an operator's command writes to it: each write to the grain gets its entry (H1).
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use millet_core::{
+    BoxFuture, GrainId, GrainType, Grant, SessionId, ShardId,
+    store::{
+        Change, Commit, Page, Part, RowPage, RowRange, Scan, Scanned, StateStore, StoreError, Stored, Token,
+        Version, Write,
+    },
+};
+
+use crate::{
+    Active,
+    history::{Cause, Entry, journal::next_versions, recorder::Recorder},
+};
+
+type Answer<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+/// A command that writes between two activations.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OperatorWrite {
+    /// Sets or clears one state.
+    State,
+    /// Stores what a file has.
+    Import,
+    /// Puts the grain back. It is refused if it could not be undone (H4).
+    Restore,
+}
+
+struct Recording {
+    active: Active,
+    store: Arc<dyn StateStore>,
+    command: OperatorWrite,
+    recorder: tokio::sync::Mutex<Option<Recorder>>,
+}
+
+impl Active {
+    /// The default store for one command, before the grain loads its states. `None` for a type without history.
+    pub fn recording(&self, command: OperatorWrite) -> Option<Arc<dyn StateStore>> {
+        let store = self.resident.history().and(self.node().store().ok())?.clone();
+        Some(Arc::new(Recording { active: self.clone(), store, command, recorder: Default::default() }))
+    }
+}
+
+impl Recording {
+    async fn record(&self, mut parts: Vec<Part>) -> Result<(), StoreError> {
+        let (resident, source, mut held) =
+            (&self.active.resident, self.active.source()?, self.recorder.lock().await);
+        let recorder = match &mut *held {
+            Some(recorder) => recorder,
+            closed => closed.insert(Recorder::open(&source, &resident.slots()).await?),
+        };
+        let cause = Cause::named(match self.command {
+            OperatorWrite::State => "(operator)",
+            OperatorWrite::Import => "(import)",
+            OperatorWrite::Restore => "(restore)",
+        });
+        let (terms, entry) =
+            (resident.history().expect("checked before"), Entry { causes: vec![cause], ..Entry::default() });
+        let mut draft = recorder.draft(&source, terms, (&parts, &BTreeMap::new()), entry).await?;
+        if self.command == OperatorWrite::Restore && draft.as_ref().is_some_and(|draft| draft.is_gap) {
+            let why = "what the restore replaces is too large for the history, so it could not be undone; choose a later time";
+            return Err(StoreError::Invalid(why.into()));
+        }
+        parts.extend(draft.as_mut().map(|draft| recorder.part(&source, draft)));
+        let commit = Commit::new(parts)?;
+        self.store.commit(commit.clone()).await?;
+        commit
+            .parts()
+            .iter()
+            .flat_map(Part::sent)
+            .for_each(|sent| self.active.node().wake_at(&sent.to, sent.due_ms));
+        if let Some(draft) = draft {
+            recorder.accept(draft, &next_versions(commit.parts()));
+        }
+        Ok(())
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, change: Change) -> Answer<'a, Version> {
+        Box::pin(
+            async move { self.record(vec![Part::new(write, change)]).await.map(|()| write.version.next()) },
+        )
+    }
+}
+
+impl StateStore for Recording {
+    fn save<'a>(&'a self, write: Write<'a>, value: Bytes) -> Answer<'a, Version> {
+        self.write(write, Change::Save(value))
+    }
+    fn clear<'a>(&'a self, write: Write<'a>) -> Answer<'a, Version> {
+        self.write(write, Change::Clear)
+    }
+    fn commit(&self, commit: Commit) -> Answer<'_, ()> {
+        Box::pin(self.record(commit.into_parts()))
+    }
+    fn open<'a>(&'a self, grain: &'a GrainId, slot: &'a str, token: Token) -> Answer<'a, Stored> {
+        self.store.open(grain, slot, token)
+    }
+    fn open_shard<'a>(
+        &'a self,
+        ty: &'a GrainType,
+        shard: ShardId,
+        grant: Grant,
+        session: SessionId,
+    ) -> Answer<'a, ()> {
+        self.store.open_shard(ty, shard, grant, session)
+    }
+    fn load<'a>(
+        &'a self,
+        grain: &'a GrainId,
+        slot: &'a str,
+        shard: ShardId,
+        token: Token,
+    ) -> Answer<'a, Stored> {
+        self.store.load(grain, slot, shard, token)
+    }
+    fn look<'a>(&'a self, grain: &'a GrainId, slot: &'a str) -> Answer<'a, Stored> {
+        self.store.look(grain, slot)
+    }
+    fn has_tables(&self) -> bool {
+        true
+    }
+    fn rows(&self, range: RowRange) -> Answer<'_, RowPage> {
+        self.store.rows(range)
+    }
+    fn slots<'a>(&'a self, ty: &'a GrainType) -> Answer<'a, Vec<String>> {
+        self.store.slots(ty)
+    }
+    fn scan(&self, scan: Scan) -> Answer<'_, Page<Scanned>> {
+        self.store.scan(scan)
+    }
+}

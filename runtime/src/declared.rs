@@ -1,0 +1,181 @@
+//! What a program's grain types declare, for its manifest and for a dry run (D3).
+//!
+//! It creates grains and decodes values. It has no way to reach a store or to run a turn.
+
+use std::{
+    any::{Any, TypeId},
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use millet_commit::fields::field::Visitor;
+use millet_core::{
+    ClientMark, ErrorKind, Key, MemoryStore, MethodId, Service as _, ServiceInfo,
+    marks::{Audience, Marks},
+    service::Aliases,
+    store::StateStore,
+};
+use millet_manifest::{State, is_system, signature::Signature};
+use parking_lot::Mutex;
+
+use crate::{
+    Create, Grain, GrainOptions, Hosted as _, WireReply,
+    activation::slots::Slot,
+    grain::{
+        create::{CannotCreate, Source},
+        layout::Layout,
+    },
+    state::saving,
+    unwind::caught_now,
+};
+
+type Resources = HashMap<TypeId, Arc<dyn Any + Send + Sync>>;
+
+/// The resource by which a node's admin service gets the manifest.
+pub struct ManifestJson(pub Box<dyn Fn() -> String + Send + Sync>);
+
+/// The grain types that a builder was given, hosted on its node or not, without Millet's own.
+pub struct Program {
+    pub types: BTreeMap<&'static str, Declared>,
+    resources: Resources,
+    /// For each name of a store, the one that exports use.
+    stores: HashMap<String, String>,
+    /// Slots need a store. Nothing reads this one.
+    nowhere: Arc<dyn StateStore>,
+}
+
+/// One grain type, with the constants of its `Service`.
+#[derive(Clone)]
+pub struct Declared {
+    pub service: ServiceInfo,
+    pub options: GrainOptions,
+    pub signatures: &'static [Signature],
+    pub aliases: Aliases,
+    pub client: &'static [(&'static str, ClientMark)],
+    pub marks: &'static [(MethodId, Marks)],
+    pub streams: &'static [&'static str],
+    pub views: &'static [(&'static str, Audience)],
+    create: fn(&Key, &dyn Source, Visitor<'_>),
+    decode: fn(MethodId, Bytes) -> Result<(), ErrorKind>,
+}
+
+impl Declared {
+    pub(crate) fn of<G: Grain>(options: GrainOptions) -> Self {
+        Self {
+            service: ServiceInfo::of::<G::Service>(),
+            options,
+            signatures: G::Service::SIGNATURES,
+            aliases: G::Service::ALIASES,
+            client: G::Service::CLIENT,
+            marks: G::Service::MARKS,
+            streams: G::Service::STREAMS,
+            views: G::Service::VIEWS,
+            create: |key, source, see| saving::visit(&mut G::create(&mut Create::new(key, source)), see),
+            decode: |method, args| match G::Service::decode(method, args, WireReply::nobody()) {
+                Ok(_) => Ok(()),
+                Err((error, _)) => Err(error),
+            },
+        }
+    }
+
+    /// Whether it has this method, and reads these arguments.
+    pub fn takes(&self, method: &str, args: Bytes) -> Result<(), String> {
+        let decoded = caught_now(|| (self.decode)(MethodId::of(method), args));
+        decoded.map_err(|panic| panic.in_hook("deserialize"))?.map_err(|error| error.to_string())
+    }
+}
+
+impl Program {
+    pub(crate) fn new(
+        types: &[Declared],
+        resources: &Resources,
+        stores: &HashMap<String, Arc<dyn StateStore>>,
+    ) -> Self {
+        let first_name = |store| {
+            let names = stores.iter().filter(|(_, other)| Arc::ptr_eq(other, store)).map(|(name, _)| name);
+            names.min_by_key(|name| (*name != "default", *name)).cloned().unwrap_or_default()
+        };
+        let own = types.iter().filter(|ty| !is_system(ty.service.name));
+        Self {
+            types: own.map(|ty| (ty.service.name, ty.clone())).collect(),
+            resources: resources.clone(),
+            stores: stores.iter().map(|(name, store)| (name.clone(), first_name(store))).collect(),
+            nowhere: Arc::new(MemoryStore::new()),
+        }
+    }
+
+    /// The states and tables of the grain with this key. An error says why it cannot be created.
+    pub fn states(&self, ty: &Declared, key: &Key) -> Result<BTreeMap<String, State>, String> {
+        let (sample, mut states) = (Sample::new(self), BTreeMap::new());
+        sample.create(ty, key, &mut |_| {})?;
+        for ((store, slot), layout) in sample.slots.into_inner().into_iter().zip(sample.layouts.into_inner())
+        {
+            let name = if states.contains_key(slot.name) {
+                format!("{store}:{}", slot.name)
+            } else {
+                slot.name.into()
+            };
+            let (versions, downgrades) = (slot.versions().into_inner(), slot.has_downgrade());
+            let (row_key, value) = (layout.row_key(), layout.value.shape());
+            states.insert(name, State { store, versions, downgrades, row_key, value });
+        }
+        Ok(states)
+    }
+
+    /// Creates the grain with this key, and shows `see` its state or table of this store and name, if it has one.
+    pub fn visit(
+        &self,
+        ty: &Declared,
+        key: &Key,
+        (store, name): (&str, &str),
+        see: Visitor<'_>,
+    ) -> Result<(), String> {
+        let sample = Sample::new(self);
+        sample.create(ty, key, &mut |field| {
+            let is_there =
+                sample.slots.lock().iter().any(|(own, slot)| own == store && Arc::ptr_eq(slot, field.slot()));
+            if is_there && field.slot().name == name {
+                see(field);
+            }
+        })
+    }
+}
+
+/// Records what one `create` declares.
+struct Sample<'a> {
+    program: &'a Program,
+    /// Each with the name of its store.
+    slots: Mutex<Vec<(String, Arc<Slot>)>>,
+    layouts: Mutex<Vec<Layout>>,
+}
+
+impl<'a> Sample<'a> {
+    fn new(program: &'a Program) -> Self {
+        Self { program, slots: Mutex::default(), layouts: Mutex::default() }
+    }
+
+    fn create(&self, ty: &Declared, key: &Key, see: Visitor<'_>) -> Result<(), String> {
+        caught_now(|| (ty.create)(key, self, see)).map_err(|panic| match panic.payload.downcast_ref() {
+            Some(CannotCreate(why)) => why.clone(),
+            None => panic.in_hook("create"),
+        })
+    }
+}
+
+impl Source for Sample<'_> {
+    fn slot(&self, store: &str, name: &'static str) -> Result<Arc<Slot>, String> {
+        let store = self.program.stores.get(store).map_or(store, String::as_str);
+        let slot = Slot::new(name, self.program.nowhere.clone());
+        self.slots.lock().push((store.into(), slot.clone()));
+        Ok(slot)
+    }
+
+    fn resource(&self, ty: TypeId, name: &'static str) -> Result<Arc<dyn Any + Send + Sync>, String> {
+        self.program.resources.get(&ty).cloned().ok_or_else(|| format!("`create` needs the resource {name}"))
+    }
+
+    fn note(&self, layout: Layout) {
+        self.layouts.lock().push(layout);
+    }
+}

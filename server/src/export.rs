@@ -1,0 +1,110 @@
+//! `millet export`: writes the grains of a backup as `milletctl data export` would have, without running any (H7).
+
+use std::{
+    io::Write as _,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use clap::Args;
+use millet::{
+    config::Config,
+    core::{offer::Offer, text},
+    node::read_database,
+    world::World,
+};
+use millet_data::{Backup, ExportedBackup};
+use millet_raft_meta::backup::{BackupReader, verify};
+
+/// Of a file that lists grains.
+const LIST_BYTES: usize = 256 * 1024 * 1024;
+/// The missing grains that are named.
+const NAMED: usize = 10;
+
+#[derive(Args)]
+pub struct Export {
+    /// Types or single grains [default: everything].
+    #[arg(value_name = "TYPE[/KEY]")]
+    of: Vec<String>,
+    /// A file with more of them, one in each line.
+    #[arg(long, value_name = "FILE")]
+    grains: Option<PathBuf>,
+    /// A backup of the built-in store, from `milletctl meta backup`.
+    #[arg(long, value_name = "FILE", required_unless_present = "database", conflicts_with = "database")]
+    backup: Option<PathBuf>,
+    /// A restored copy of the PostgreSQL database, which is only read. MILLET_NODE_STATE_STORE_PASSWORD_FILE and
+    /// MILLET_NODE_STATE_STORE_CA_FILE apply.
+    #[arg(long, value_name = "URL")]
+    database: Option<String>,
+    /// A new file, for its owner only. With --backup, its folder needs room for a temporary copy of the store.
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
+}
+
+impl Export {
+    pub async fn run(self) -> anyhow::Result<()> {
+        let (world, to) = (World::here(), self.to.display());
+        let named = self.named(&world)?;
+        ensure!(self.to.symlink_metadata().is_err(), "{to} exists; name a new file");
+        let folder = self.to.parent().unwrap_or(Path::new("."));
+        let private = std::fs::Permissions::from_mode(0o700); // tidy: seam: a tool's output, outside any node
+        let scratch =
+            tempfile::Builder::new().prefix("millet-export-").permissions(private).tempdir_in(folder)?;
+        let backup = match &self.backup {
+            Some(file) => read_file(&world, file, &scratch.path().join("state"))?,
+            None => {
+                let mut config = Config::from_env().context("settings refused")?;
+                config.node.state_store = self.database.as_deref().unwrap_or_default().into();
+                read_database(&world, &config).await?
+            }
+        };
+        let mut out = tempfile::NamedTempFile::new_in(&scratch)?;
+        let write = async |lines: &str| {
+            // Lets a signal end the command, which removes the scratch folder.
+            tokio::task::yield_now().await;
+            anyhow::Ok(out.write_all(lines.as_bytes())?)
+        };
+        let ExportedBackup { state_count, row_count, reminder_count, message_count, missing } =
+            backup.export(&named, write).await?;
+        if !missing.is_empty() {
+            let first = Vec::from_iter(missing.iter().take(NAMED));
+            let note = format!(
+                "the backup has nothing of {} of the named grains; the first: {first:?}",
+                missing.len()
+            );
+            ensure!(state_count + reminder_count + message_count > 0, note);
+            eprintln!("warning: {note}");
+        }
+        out.as_file().sync_all()?;
+        out.persist_noclobber(&self.to).with_context(|| to.to_string())?;
+        println!(
+            "{to}: states {state_count}, rows {row_count}, reminders {reminder_count}, messages {message_count}"
+        );
+        Ok(())
+    }
+
+    fn named(&self, world: &World) -> anyhow::Result<Vec<String>> {
+        let Some(path) = &self.grains else { return Ok(self.of.clone()) };
+        let bytes = world.disk.read_at_most(path, LIST_BYTES).with_context(|| path.display().to_string())?;
+        let text = text::read(&bytes).map_err(|why| anyhow!("{} {why}", path.display()))?;
+        let listed = Vec::from_iter(text.lines().filter(|line| !line.trim().is_empty()).map(String::from));
+        ensure!(!listed.is_empty(), "{} names no grain; write TYPE/KEY in each line", path.display());
+        Ok([self.of.clone(), listed].concat())
+    }
+}
+
+fn read_file(world: &World, file: &Path, scratch: &Path) -> anyhow::Result<Backup> {
+    let found = verify(&*world.disk, file)?;
+    if let Some(database) = &found.state.moved_to {
+        bail!(
+            "the state had moved to {}; restore a copy of that, and name it with --database",
+            database.escape_debug()
+        );
+    }
+    let mut types = Vec::from_iter(found.meta.types().map(|(_, ty)| ty.row().ty.clone()));
+    types.retain(|ty| !Offer::is_named(ty));
+    let store = Arc::new(BackupReader::open(world.disk.clone(), file, scratch)?);
+    Ok(Backup { store, cluster: found.header.cluster, types })
+}
