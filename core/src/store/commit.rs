@@ -1,16 +1,16 @@
 //! A commit: changes of several states, of one grain or of several, that a store applies together or not at all (G8).
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 
 use super::{Budget, MessageId, Outgoing, RowChange, StateStore, StoreError, Token, Version, Write};
 use crate::{Epoch, GrainId, Key, ShardId, limits};
 
-/// Parts within the limits, each for another state.
+/// Parts within the limits, each for another state. Clones share the parts.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Commit {
-    parts: Vec<Part>,
+    parts: Arc<Vec<Part>>,
 }
 
 /// One state's part in a commit.
@@ -48,6 +48,12 @@ impl Commit {
     /// `TooLarge` for too many bytes. `Invalid` for too many parts, rows or messages, for a state or row that is named
     /// twice, and for two generations of one type, of which one would fence the other.
     pub fn new(parts: Vec<Part>) -> Result<Self, StoreError> {
+        Self::check(&parts).map(|()| Self { parts: Arc::new(parts) })
+    }
+
+    /// Fails as [`new`](Self::new) would.
+    #[doc(hidden)]
+    pub fn check(parts: &[Part]) -> Result<(), StoreError> {
         let sum = |count: fn(&Part) -> usize| parts.iter().map(count).sum::<usize>();
         let is_of_one_grain = || parts.iter().all(|part| part.grain == parts[0].grain);
         let part_limit = match parts.len() > limits::COMMIT_PARTS && !is_of_one_grain() {
@@ -71,8 +77,7 @@ impl Commit {
                 return Err(StoreError::Invalid(why));
             }
         }
-        within(sum(Part::bytes), limits::COMMIT_BYTES)?;
-        Ok(Self { parts })
+        within(sum(Part::bytes), limits::COMMIT_BYTES)
     }
 
     /// The parts, in the order in which they were given.
@@ -88,7 +93,7 @@ impl Commit {
 
     /// Takes it apart again.
     pub fn into_parts(self) -> Vec<Part> {
-        self.parts
+        Arc::unwrap_or_clone(self.parts)
     }
 
     /// The parts that change their state.

@@ -40,7 +40,8 @@ impl From<u64> for KeyPart {
 impl KeyPart {
     /// The key that has these parts.
     pub fn encode(parts: &[Self]) -> Bytes {
-        let mut key = Vec::new();
+        let length = |part: &Self| if let Self::Text(text) = part { text.len() + 2 } else { 9 };
+        let mut key = Vec::with_capacity(parts.iter().map(length).sum());
         for part in parts {
             match part {
                 Self::Negative(number) => {

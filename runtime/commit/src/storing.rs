@@ -82,7 +82,7 @@ impl Active {
             parts.insert(carrier, part);
         }
         let needs_commit = carrier.is_some() || staged.iter().any(|one| one.seems_stored);
-        let parts = saving::checked(parts).map_err(unfit)?.into_parts();
+        saving::check(&parts).map_err(unfit)?;
         let mut changes = Changes { parts, needs_commit, recorded: None };
         if let Some(recorded) = self.record(fields, &mut changes, transaction) {
             recorded.await?;

@@ -134,16 +134,20 @@ fn assemble(owner: &dyn Owner, staged: &mut [Staged]) -> Result<Commit, String> 
         let (first, other) = (first.name, other.slot.name);
         return Err(format!("{first:?} and {other:?} are in different stores; declare them in one"));
     }
-    checked(staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect())
+    Commit::new(staged.iter_mut().map(|one| one.take_part(owner, &grain)).collect()).map_err(why_unfit)
 }
 
-/// A commit of these parts, or why they fit into none.
-pub(crate) fn checked(parts: Vec<Part>) -> Result<Commit, String> {
-    Commit::new(parts).map_err(|error| match error {
+/// Says why these parts fit into no commit.
+pub(crate) fn check(parts: &[Part]) -> Result<(), String> {
+    Commit::check(parts).map_err(why_unfit)
+}
+
+fn why_unfit(error: StoreError) -> String {
+    match error {
         StoreError::TooLarge { bytes, limit } => {
             format!("it has {bytes} bytes, and may have {limit}; spread them over several turns")
         }
         StoreError::Invalid(why) => why,
         error => error.to_string(),
-    })
+    }
 }

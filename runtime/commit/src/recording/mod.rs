@@ -136,7 +136,7 @@ impl Active {
             }
             parts.push(recorder.part(&source, &mut draft));
             let unfit = |why| ErrorKind::Aborted { why: format!("with its history, {why}") };
-            *parts = saving::checked(std::mem::take(parts)).map_err(unfit)?.into_parts();
+            saving::check(parts).map_err(unfit)?;
             changes.recorded = Some(Box::new(Recorded { journal, recorder: held, draft }));
             Ok(())
         }))
