@@ -5,13 +5,14 @@
 //! one step ([`STEP_ROWS`]), and writers are slowed to the engine's pace.
 
 use std::{
-    collections::BTreeMap,
+    collections::BTreeSet,
     io,
     ops::Bound::{Excluded, Included, Unbounded},
     sync::Arc,
 };
 
 use bytes::Bytes;
+use millet_core::map::HashMap;
 use parking_lot::{Mutex, RwLock};
 
 use super::{Engine, Put, successor};
@@ -22,7 +23,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// A change of this many bytes bypasses an empty buffer, as the millions of rows of a snapshot do.
 const LARGE: usize = 1 << 20;
 /// The approximate memory overhead of a row.
-const ROW_BYTES: usize = 192;
+const ROW_BYTES: usize = 224;
 /// A scan that passes this many removed keys writes them out. A queue leaves such keys before its first row.
 const PASSED_ROWS: usize = 32;
 
@@ -38,7 +39,9 @@ pub struct Memtable {
 #[derive(Default)]
 struct Rows {
     /// The new value of each changed key; `None` if it was removed.
-    changed: BTreeMap<Bytes, Option<Bytes>>,
+    changed: HashMap<Bytes, Option<Bytes>>,
+    /// The keys of `changed`. Reading or overwriting a row does not pay for their order.
+    keys: BTreeSet<Bytes>,
     bytes: usize,
     mark: Option<Bytes>,
     /// The last key that was written out; the next ones follow it.
@@ -60,16 +63,23 @@ impl Rows {
         // The value may be a part of a log entry, all of which would stay in memory with it.
         let value = value.as_deref().map(Bytes::copy_from_slice);
         self.bytes += size(key, value.as_ref());
-        if let Some(old) = self.changed.insert(key.clone(), value) {
-            self.bytes -= size(key, old.as_ref());
+        if let Some(held) = self.changed.get_mut(key) {
+            self.bytes -= size(key, std::mem::replace(held, value).as_ref());
+        } else {
+            self.changed.insert(key.clone(), value);
+            self.keys.insert(key.clone());
         }
+    }
+
+    fn row<'a>(&'a self, key: &'a Bytes) -> (&'a Bytes, &'a Option<Bytes>) {
+        (key, &self.changed[key])
     }
 
     /// The next rows to write out, in key order, wrapping around at the end.
     fn next(&self) -> Vec<Put> {
-        let behind = self.changed.range::<[u8], _>((Excluded(&*self.written), Unbounded));
+        let behind = self.keys.range::<[u8], _>((Excluded(&*self.written), Unbounded));
         let (mut next, mut bytes) = (Vec::with_capacity(STEP_ROWS), 0);
-        for (key, value) in behind.chain(&self.changed) {
+        for (key, value) in behind.chain(&self.keys).map(|key| self.row(key)) {
             if next.len() >= STEP_ROWS.min(self.changed.len()) || bytes >= STEP_BYTES {
                 break;
             }
@@ -82,6 +92,7 @@ impl Rows {
     fn forget(&mut self, written: &[Put]) {
         for (key, value) in written {
             if self.changed.remove(key).is_some() {
+                self.keys.remove(key);
                 self.bytes -= size(key, value.as_ref());
             }
         }
@@ -127,11 +138,11 @@ impl Memtable {
             // The engine may have more rows beyond this key, so the merge stops there.
             let last = below.last().map(|(key, _)| key.clone());
             let (rows, end) = (self.rows.read(), last.clone().map_or(Unbounded, Included));
-            let changed: &mut dyn Iterator<Item = _> = match direction {
-                Direction::Up => &mut rows.changed.range((Included(start), end)),
-                Direction::Down => &mut rows.changed.range((end, Excluded(start))).rev(),
+            let keys: &mut dyn Iterator<Item = _> = match direction {
+                Direction::Up => &mut rows.keys.range((Included(start), end)),
+                Direction::Down => &mut rows.keys.range((end, Excluded(start))).rev(),
             };
-            for (key, value) in merged(direction, below, changed) {
+            for (key, value) in merged(direction, below, keys.map(|key| rows.row(key))) {
                 let Some(value) = value else {
                     removed.push((key, None));
                     continue;

@@ -1,7 +1,7 @@
 //! The rules of the state store over any view of its rows: floors, versions, generations, sessions (R2,
 //! R3, R11). Pure but for reading the view; the caller commits what comes out.
 
-use std::{cell::RefCell, collections::BTreeMap, io};
+use std::io;
 
 use bytes::Bytes;
 use millet_core::{
@@ -16,16 +16,11 @@ use super::{
     command::StateResult,
     draft::Draft,
     packed::Value,
-    rows::{self, GENERATION, Head, LEDGER, Ledger, OLDEST, SEALED},
+    rows::{self, Head, Ledger},
     terms::{Fault, RowSource, Terms},
+    view::Rows,
 };
-use crate::engine::{Engine, Put};
-
-impl RowSource for dyn Engine {
-    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.get(key)
-    }
-}
+use crate::engine::Put;
 
 /// The result of one operation, and the rows that it changes. Fails only if `source` does.
 pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<Put>)> {
@@ -34,53 +29,7 @@ pub fn decide(source: &impl RowSource, op: &Op) -> io::Result<(StateResult, Vec<
     Ok((rows.apply(op, terms, true)?, rows.into_changes()))
 }
 
-/// The engine's rows and changes not yet made in it.
-pub(super) struct Rows<'a, S: ?Sized = dyn Engine> {
-    pub engine: &'a S,
-    pub changes: BTreeMap<Bytes, Option<Bytes>>,
-    /// The engine's rows that every operation asks for, once they were read: a few, and one for each type.
-    common: RefCell<Vec<Put>>,
-}
-
-impl<S: RowSource + ?Sized> RowSource for Rows<'_, S> {
-    fn row(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.get(key)
-    }
-}
-
-impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
-    pub fn new(engine: &'a S) -> Self {
-        Self { engine, changes: BTreeMap::new(), common: RefCell::default() }
-    }
-
-    /// The changes, in the order of their keys.
-    pub fn into_changes(self) -> Vec<Put> {
-        self.changes.into_iter().collect()
-    }
-
-    pub fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        match self.changes.get(key) {
-            Some(changed) => Ok(changed.clone()),
-            None => self.engine.row(key),
-        }
-    }
-
-    /// As `get`, and asks the engine only once.
-    fn get_common(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        let mut common = self.common.borrow_mut();
-        let known = || common.iter().find(|row| row.0 == key).map(|row| &row.1);
-        if let Some(row) = self.changes.get(key).or_else(known) {
-            return Ok(row.clone());
-        }
-        let row = self.engine.row(key)?;
-        common.push((Bytes::copy_from_slice(key), row.clone()));
-        Ok(row)
-    }
-
-    pub fn put(&mut self, key: Bytes, value: Bytes) {
-        self.changes.insert(key, Some(value));
-    }
-
+impl<S: RowSource + ?Sized> Rows<'_, S> {
     /// Carries out one operation. `Err`: the disk failed. An `Open` reads the stored value only if `wants_reply`.
     pub fn apply(&mut self, op: &Op, terms: Terms<'_>, wants_reply: bool) -> io::Result<StateResult> {
         let done = match op {
@@ -104,19 +53,6 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         }
     }
 
-    pub fn oldest(&self) -> io::Result<SessionId> {
-        Ok(SessionId(self.get_common(OLDEST)?.map_or(Ok(0), |b| rows::decode_u64(&b))?))
-    }
-
-    pub fn ledger(&self) -> io::Result<Option<Ledger>> {
-        self.get_common(LEDGER)?.as_deref().map(Ledger::decode).transpose()
-    }
-
-    /// The database that the store is sealed for.
-    pub fn moved_to(&self) -> io::Result<Option<String>> {
-        Ok(self.get_common(SEALED)?.as_deref().map(rows::decode_text).transpose()?.map(str::to_owned))
-    }
-
     fn check_unsealed(&self) -> Result<(), Fault> {
         self.moved_to()?.map_or(Ok(()), |target| Err(StoreError::Moved(target).into()))
     }
@@ -138,21 +74,10 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
             return Err(StoreError::SessionEnded(token.session).into());
         }
         let mut floor = Grant { generation: self.generation(ty)?, index: 0 };
-        if let Some(shard) = shard
-            && let Some(grant) = self.get(&rows::shard_key(ty, shard))?
-        {
-            floor = floor.max(rows::decode_grant(&grant)?);
+        if let Some(shard) = shard {
+            floor = floor.max(self.floor(&rows::shard_key(ty, shard))?);
         }
         fence(token.epoch, Epoch { grant: floor, activation: 0 })
-    }
-
-    /// The type's generation floor, or that of all types.
-    pub fn generation(&self, ty: &GrainType) -> io::Result<u32> {
-        let floor = |key: &[u8]| {
-            let grant = self.get_common(key)?.map_or(Ok(Grant::default()), |b| rows::decode_grant(&b))?;
-            Ok::<_, io::Error>(grant.generation)
-        };
-        Ok(floor(&rows::generation_key(ty))?.max(floor(GENERATION)?))
     }
 
     /// Fences the type's generations below that of an admitted token (R11). They are no longer granted, and a delayed
@@ -160,20 +85,13 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     fn raise_generation(&mut self, ty: &GrainType, grant: Grant) -> io::Result<()> {
         sabotage!(D6Floor, return Ok(()));
         if grant.generation > self.generation(ty)? {
-            self.put(
-                rows::generation_key(ty),
-                rows::encode_grant(Grant { generation: grant.generation, index: 0 }),
-            );
+            self.set_generation(ty, grant.generation);
         }
         Ok(())
     }
 
-    pub fn head(&self, key: &[u8]) -> io::Result<Head> {
-        self.get(key)?.map_or(Ok(Head::default()), |b| Head::decode(&b))
-    }
-
-    fn stored(&self, head: Head, value_key: &[u8]) -> io::Result<Stored> {
-        let value = if head.has_value { self.get(value_key)? } else { None };
+    fn stored(&self, head: Head, head_key: &[u8]) -> io::Result<Stored> {
+        let value = if head.has_value { self.get(&rows::value_key(head_key))? } else { None };
         whole(head, value)
     }
 
@@ -187,11 +105,11 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         check_slot(slot)?;
         self.check_unsealed()?;
         self.admit(&grain.ty, None, token)?;
-        let (head_key, value_key) = rows::row_keys(grain, slot);
+        let head_key = rows::head_key(grain, slot);
         let head = self.head(&head_key)?;
         fence(token.epoch, head.floor)?;
         let stored = match wants_reply {
-            true => self.stored(head, &value_key)?,
+            true => self.stored(head, &head_key)?,
             false => Stored::default(),
         };
         let raised = Head { floor: token.epoch, session: token.session, ..head };
@@ -210,7 +128,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
     ) -> Result<(), Fault> {
         self.check_unsealed()?;
         self.admit(ty, Some(shard), Token { epoch: Epoch { grant, activation: 0 }, session })?;
-        self.put(rows::shard_key(ty, shard), rows::encode_grant(grant));
+        self.set_floor(&rows::shard_key(ty, shard), grant);
         Ok(self.raise_generation(ty, grant)?)
     }
 
@@ -232,7 +150,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
 
     fn load(&self, grain: &GrainId, slot: &str, shard: ShardId, token: Token) -> Result<Stored, Fault> {
         check_slot(slot)?;
-        let (head, stored) = self.state(&rows::row_keys(grain, slot).0)?;
+        let (head, stored) = self.state(&rows::head_key(grain, slot))?;
         if token != Token::ABOVE_ALL {
             self.check_unsealed()?;
         }
@@ -258,7 +176,7 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         if let Some(bytes) = value.map(Bytes::len).filter(|n| *n > limits::STATE_BYTES) {
             return Err(StoreError::TooLarge { bytes, limit: limits::STATE_BYTES }.into());
         }
-        let head = self.admitted_head(write)?;
+        let (key, head) = self.admitted_head(write)?;
         let is_new = match head.version {
             // The write that is stored, once more (R3).
             stored if stored == write.version.next() && head.writer == write.token.epoch => Ok(false),
@@ -267,9 +185,9 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         };
         if self.unless_moved(is_new)? {
             let mut draft = Draft::new(self, self.ledger()?, terms);
-            draft.write(write, head, value, &[])?;
+            draft.write(write, (key, head), value, &[])?;
             let changes = draft.finish()?;
-            self.changes.extend(changes);
+            self.accept(changes);
             self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;
         }
         Ok(write.version.next())
@@ -280,15 +198,15 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         let (mut stored, mut changed) = (Vec::new(), Vec::new());
         for part in commit.parts() {
             check_slot(part.write().slot)?;
-            let head = self.admitted_head(part.write())?;
+            let (key, head) = self.admitted_head(part.write())?;
             stored.push((head.version, head.writer));
-            changed.extend((*part.change() != Change::Check).then_some(head));
+            changed.extend((*part.change() != Change::Check).then_some((key, head)));
         }
         if self.unless_moved(commit.is_new(&stored))? {
             let mut draft = Draft::new(self, self.ledger()?, terms);
             draft.commit(commit, changed)?;
             let changes = draft.finish()?;
-            self.changes.extend(changes);
+            self.accept(changes);
             for write in commit.changes().map(|part| part.write()) {
                 self.raise_generation(&write.grain.ty, write.token.epoch.grant)?;
             }
@@ -296,12 +214,20 @@ impl<'a, S: RowSource + ?Sized> Rows<'a, S> {
         Ok(())
     }
 
-    /// The head of the state, if the token passes every floor.
-    fn admitted_head(&self, write: Write<'_>) -> Result<Head, Fault> {
+    fn accept(&mut self, (changes, ledger): (Vec<Put>, Option<Ledger>)) {
+        self.changes.extend(changes);
+        if let Some(ledger) = ledger {
+            self.set_ledger(ledger);
+        }
+    }
+
+    /// The head of the state and its key, if the token passes every floor.
+    fn admitted_head(&self, write: Write<'_>) -> Result<(Bytes, Head), Fault> {
         self.admit(&write.grain.ty, write.shard, write.token)?;
-        let head = self.head(&rows::row_keys(write.grain, write.slot).0)?;
+        let key = rows::head_key(write.grain, write.slot);
+        let head = self.head(&key)?;
         fence(write.token.epoch, head.floor)?;
-        Ok(head)
+        Ok((key, head))
     }
 }
 

@@ -1,14 +1,19 @@
 //! The commands and replies of the `state` group: a version byte, then postcard.
 //! Golden bytes fix the format, because a later release must read the log of an earlier one.
 
+mod op;
+
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use millet_core::{
-    Epoch, GrainId, GrainType, Grant, SessionId, ShardId,
-    store::{Change, Commit, MessageId, Outgoing, Part, StoreError, Stored, Token, Version, Write},
+    Epoch, SessionId,
+    store::{StoreError, Stored, Version},
 };
 use millet_proto::state::{Done, Op};
-use serde::{Deserialize, Serialize, de};
+use serde::{Deserialize, Serialize};
 
+use self::op::{OpForm, OpReader};
 use super::packed::PackedOp;
 use crate::group::Blob;
 
@@ -62,7 +67,8 @@ impl StateCommand {
             Self::Batch(ops) => CommandForm::Batch(ops.iter().map(OpForm::from).collect()),
             Self::OldestLiving(session) => CommandForm::OldestLiving(*session),
             Self::Packed { ops, quota_bytes, timed_limit } => {
-                let ops = ops.iter().map(|packed| (OpForm::from(&packed.op), packed.are_compressed.clone()));
+                let ops =
+                    ops.iter().map(|packed| (OpForm::from(&packed.op), Cow::from(&packed.are_compressed)));
                 let (ops, quota_bytes) = (ops.collect(), *quota_bytes);
                 match *timed_limit {
                     None => CommandForm::Packed { ops, quota_bytes },
@@ -78,13 +84,18 @@ impl StateCommand {
 
     /// Decodes a command from the log.
     pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let what = "state command";
-        let op = |form: OpForm| Op::try_from(form).map_err(|e| Unreadable { what, why: e.to_string() });
-        let packed = |ops: Vec<(OpForm, Vec<bool>)>| {
-            let one = |(form, are_compressed)| op(form).map(|op| PackedOp { op, are_compressed });
+        Self::decode_shared(&Bytes::copy_from_slice(bytes))
+    }
+
+    /// As `decode`. The command's values keep `entry` in memory.
+    pub(super) fn decode_shared(entry: &Bytes) -> Result<Self, Unreadable> {
+        let (what, mut reader) = ("state command", OpReader::new(entry));
+        let mut op = |form| reader.op(form).map_err(|why| Unreadable { what, why });
+        let mut packed = |ops: Vec<(_, Cow<'_, [bool]>)>| {
+            let one = |(form, flags)| op(form).map(|op| PackedOp { op, are_compressed: Vec::from(flags) });
             ops.into_iter().map(one).collect::<Result<Vec<_>, _>>()
         };
-        Ok(match decode(bytes, what)? {
+        Ok(match decode(entry, what)? {
             CommandForm::Batch(ops) => Self::Batch(ops.into_iter().map(op).collect::<Result<_, _>>()?),
             CommandForm::Packed { ops, quota_bytes } => {
                 Self::Packed { ops: packed(ops)?, quota_bytes, timed_limit: None }
@@ -120,7 +131,7 @@ fn encode<T: Serialize>(form: &T) -> Bytes {
     Bytes::from(bytes)
 }
 
-fn decode<T: de::DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T, Unreadable> {
+fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8], what: &'static str) -> Result<T, Unreadable> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => {
             let read = postcard::take_from_bytes(rest);
@@ -138,159 +149,12 @@ fn decode<T: de::DeserializeOwned>(bytes: &[u8], what: &'static str) -> Result<T
 }
 
 #[derive(Serialize, Deserialize)]
-enum CommandForm {
-    Batch(Vec<OpForm>),
+enum CommandForm<'a> {
+    Batch(#[serde(borrow)] Vec<OpForm<'a>>),
     OldestLiving(SessionId),
-    Packed { ops: Vec<(OpForm, Vec<bool>)>, quota_bytes: u64 },
+    Packed { ops: Vec<(OpForm<'a>, Cow<'a, [bool]>)>, quota_bytes: u64 },
     Seal { target: String, only_if_empty: bool },
-    Budgeted { ops: Vec<(OpForm, Vec<bool>)>, quota_bytes: u64, timed_limit: u64 },
-}
-
-#[derive(Serialize, Deserialize)]
-enum OpForm {
-    Open {
-        grain: GrainId,
-        slot: String,
-        epoch: Epoch,
-        session: SessionId,
-    },
-    OpenShard {
-        ty: GrainType,
-        shard: ShardId,
-        grant: Grant,
-        session: SessionId,
-    },
-    Load {
-        grain: GrainId,
-        slot: String,
-        shard: ShardId,
-        epoch: Epoch,
-        session: SessionId,
-    },
-    Write {
-        grain: GrainId,
-        slot: String,
-        shard: Option<ShardId>,
-        epoch: Epoch,
-        session: SessionId,
-        version: Version,
-        value: Option<Blob>,
-    },
-    Commit(Vec<PartForm>),
-}
-
-#[derive(Serialize, Deserialize)]
-struct PartForm {
-    grain: GrainId,
-    slot: String,
-    shard: Option<ShardId>,
-    epoch: Epoch,
-    session: SessionId,
-    version: Version,
-    change: ChangeForm,
-    rows: Vec<(Blob, Option<Blob>)>,
-    /// Receiver, time and body.
-    sent: Vec<(GrainId, u64, Blob)>,
-    /// Time and number.
-    taken: Vec<(u64, u64)>,
-}
-
-#[derive(Serialize, Deserialize)]
-enum ChangeForm {
-    Check,
-    Save(Blob),
-    Clear,
-}
-
-impl From<&Part> for PartForm {
-    fn from(part: &Part) -> Self {
-        let Write { grain, slot, shard, token: Token { epoch, session }, version } = part.write();
-        let change = match part.change() {
-            Change::Check => ChangeForm::Check,
-            Change::Save(value) => ChangeForm::Save(Blob(value.clone())),
-            Change::Clear => ChangeForm::Clear,
-        };
-        let rows = part.rows().iter().cloned().map(|(key, value)| (Blob(key), value.map(Blob))).collect();
-        let sent = part.sent().iter().cloned().map(|sent| (sent.to, sent.due_ms, Blob(sent.body))).collect();
-        let taken = part.taken().iter().map(|id| (id.due_ms, id.number)).collect();
-        let (grain, slot) = (grain.clone(), slot.to_owned());
-        Self { grain, slot, shard, epoch, session, version, change, rows, sent, taken }
-    }
-}
-
-impl From<PartForm> for Part {
-    fn from(form: PartForm) -> Self {
-        let PartForm { grain, slot, shard, epoch, session, version, change, rows, sent, taken } = form;
-        let change = match change {
-            ChangeForm::Check => Change::Check,
-            ChangeForm::Save(Blob(value)) => Change::Save(value),
-            ChangeForm::Clear => Change::Clear,
-        };
-        Self::new(
-            Write { grain: &grain, slot: &slot, shard, token: Token { epoch, session }, version },
-            change,
-        )
-        .with_rows(rows.into_iter().map(|(key, value)| (key.0, value.map(|b| b.0))).collect())
-        .with_sent(sent.into_iter().map(|(to, due_ms, Blob(body))| Outgoing { to, due_ms, body }).collect())
-        .with_taken(taken.into_iter().map(|(due_ms, number)| MessageId { due_ms, number }).collect())
-    }
-}
-
-impl From<&Op> for OpForm {
-    fn from(op: &Op) -> Self {
-        match op {
-            Op::Open { grain, slot, token } => Self::Open {
-                grain: grain.clone(),
-                slot: slot.clone(),
-                epoch: token.epoch,
-                session: token.session,
-            },
-            Op::OpenShard { ty, shard, grant, session } => {
-                Self::OpenShard { ty: ty.clone(), shard: *shard, grant: *grant, session: *session }
-            }
-            Op::Load { grain, slot, shard, token } => Self::Load {
-                grain: grain.clone(),
-                slot: slot.clone(),
-                shard: *shard,
-                epoch: token.epoch,
-                session: token.session,
-            },
-            Op::Write { grain, slot, shard, token, version, value } => Self::Write {
-                grain: grain.clone(),
-                slot: slot.clone(),
-                shard: *shard,
-                epoch: token.epoch,
-                session: token.session,
-                version: *version,
-                value: value.clone().map(Blob),
-            },
-            Op::Commit(commit) => Self::Commit(commit.parts().iter().map(PartForm::from).collect()),
-        }
-    }
-}
-
-impl TryFrom<OpForm> for Op {
-    type Error = StoreError;
-    fn try_from(form: OpForm) -> Result<Self, StoreError> {
-        Ok(match form {
-            OpForm::Open { grain, slot, epoch, session } => {
-                Self::Open { grain, slot, token: Token { epoch, session } }
-            }
-            OpForm::OpenShard { ty, shard, grant, session } => Self::OpenShard { ty, shard, grant, session },
-            OpForm::Load { grain, slot, shard, epoch, session } => {
-                Self::Load { grain, slot, shard, token: Token { epoch, session } }
-            }
-            OpForm::Write { grain, slot, shard, epoch, session, version, value } => Self::Write {
-                grain,
-                slot,
-                shard,
-                token: Token { epoch, session },
-                version,
-                value: value.map(|b| b.0),
-            },
-            OpForm::Commit(parts) => Self::Commit(Commit::new(parts.into_iter().map(Part::from).collect())?),
-        })
-    }
+    Budgeted { ops: Vec<(OpForm<'a>, Cow<'a, [bool]>)>, quota_bytes: u64, timed_limit: u64 },
 }
 
 #[derive(Serialize, Deserialize)]

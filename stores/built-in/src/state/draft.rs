@@ -12,9 +12,10 @@ use millet_core::{
 use super::{
     keys,
     packed::Value,
-    rows::{self, Extent, Head, LEDGER, Ledger},
+    rows::{self, Extent, Head, Ledger},
     terms::{Fault, RowSource, Terms},
 };
+use crate::engine::Put;
 
 /// How the text of a refusal by the quota begins.
 const OVER_QUOTA: &str = "the built-in store has reached its quota";
@@ -30,7 +31,10 @@ pub fn is_over_quota(error: &StoreError) -> bool {
 /// The changes of one operation.
 pub(super) struct Draft<'a> {
     rows: &'a dyn RowSource,
-    changes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Of states and tables. A commit names each of them once, so none is read again.
+    changes: Vec<Put>,
+    /// Of messages and their counts, which can change several times.
+    inboxes: BTreeMap<Bytes, Option<Bytes>>,
     are_compressed: slice::Iter<'a, bool>,
     quota_bytes: u64,
     timed_limit: Option<u64>,
@@ -66,11 +70,12 @@ impl Size {
 
 impl<'a> Draft<'a> {
     pub fn new(rows: &'a dyn RowSource, ledger: Option<Ledger>, terms: Terms<'a>) -> Self {
-        let (changes, added, removed) = Default::default();
+        let (inboxes, added, removed) = Default::default();
         let (are_compressed, quota_bytes) = (terms.are_compressed.iter(), terms.quota_bytes);
         Self {
             rows,
-            changes,
+            changes: Vec::with_capacity(8),
+            inboxes,
             are_compressed,
             quota_bytes,
             timed_limit: terms.timed_limit,
@@ -80,8 +85,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Adds a commit. `heads` has the stored head of each part that changes its state.
-    pub fn commit(&mut self, commit: &Commit, heads: Vec<Head>) -> Result<(), Fault> {
+    /// Adds a commit. `heads` has the key and stored head of each part that changes its state.
+    pub fn commit(&mut self, commit: &Commit, heads: Vec<(Bytes, Head)>) -> Result<(), Fault> {
         self.ledger.get_or_insert_default();
         for (to, budget) in commit.growing_budgets() {
             self.check_room(to, budget)?;
@@ -103,7 +108,7 @@ impl<'a> Draft<'a> {
     pub fn write(
         &mut self,
         write: Write<'_>,
-        old: Head,
+        (head_key, old): (Bytes, Head),
         value: Option<&Bytes>,
         table: &[RowChange],
     ) -> io::Result<()> {
@@ -113,7 +118,7 @@ impl<'a> Draft<'a> {
         let Token { epoch, session } = write.token;
         let (version, has_value) = (write.version.next(), value.is_some());
         let mut new = Head { floor: epoch, session, version, writer: epoch, has_value, extent: None };
-        let (head_key, value_key) = rows::row_keys(write.grain, write.slot);
+        let value_key = rows::value_key(&head_key);
         if self.ledger.is_some() {
             new.extent = Some(extent);
             let before = self.plain_bytes(old, &value_key)?;
@@ -128,14 +133,15 @@ impl<'a> Draft<'a> {
             }
             self.added.add_state(&head_key, new, after);
         }
-        self.changes.insert(head_key, Some(new.encode()));
-        self.changes.insert(value_key, value.map(|value| value.bytes));
+        self.changes.push((head_key, Some(new.encode())));
+        self.changes.push((value_key, value.map(|value| value.bytes)));
         Ok(())
     }
 
-    /// The changes, unless they grow the store beyond its quota.
-    pub fn finish(mut self) -> Result<BTreeMap<Bytes, Option<Bytes>>, StoreError> {
-        let Some(ledger) = self.ledger else { return Ok(self.changes) };
+    /// The changes and the new ledger, unless they grow the store beyond its quota.
+    pub fn finish(mut self) -> Result<(Vec<Put>, Option<Ledger>), StoreError> {
+        self.changes.extend(self.inboxes);
+        let Some(ledger) = self.ledger else { return Ok((self.changes, None)) };
         let stored_bytes = ledger
             .stored_bytes
             .saturating_add(self.added.stored_bytes)
@@ -146,12 +152,11 @@ impl<'a> Draft<'a> {
                 self.quota_bytes
             )));
         }
-        self.changes.insert(Bytes::from_static(LEDGER), Some(Ledger { stored_bytes, ..ledger }.encode()));
-        Ok(self.changes)
+        Ok((self.changes, Some(Ledger { stored_bytes, ..ledger })))
     }
 
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.changes.get(key).cloned().map_or_else(|| self.rows.row(key), Ok)
+        self.inboxes.get(key).cloned().map_or_else(|| self.rows.row(key), Ok)
     }
 
     fn next_value(&mut self, bytes: &Bytes) -> Value {
@@ -175,24 +180,25 @@ impl<'a> Draft<'a> {
         let prefix = keys::table_prefix(write.grain, write.slot);
         let put = |(key, value): &RowChange| {
             let value = value.as_ref().map(|bytes| self.next_value(bytes));
-            self.put_row(keys::joined(&prefix, key), value)
+            let key = keys::joined(&prefix, key);
+            let change = self.count_row(&key, self.row(&key)?.as_ref(), value.as_ref());
+            self.changes.push((key, value.as_ref().map(Value::encode_row)));
+            Ok(change)
         };
         changes.iter().map(put).sum()
     }
 
-    /// Sets or removes a table's row or a message. Returns the change in their number.
-    fn put_row(&mut self, key: Bytes, new: Option<Value>) -> io::Result<i64> {
-        let old = self.get(&key)?.as_ref().map(Value::decode_row).transpose()?;
-        Ok(self.replace_row(key, old.as_ref(), new.as_ref()))
+    fn row(&self, key: &[u8]) -> io::Result<Option<Value>> {
+        self.get(key)?.as_ref().map(Value::decode_row).transpose()
     }
 
-    fn replace_row(&mut self, key: Bytes, old: Option<&Value>, new: Option<&Value>) -> i64 {
+    /// Counts the bytes of a table's row or a message that is set or removed. Returns the change in their number.
+    fn count_row(&mut self, key: &[u8], old: Option<&Value>, new: Option<&Value>) -> i64 {
         for (size, value) in [(&mut self.removed, old), (&mut self.added, new)] {
             if let Some(value) = value {
-                size.add_row(&key, value.extent());
+                size.add_row(key, value.extent());
             }
         }
-        self.changes.insert(key, new.map(Value::encode_row));
         i64::from(new.is_some()) - i64::from(old.is_some())
     }
 
@@ -216,14 +222,13 @@ impl<'a> Draft<'a> {
 
     fn put_message(&mut self, grain: &GrainId, id: MessageId, body: Option<Value>) -> io::Result<()> {
         let key = keys::message_key(grain, id);
-        let change = match body {
-            // Its number is new, so it replaces nothing.
-            Some(_) => self.replace_row(key, None, body.as_ref()),
-            None => self.put_row(key, None)?,
-        };
+        // A new message has a new number, so it replaces nothing.
+        let old = if body.is_some() { None } else { self.row(&key)? };
+        let change = self.count_row(&key, old.as_ref(), body.as_ref());
+        self.inboxes.insert(key, body.as_ref().map(Value::encode_row));
         for key in [keys::message_count_key(grain), keys::time_key(grain, id.due_ms)] {
             let count = self.count(&key)?.saturating_add_signed(change);
-            self.changes.insert(key, (count > 0).then(|| rows::encode_u64(count)));
+            self.inboxes.insert(key, (count > 0).then(|| rows::encode_u64(count)));
         }
         Ok(())
     }

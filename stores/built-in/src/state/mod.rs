@@ -16,6 +16,7 @@ mod recover;
 mod rows;
 mod terms;
 mod upkeep;
+mod view;
 mod walk;
 
 use std::{
@@ -34,7 +35,6 @@ use millet_proto::state::{Done, Found, Op, Query};
 use parking_lot::RwLock;
 use xxhash_rust::xxh3::Xxh3;
 
-use self::{apply::Rows, copy::Copied, terms::Terms};
 pub use self::{
     apply::decide,
     command::{StateCommand, StateReply, StateResult, Unreadable},
@@ -43,6 +43,7 @@ pub use self::{
     recover::{StateSurvey, recover, survey},
     terms::RowSource,
 };
+use self::{copy::Copied, terms::Terms, view::Rows};
 use crate::{
     engine::{Engine, successor},
     group::{Applied, ApplyEntry, GroupMachine, SnapshotSource},
@@ -157,7 +158,7 @@ impl GroupMachine for StateGroup {
                 let why = format!("entry {} was to be applied after entry {}", entry.index, applied.index);
                 return Err(io::Error::new(io::ErrorKind::InvalidData, why));
             }
-            let command = entry.command.as_deref().map(StateCommand::decode).transpose();
+            let command = entry.command.as_ref().map(StateCommand::decode_shared).transpose();
             let command = command.map_err(|e| {
                 io::Error::new(io::ErrorKind::InvalidData, format!("entry {}: {e}", entry.index))
             })?;
@@ -239,9 +240,11 @@ impl StateReader {
 fn apply_ops<'a>(
     rows: &mut Rows<'_>,
     entry: &ApplyEntry,
-    ops: impl Iterator<Item = (&'a Op, Terms<'a>)>,
+    ops: impl ExactSizeIterator<Item = (&'a Op, Terms<'a>)>,
 ) -> io::Result<Vec<StateResult>> {
     let (mut results, mut bytes) = (Vec::new(), 0);
+    // The heads and values of two states each.
+    rows.changes.reserve(4 * ops.len());
     for (position, (op, terms)) in ops.enumerate() {
         // Clients ask for the rest again.
         let wants_reply = entry.wanted && bytes < REPLY_BYTES;

@@ -12,11 +12,11 @@ use millet_proto::state::{Found, Query};
 use parking_lot::RwLock;
 
 use super::{
-    apply::Rows,
     due,
     keys::{self, joined, under},
     packed::Value,
     rows::{self, Head},
+    view::Rows,
     walk::Scanner,
 };
 use crate::engine::{Engine, successor};
@@ -65,7 +65,7 @@ impl Reads<'_> {
 
     fn table(&self, range: &RowRange) -> io::Result<RowPage> {
         let _one_instant = self.changing.read();
-        let head = self.rows.head(&rows::row_keys(&range.grain, &range.slot).0)?;
+        let head = self.rows.head(&rows::head_key(&range.grain, &range.slot))?;
         if head.row_count() == 0 {
             return Ok(RowPage { version: head.version, rows: Page::default() });
         }
@@ -106,7 +106,7 @@ impl Reads<'_> {
 
     fn scan(&self, scan: &Scan) -> io::Result<Page<Scanned>> {
         let all = under(&rows::slot_prefix(b'h', &scan.ty, &scan.slot));
-        let head_key = |key: &Key| rows::row_keys(&GrainId::new(scan.ty.clone(), key.clone()), &scan.slot).0;
+        let head_key = |key: &Key| rows::head_key(&GrainId::new(scan.ty.clone(), key.clone()), &scan.slot);
         let start = match &scan.from {
             Bound::Included(key) => head_key(key),
             Bound::Excluded(key) => successor(&head_key(key)),

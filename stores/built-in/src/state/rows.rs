@@ -101,50 +101,45 @@ impl Ledger {
 /// What the keys of this kind, type and slot begin with.
 pub(super) fn slot_prefix(kind: u8, ty: &GrainType, slot: &str) -> BytesMut {
     let mut k = BytesMut::with_capacity(64);
-    k.put_u8(kind);
-    k.put_u64(ty.id());
-    k.put_u8(u8::try_from(slot.len()).expect("slots are checked against their limit"));
+    k.put_slice(&key_start(kind, ty, slot));
     k.put_slice(slot.as_bytes());
     k
 }
 
-/// Keys of a grain's state: head and value.
-pub(super) fn row_keys(grain: &GrainId, slot: &str) -> (Bytes, Bytes) {
-    let mut k = slot_prefix(b'h', &grain.ty, slot);
-    match &grain.key {
-        Key::Int(n) => {
-            k.put_u8(0);
-            k.put_u64(*n);
-        }
-        Key::Text(text) => {
-            k.put_u8(1);
-            k.put_slice(text.as_bytes());
-        }
-    }
-    let head = k.clone().freeze();
-    (head, value_key(k))
+/// The key of a state's head.
+pub(super) fn head_key(grain: &GrainId, slot: &str) -> Bytes {
+    let (kind, key): (u8, &[u8]) = match &grain.key {
+        Key::Int(n) => (0, &n.to_be_bytes()),
+        Key::Text(text) => (1, text.as_bytes()),
+    };
+    [&key_start(b'h', &grain.ty, slot)[..], slot.as_bytes(), &[kind], key].concat().into()
 }
 
 /// The value's key of a head's key.
-pub(super) fn value_key(head: impl Into<BytesMut>) -> Bytes {
-    let mut k = head.into();
+pub(super) fn value_key(head: &[u8]) -> Bytes {
+    let mut k = head.to_vec();
     k[0] = b'v';
-    k.freeze()
+    k.into()
 }
 
-pub(super) fn generation_key(ty: &GrainType) -> Bytes {
-    let mut k = BytesMut::with_capacity(9);
-    k.put_u8(b'g');
-    k.put_u64(ty.id());
-    k.freeze()
+pub(super) fn generation_key(ty: &GrainType) -> [u8; 9] {
+    typed(b'g', ty, &[])
 }
 
-pub(super) fn shard_key(ty: &GrainType, shard: ShardId) -> Bytes {
-    let mut k = BytesMut::with_capacity(13);
-    k.put_u8(b's');
-    k.put_u64(ty.id());
-    k.put_u32(shard.0);
-    k.freeze()
+pub(super) fn shard_key(ty: &GrainType, shard: ShardId) -> [u8; 13] {
+    typed(b's', ty, &shard.0.to_be_bytes())
+}
+
+/// What stands before the slot's name.
+fn key_start(kind: u8, ty: &GrainType, slot: &str) -> [u8; 10] {
+    typed(kind, ty, &[u8::try_from(slot.len()).expect("slots are checked against their limit")])
+}
+
+fn typed<const N: usize>(kind: u8, ty: &GrainType, rest: &[u8]) -> [u8; N] {
+    let mut k = [kind; N];
+    k[1..9].copy_from_slice(&ty.id().to_be_bytes());
+    k[9..].copy_from_slice(rest);
+    k
 }
 
 impl Head {
@@ -311,10 +306,10 @@ mod tests {
         assert_eq!(Head::decode(&counted.encode()).unwrap(), counted);
         let ledger = Ledger { stored_bytes: 5, last_message: 6, ..Ledger::default() };
         assert_eq!(hex(&ledger.encode()), concat!("01", "0000000000000005", "0000000000000006", "68"));
-        let (head, value) = row_keys(&grain(42), "ab");
+        let head = head_key(&grain(42), "ab");
+        let value = value_key(&head);
         assert_eq!(hex(&head), concat!("68", "27d3b7b6656742e4", "02", "6162", "00", "000000000000002a"));
         assert_eq!(hex(&value), concat!("76", "27d3b7b6656742e4", "02", "6162", "00", "000000000000002a"));
-        assert_eq!(value_key(BytesMut::from(&head[..])), value);
         assert_eq!(hex(&shard_key(&grain(1).ty, ShardId(3))), concat!("73", "27d3b7b6656742e4", "00000003"));
         assert_eq!(hex(&generation_key(&grain(1).ty)), concat!("67", "27d3b7b6656742e4"));
         assert_eq!(hex(&encode_grant(e(9).grant)), concat!("01", "00000001", "0000000000000009"));
@@ -325,7 +320,7 @@ mod tests {
         let text = |s: &str| grain(Key::text(s).unwrap());
         let rows =
             [(grain(1), "a"), (grain(1), "ab"), (text("b1"), "a"), (text("1"), "ab"), (text("1"), "a")];
-        let keys: std::collections::BTreeSet<Bytes> = rows.iter().map(|(g, s)| row_keys(g, s).0).collect();
+        let keys: std::collections::BTreeSet<Bytes> = rows.iter().map(|(g, s)| head_key(g, s)).collect();
         assert_eq!(keys.len(), rows.len());
     }
 

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use millet_core::SessionId;
 
 use super::{
-    apply::Rows,
     keys,
     packed::Value,
-    rows::{self, HEADS_END, HEADS_START, Head, LEDGER, OLDEST, SEALED, SWEEP},
+    rows::{self, HEADS_END, HEADS_START, Head, SWEEP},
+    view::Rows,
     walk::Scanner,
 };
 use crate::engine::successor;
@@ -51,7 +51,7 @@ impl Rows<'_> {
             return Ok(());
         }
         let oldest = oldest.max(self.oldest()?);
-        self.put(Bytes::from_static(OLDEST), rows::encode_u64(oldest.0));
+        self.set_oldest(oldest);
         let from = self.engine.get(SWEEP)?.unwrap_or(Bytes::from_static(HEADS_START));
         let page = self.heads(from)?;
         let mut next = Bytes::from_static(HEADS_START);
@@ -88,7 +88,7 @@ impl Rows<'_> {
             }
             let head = Head::decode(&head)?;
             if head.has_value && head.extent.is_none() {
-                let value = self.get(&rows::value_key(&key[..]))?.ok_or_else(rows::unreadable)?;
+                let value = self.get(&rows::value_key(&key))?.ok_or_else(rows::unreadable)?;
                 let head =
                     Head { extent: Some(Value { bytes: value, is_compressed: false }.extent()), ..head };
                 bytes += head.counted_bytes(&key);
@@ -96,7 +96,7 @@ impl Rows<'_> {
             }
         }
         ledger.stored_bytes = ledger.stored_bytes.saturating_add(bytes);
-        self.put(Bytes::from_static(LEDGER), ledger.encode());
+        self.set_ledger(ledger);
         Ok(())
     }
 
@@ -108,7 +108,7 @@ impl Rows<'_> {
         let stays =
             self.moved_to()?.is_some() || only_if_empty && (has(keys::VALUES)? || has(keys::MESSAGES)?);
         if !stays {
-            self.put(Bytes::from_static(SEALED), target.into());
+            self.set_moved_to(target);
         }
         self.moved_to()
     }

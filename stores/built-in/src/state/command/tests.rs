@@ -1,6 +1,9 @@
 //! The golden bytes of commands and replies, and bytes that are refused.
 
-use millet_core::Key;
+use millet_core::{
+    GrainId, GrainType, Grant, Key, ShardId,
+    store::{Change, Commit, MessageId, Outgoing, Part, Token, Write},
+};
 
 use super::*;
 
