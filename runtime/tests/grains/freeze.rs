@@ -200,7 +200,7 @@ async fn r4_calls_are_refused_while_an_end_waits_for_the_thaw() {
 
 /// R4: a turn that ends in a freeze saves after the thaw, though its caller has given up by then.
 /// Shows G4c.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn r4_what_a_turn_changed_in_a_freeze_is_saved_after_the_thaw() {
     let bench = Bench::of::<Saved>();
     let owners = bench.owners.clone();

@@ -84,7 +84,7 @@ async fn pages_of_ten_thousand_grains_hold_each_once() {
         bench.get::<A>(n).tell_add(1).expect("taken");
     }
     bench.get::<B>(5).add(1).await.expect("runs");
-    until_async("all are active and idle", async || bench.runtime.stats().turns == 10_001, LONG).await;
+    until_async("all are active", async || bench.runtime.stats().turns == 10_001, LONG).await;
     for limit in [7, 1000, 20_000] {
         let pages = pages(&bench, &GrainFilter::default(), limit).await;
         assert!(pages.iter().all(|p| p.len() <= limit));
@@ -121,10 +121,15 @@ async fn pages_of_ten_thousand_grains_hold_each_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stuck_grain_is_found_among_ten_thousand() {
     let bench = Bench::of::<A>();
+    bench.clock.stop();
     for n in 0..10_000 {
         bench.get::<A>(n).tell_add(1).expect("taken");
     }
-    until_async("all have run", async || bench.runtime.stats().turns == 10_000, LONG).await;
+    until_async("all turns have started", async || bench.runtime.stats().turns == 10_000, LONG).await;
+    let all = GrainFilter::default();
+    let are_idle =
+        async || pages(&bench, &all, 10_000).await.iter().flatten().all(|r| r.phase == GrainPhase::Idle);
+    until_async("all turns have ended", are_idle, LONG).await;
     let (turn, release) = hold::<A>(&bench, 77).await;
     for _ in 0..300 {
         bench.get::<A>(77).with_deadline(Duration::from_secs(60)).tell_add(1).expect("taken");
@@ -135,10 +140,7 @@ async fn a_stuck_grain_is_found_among_ten_thousand() {
     assert_eq!(found.iter().map(key).collect::<Vec<_>>(), [77]);
     let running = found[0].running.clone().expect("a turn");
     assert_eq!((running.what, found[0].phase, found[0].mailbox), ("Do", GrainPhase::Running, 300));
-    assert!(
-        running.lasts >= Duration::from_secs(30) && running.lasts < Duration::from_secs(45),
-        "{running:?}"
-    );
+    assert_eq!(running.lasts, Duration::from_secs(30));
     assert_eq!((found[0].idle, found[0].activation.is_some()), (Duration::ZERO, true));
     assert_eq!(bench.runtime.count(&long).await, [(grain::<A>(0).ty, 1)]);
     let crowded = GrainFilter { mailbox: 300, ..GrainFilter::default() };
@@ -149,7 +151,6 @@ async fn a_stuck_grain_is_found_among_ten_thousand() {
     let (second, release_second) = hold::<A>(&bench, 5).await;
     bench.clock.skip(SECOND);
     let (third, release_third) = hold::<A>(&bench, 9).await;
-    let all = GrainFilter::default();
     let top = bench.runtime.top(&all, GrainOrder::Running, 2).await;
     assert_eq!(top.iter().map(key).collect::<Vec<_>>(), [77, 5]);
     let top = bench.runtime.top(&all, GrainOrder::Mailbox, 1).await;
@@ -234,7 +235,7 @@ async fn a_grain_that_waits_for_its_lease_is_seen() {
 }
 
 /// States are shown as they are, unsaved changes too; nobody's use of the grain, nothing saved by it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn states_are_shown_without_saving_or_using_the_grain() {
     let bench = Bench::of::<Kept>();
     let id = grain::<Kept>(1);
@@ -244,11 +245,11 @@ async fn states_are_shown_without_saving_or_using_the_grain() {
     assert_eq!(report.notes, ["state \"one\" has changes that are not saved yet"]);
     assert_eq!(bench.store.count("save"), 0);
     assert_eq!(bench.runtime.report(&id, None).await.states, []);
-    let since = std::time::Instant::now();
-    while bench.runtime.activations() > 0 {
+    let is_collected = async || {
         bench.runtime.report(&id, Some(SECOND)).await;
-        assert!(since.elapsed() < LONG, "looking keeps it from being collected");
-    }
+        bench.runtime.activations() == 0
+    };
+    until_async("it is collected although it is looked at", is_collected, LONG).await;
     assert_eq!(bench.store.count("save"), 1, "the last one, of the write-behind state");
     let gone = bench.runtime.report(&id, Some(SECOND)).await;
     assert_eq!((gone.row, gone.states), (None, vec![]));
@@ -257,7 +258,7 @@ async fn states_are_shown_without_saving_or_using_the_grain() {
 
 /// A busy grain is not waited for any longer than asked, however often it is looked at; readers go on
 /// meanwhile.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_busy_grain_says_that_it_is_busy() {
     let bench = Bench::of::<Kept>();
     let id = grain::<Kept>(1);
@@ -300,18 +301,18 @@ async fn r12_states_are_not_shown_without_the_right_to_run() {
     let bench = Bench::of::<A>();
     bench.get::<A>(1).add(1).await.expect("runs");
     bench.owners.freeze();
-    let report = bench.runtime.report(&grain::<A>(1), Some(SECOND)).await;
+    let report = bench.runtime.report(&grain::<A>(1), Some(LONG)).await;
     assert!(report.notes[0].contains("frozen"), "{:?}", report.notes);
     bench.owners.thaw();
-    let report = bench.runtime.report(&grain::<A>(1), Some(SECOND)).await;
+    let report = bench.runtime.report(&grain::<A>(1), Some(LONG)).await;
     assert_eq!(report.notes, Vec::<String>::new());
     bench.owners.die();
-    let report = bench.runtime.report(&grain::<A>(1), Some(SECOND)).await;
+    let report = bench.runtime.report(&grain::<A>(1), Some(LONG)).await;
     assert!(report.notes[0].contains("right to run the grain has ended"), "{:?}", report.notes);
 }
 
 /// Panics, failed activations and failed saves are remembered with what failed and when.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_last_failures_of_a_grain_are_shown() {
     let bench = Bench::of::<Kept>();
     let id = grain::<Kept>(1);
@@ -373,11 +374,13 @@ async fn grains_in_quarantine_are_listed_and_released() {
 async fn lists_run_beside_calls() {
     let bench = Arc::new(Bench::of::<Kept>());
     let stop = Arc::new(AtomicBool::new(false));
+    let began = Arc::new(Notify::new());
     let lists = tokio::spawn({
-        let (bench, stop) = (bench.clone(), stop.clone());
+        let (bench, stop, began) = (bench.clone(), stop.clone(), began.clone());
         async move {
             let mut n = 0;
             while !stop.load(Ordering::SeqCst) {
+                began.notify_one();
                 pages(&bench, &GrainFilter::default(), 3).await;
                 bench.runtime.top(&GrainFilter::default(), GrainOrder::Idle, 3).await;
                 bench.runtime.report(&grain::<Kept>(n % 10), Some(SECOND)).await;
@@ -386,6 +389,7 @@ async fn lists_run_beside_calls() {
             n
         }
     });
+    began.notified().await;
     for round in 1..=200 {
         let calls = (0..10).map(|n| {
             let g = bench.get::<Kept>(n);

@@ -127,7 +127,7 @@ async fn three_panics_quarantine() {
 }
 
 /// A failing `activate` tells every waiter why, and is not tried again before its wait is over.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_failing_activate_backs_off() {
     let bench = Bench::of::<A>();
     *bench.hooks.fail_activate.lock() = Some("no table".into());
@@ -154,7 +154,7 @@ async fn a_failing_activate_backs_off() {
 }
 
 /// Idle activations end, saying why; the next call finds their state, under a new claim (R1).
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn r1_an_idle_activation_gives_its_grant_up_and_the_next_claims_anew() {
     let bench = Bench::of::<Short>();
     bench.get::<Short>(1).add(5).await.expect("runs");
@@ -397,7 +397,7 @@ async fn r8_closing_a_shard_reaches_activations_that_are_being_born() {
 }
 
 /// A graceful leave: every leased activation ends in good order and its claim is given up.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_drain_ends_all_leased_activations_in_good_order() {
     let bench = Bench::of::<A>();
     for key in 0..100 {

@@ -42,6 +42,7 @@ async fn arguments_that_panic_when_refused_leave_the_grain_alive() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tell_that_panics_when_refused_leaves_the_grain_alive() {
     let bench = Bench::of::<A>();
+    bench.clock.stop();
     let (release, first) = hold::<A>(&bench).await;
     let bomb = Bomb;
     let told =
@@ -86,6 +87,7 @@ async fn arguments_that_panic_when_refused_keep_no_session_from_ending() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_calls_are_not_shown_as_waiting() {
     let bench = Bench::of::<A>();
+    bench.clock.stop();
     let (first, one) = hold::<A>(&bench).await;
     let (entered, second, two) = waiting::<A>(&bench);
     let mut two = Box::pin(two);

@@ -117,7 +117,7 @@ async fn write_through_is_stored_before_the_reply() {
 }
 
 /// Write-behind: many changes, one save, and the last value is stored; also at an orderly end.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn write_behind_saves_after_its_interval_and_at_the_end() {
     let bench = Bench::of::<Behind>();
     for _ in 0..50 {
@@ -150,7 +150,7 @@ async fn a_state_is_saved_in_its_own_time_beside_one_that_may_wait() {
         boxed(async { Ok(0) })
     });
     changed.await.expect("runs");
-    until_async("both are saved", async || bench.store.count("save") == 2, LONG).await;
+    until_async("both are saved", async || bench.runtime.stats().saves == 2, LONG).await;
     assert_eq!(stored::<Both>(&bench, 1, "two").await.as_deref(), Some("7"));
 }
 

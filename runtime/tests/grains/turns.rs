@@ -207,7 +207,7 @@ async fn a_dropped_caller_does_not_tear_a_turn() {
 
 /// G5: no turn starts after its deadline; the error names what was in the way and says that it did not run.
 /// Shows G5b.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn g5_a_turn_never_starts_after_its_deadline() {
     let bench = Bench::of::<A>();
     let (slow, release) = held::<A>(&bench).await;
@@ -241,7 +241,7 @@ async fn g5_a_call_without_time_is_refused_before_it_reaches_the_grain() {
 
 /// A call that did start and is not done by its deadline is `Unknown`, and names the turn.
 /// Shows G5a.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn g5_a_started_call_is_unknown_at_its_deadline() {
     let bench = Bench::of::<A>();
     let release = Arc::new(Notify::new());
@@ -361,6 +361,7 @@ async fn g6_a_full_mailbox_refuses() {
     assert!(matches!(kind(bench.get::<Small>(1).add(1).await), ErrorKind::Overloaded { .. }));
     release.notify_one();
     slow.await.expect("no panic").expect("runs");
+    until_async("the mailbox is empty", async || bench.runtime.stats().turns == 4, LONG).await;
     assert_eq!(bench.get::<Small>(1).get().await, Ok(3));
     assert_eq!(bench.runtime.stats().overloaded, 2);
 }

@@ -13,14 +13,14 @@ use std::{
         atomic::{AtomicU64, Ordering},
         mpsc,
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use bytes::Bytes;
 use millet_core::{BootTime, Chain, Clock, Envelope, GrainId, GrainType, MethodId, RequestId};
 use millet_runtime::{GrainFilter, GrainPhase, Runtime, RuntimeBuilder, RuntimeDeps};
 use millet_testkit::{SeededEntropy, TokioSpawner, until_async};
-use tokio::{sync::Notify, task::JoinHandle};
+use tokio::{sync::Notify, task::JoinHandle, time::Instant};
 
 pub use kinds::{A, B, Kept, Stub};
 pub use owners::{FakeOwners, TTL};
@@ -32,7 +32,8 @@ pub use store::FlakyStore;
 /// Longer than anything here takes when it works.
 pub const LONG: Duration = Duration::from_secs(10);
 
-/// A clock that runs, and jumps when told.
+/// A clock that runs, and jumps when told. It follows tokio's clock, so a test that depends on a short deadline or
+/// interval uses `start_paused`: time then passes only while every task waits.
 pub struct LiveClock {
     start: Instant,
     skipped_ns: AtomicU64,
@@ -139,7 +140,8 @@ pub fn waiting<K: Kind>(
 ) -> (Arc<Notify>, Arc<Notify>, impl Future<Output = Heard> + Send + use<K>) {
     let (entered, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (e, r) = (entered.clone(), release.clone());
-    let turn = bench.get::<K>(1).run(move |_, _| {
+    // The caller may first look at its deadline after a freeze has moved the clock.
+    let turn = bench.get::<K>(1).with_deadline(TTL + LONG).run(move |_, _| {
         boxed(async move {
             e.notify_one();
             r.notified().await;
