@@ -124,6 +124,7 @@ async fn r16_holds(
     kept: &[Stored],
     old_session: SessionId,
     wall_ms: u64,
+    before_start: Instant,
 ) {
     assert!(made.generation >= u32::try_from(wall_ms / 1_000).unwrap(), "{made:?}");
     assert!(made.cluster.starts_with("realm-") && made.cluster != old, "{made:?}");
@@ -136,7 +137,6 @@ async fn r16_holds(
     // One TTL of cluster time, the longest of the old cluster's and the default: nothing is granted.
     let mut held = rig::Held { session: opened.session, number: 0, heard: 0 };
     assert_eq!(renew(&keeper, &mut held).await, Verdict::Renewed);
-    let quiet = Instant::now();
     let first = meta.acquire(&player(1), held.session).await.unwrap();
     assert_eq!(first, Acquired::Retry, "{first:?}");
     let granted = loop {
@@ -144,11 +144,11 @@ async fn r16_holds(
         if let Acquired::Granted(grant) = meta.acquire(&player(1), held.session).await.unwrap() {
             break grant;
         }
-        assert!(quiet.elapsed() < LIMIT, "nothing is granted at all");
+        assert!(before_start.elapsed() < LIMIT, "nothing is granted at all");
     };
-    let waited = quiet.elapsed();
+    let waited = before_start.elapsed();
     println!("granted after {waited:?}");
-    assert!(waited > Duration::from_millis(3_500), "{waited:?}");
+    assert!(waited > Duration::from_millis(3_800), "{waited:?}");
     assert_eq!(granted.generation, made.generation);
     // The old cluster's tokens are refused, whatever they claim (G1a).
     let grain = player(3);
@@ -221,8 +221,9 @@ async fn restored(engine: EngineKind) {
     // The directory is taken now: a second restore into it would mix two clusters.
     let twice = restore(&file, &new_member(dir.path(), &addr, wall_ms)).unwrap_err().to_string();
     assert!(twice.contains(&made.cluster) && twice.contains("empty"), "{twice}");
+    let before_start = Instant::now();
     let mut new = start(&made, dir, &addr, named(engine)).await;
-    r16_holds(&new, &cluster.id, &made, &kept, session, wall_ms).await;
+    r16_holds(&new, &cluster.id, &made, &kept, session, wall_ms, before_start).await;
     // It grows like any other cluster, and starts again from its own disk.
     let by = new.fresh().await;
     assert_eq!(new.add(0, by).await.unwrap().member, 2);
@@ -360,8 +361,9 @@ async fn forced(engine: EngineKind) {
     );
     assert!(!dir.path().join("identity").exists(), "nothing was done");
     let made = force("realm").unwrap();
+    let before_start = Instant::now();
     let running = start(&made, dir, &addr, named(engine)).await;
-    r16_holds(&running, &cluster.id, &made, &kept, session, wall_ms).await;
+    r16_holds(&running, &cluster.id, &made, &kept, session, wall_ms, before_start).await;
     running.end().await;
     // The old directory is what it was: with another old member it is the old cluster again.
     cluster.start(2).await;

@@ -47,7 +47,9 @@ async fn renewing(cluster: &Cluster, held: &mut [&mut Held], done: impl AsyncFn(
 async fn every_member_tells_how_a_lost_nodes_grain_came_to_another() {
     let mut cluster = Cluster::of(3, Settings::default()).await;
     let (keeper, meta) = (cluster.keeper(), cluster.meta());
-    let (lost, mut other) = (open(&keeper, 1, TTL).await, open(&keeper, 2, TTL).await);
+    // Nobody renews `other` while a member restarts.
+    let mut other = open(&keeper, 2, LIMIT).await;
+    let lost = open(&keeper, 1, TTL).await;
     let first = acquired(&meta, 1, lost.session).await;
     acquired(&meta, 2, other.session).await;
     let counts = cluster.member(0).lease_counts();
@@ -95,18 +97,17 @@ async fn every_member_tells_how_a_lost_nodes_grain_came_to_another() {
 async fn r18_an_evicted_session_ends_when_its_time_is_over() {
     let cluster = Cluster::of(3, Settings::default()).await;
     let (keeper, meta) = (cluster.keeper(), cluster.meta());
-    let (mut out, mut stays) = (open(&keeper, 1, TTL).await, open(&keeper, 2, TTL).await);
+    let (mut stays, mut out) = (open(&keeper, 2, LIMIT).await, open(&keeper, 1, TTL).await);
     acquired(&meta, 1, out.session).await;
     let follower = (cluster.leader().await + 1) % 3;
     assert_eq!(steer(&cluster, follower).evict(out.session, true).await, Ok(2_000));
+    let renewed = Instant::now();
     assert_eq!(renew(&keeper, &mut out).await, Verdict::Renewed, "it was only asked whether");
     assert_eq!(steer(&cluster, follower).evict(out.session, false).await, Ok(2_000));
-    let evicted = Instant::now();
     assert_eq!(renew(&keeper, &mut out).await, Verdict::NotRenewed);
     let ended = async || meta.lookup(&player(1)).await.is_ok_and(|held| held.is_none());
     renewing(&cluster, &mut [&mut stays], ended).await;
-    // The last renewal lies at most the wait for a Tick before the eviction.
-    assert!(evicted.elapsed() > TTL - Duration::from_millis(500), "after {:?}", evicted.elapsed());
+    assert!(renewed.elapsed() >= TTL, "after {:?}", renewed.elapsed());
     assert_eq!(renew(&keeper, &mut out).await, Verdict::Dead);
     let told = async || {
         let page = cluster.member(follower).events(Since::Number(0), &[Kind::Session].into(), 100).unwrap();

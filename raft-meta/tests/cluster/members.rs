@@ -105,16 +105,15 @@ async fn all_members_restart_with_their_state_intact() {
 async fn a_silent_session_expires_after_its_ttl() {
     let cluster = Cluster::of(3, Settings::default()).await;
     let (keeper, meta) = (cluster.keeper(), cluster.meta());
-    let ttl = Duration::from_secs(1);
-    let (mut silent, lively) = (open(&keeper, 1, ttl).await, open(&keeper, 2, Duration::from_secs(60)).await);
+    let (lively, mut silent) = (open(&keeper, 2, Duration::from_secs(60)).await, open(&keeper, 1, TTL).await);
     let renewed = Instant::now();
     assert_eq!(renew(&keeper, &mut silent).await, Verdict::Renewed);
     acquired(&meta, 1, silent.session).await;
     let free = async || matches!(meta.acquire(&player(1), lively.session).await, Ok(Acquired::Granted(_)));
     until_async("the silent session's grain is free", free, LIMIT).await;
     let after = renewed.elapsed();
-    assert!(after >= ttl, "ended {after:?} after the renewal, before its TTL");
-    assert!(after < ttl * 3, "ended only {after:?} after the renewal");
+    assert!(after >= TTL, "ended {after:?} after the renewal, before its TTL");
+    assert!(after < TTL * 3, "ended only {after:?} after the renewal");
     assert_eq!(renew(&keeper, &mut silent).await, Verdict::Dead);
     cluster.end().await;
 }
@@ -152,7 +151,7 @@ async fn r17_a_watch_tells_everything_once_and_never_goes_back() {
     let cluster = Cluster::of(3, Settings::default()).await;
     let (keeper, meta) = (cluster.keeper(), cluster.meta());
     let mut watch = meta.watch(Revision(0)).await.unwrap();
-    let session = open(&keeper, 1, Duration::from_secs(1)).await.session;
+    let session = open(&keeper, 1, TTL).await.session;
     let (mut at, mut opened, mut shards, mut reconnected) = (Revision(0), false, 0, false);
     loop {
         let w = next(&mut watch).await;
@@ -249,10 +248,14 @@ async fn a_graceful_stop_hands_leadership_over() {
     let session = open(&keeper, 1, Duration::from_secs(60)).await.session;
     acquired(&meta, 1, session).await;
     let old = cluster.leader().await;
-    let (id, other) = (cluster.id_of(old), (old + 1) % 3);
+    let id = cluster.id_of(old);
     cluster.stop(old).await;
-    let leads = cluster.member(other).status().unwrap().groups[0].leader;
-    assert!(leads != 0 && leads != id, "member {leads} leads, member {id} has stopped");
+    // The successor needs only the old leader's vote, so the third member may not have heard of it yet.
+    let leaders = [1, 2].map(|n| cluster.member((old + n) % 3).status().unwrap().groups[0].leader);
+    assert!(
+        leaders.iter().any(|leader| ![0, id].contains(leader)),
+        "{leaders:?} lead, member {id} has stopped"
+    );
     acquired(&meta, 2, session).await;
     cluster.end().await;
 }

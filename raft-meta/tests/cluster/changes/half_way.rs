@@ -295,6 +295,16 @@ async fn r34_a_voter_that_died_a_moment_ago_does_not_count() {
 /// A newcomer whose change was given up while it was away asks for no votes: it is told until it has heard it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn r34_a_newcomer_that_was_away_when_its_change_was_given_up_is_told() {
+    for _ in 0..5 {
+        if told_after_its_return().await {
+            return;
+        }
+    }
+    panic!("it always had a vote before it went away");
+}
+
+/// False if the newcomer got a vote before it went away: such a change cannot be given up.
+async fn told_after_its_return() -> bool {
     let mut cluster = Cluster::of(1, Settings::default()).await;
     let session = lasting(cluster.keeper(), 1).await;
     let store = cluster.state();
@@ -310,11 +320,18 @@ async fn r34_a_newcomer_that_was_away_when_its_change_was_given_up_is_told() {
     let adopted = async || cluster.member(by).membership().is_some();
     until_async("it has been adopted", adopted, LIMIT).await;
     cluster.kill(by).await;
-    assert!(cancel(&cluster, 0).await.unwrap().done, "before it had caught up");
+    let cancelled = cancel(&cluster, 0).await;
+    if !cancelled.as_ref().is_ok_and(|change| change.done) {
+        let status = until_some("its status", async || seen(&cluster, 0).await, LIMIT).await;
+        assert!(votes(&status, 2)[0], "{cancelled:?}");
+        cluster.end().await;
+        return false;
+    }
     assert_eq!(asked.await.unwrap().unwrap_err().code(), Code::Aborted);
     assert_eq!(cluster.voters(0).await, [[1], [1]]);
     cluster.start(by).await;
     let out = async || cluster.member(by).status().is_none();
     until_async("it has been told", out, LIMIT).await;
     cluster.end().await;
+    true
 }
