@@ -156,6 +156,10 @@ mod tests {
 
     #[tokio::test]
     async fn messages_name_their_sender_and_the_end_has_none() {
+        // A process that another test starts holds a copy of both sockets until its `exec`.
+        if millet_testkit::ran_in_own_process() {
+            return;
+        }
         let (ours, theirs) = pair().expect("a pair");
         assert_eq!(ours.try_receive().expect_err("empty").kind(), io::ErrorKind::WouldBlock);
         say(&theirs, b"hello").expect("said");
@@ -173,6 +177,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_launcher_that_is_gone_is_an_error() {
+        // A process that another test starts holds a copy of both sockets until its `exec`.
+        if millet_testkit::ran_in_own_process() {
+            return;
+        }
         let (ours, theirs) = pair().expect("a pair");
         drop(ours);
         assert_eq!(say(&theirs, b"hello").expect_err("gone").kind(), io::ErrorKind::BrokenPipe);

@@ -42,10 +42,9 @@ impl Method for Say {
     }
 }
 
-/// Nobody listens there: the port was free a moment ago.
+/// Nobody listens there, and no other test can get its port.
 fn closed_address() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("bound").to_string()
+    millet_testkit::free_addresses(1).remove(0)
 }
 
 fn platform(result: Result<Bytes, CallError<AppError>>) -> PlatformError {
@@ -164,9 +163,14 @@ async fn a_link_lost_after_sending_is_unknown_and_not_sent_again() {
 
 #[tokio::test]
 async fn an_answer_that_does_not_come_is_unknown_at_the_deadline() {
-    let gateway = Gateway::start().await;
-    let error =
-        platform(gateway.client().call::<Say>(text("hang"), Bytes::new(), Duration::from_millis(100)).await);
+    // On a busy machine the deadline may pass before the call has reached its grain.
+    let reached = async || {
+        let gateway = Gateway::start().await;
+        let answer =
+            gateway.client().call::<Say>(text("hang"), Bytes::new(), Duration::from_millis(100)).await;
+        (gateway.fake.count() == 1).then_some(answer)
+    };
+    let error = platform(millet_testkit::until_some("a call arrives in time", reached, 6 * SOON).await);
     assert_eq!(error.ran(), Ran::Unknown, "{error}");
 }
 

@@ -222,7 +222,12 @@ async fn a_call_that_outlives_its_deadline_is_deadline_exceeded_and_unknown() {
     let gateway = Gateway::start().await;
     let channel = gateway.connection().await;
     let headers = [("millet-key", "hang"), ("grpc-timeout", "200m")];
-    let answer = raw(&channel, SAY, &headers, framed(&[])).await;
+    // On a busy machine the deadline may pass before the call has reached its grain.
+    let reached = async || {
+        let answer = raw(&channel, SAY, &headers, framed(&[])).await;
+        (gateway.fake.count() == 1).then_some(answer)
+    };
+    let answer = millet_testkit::until_some("a call arrives in time", reached, Duration::from_secs(30)).await;
     assert_eq!(answer.status.code(), Code::DeadlineExceeded, "{answer:?}");
     let kind = answer.status.metadata().get("millet-error-kind").and_then(|v| v.to_str().ok());
     assert_eq!(kind, Some("Unknown"));
