@@ -1,7 +1,7 @@
 //! `milletctl grain call` as a process against a node of this process: results on standard output, errors of
 //! three lines on standard error, and an exit code that says whether anything ran.
 
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, time::Duration};
 
 use crate::support::{closed, ctl, program, purse, refused};
 
@@ -37,8 +37,14 @@ async fn a_call_prints_its_result_and_the_exit_code_says_whether_anything_ran() 
     let (code, [what, ..]) = refused(&call(&["test.Purse/7", "put", r#"{"gould": 5}"#]).await);
     assert!(code == Some(2) && what.contains("gould"), "{what}");
 
-    let (code, [what, _, next]) = refused(&call(&["test.Purse/7", "hang", "--timeout", "0.3"]).await);
-    assert!(code == Some(7) && what.contains("unknown"), "{what}");
+    // On a busy machine the time may be over before the call has left or begun.
+    let hang = async || {
+        let output = call(&["test.Purse/7", "hang", "--timeout", "0.3"]).await;
+        if output.status.code() == Some(7) { Ok(output) } else { Err(output) }
+    };
+    let hung = millet_testkit::until_ok("the outcome is unknown", hang, Duration::from_secs(60)).await;
+    let (_, [what, _, next]) = refused(&hung);
+    assert!(what.contains("unknown"), "{what}");
     assert!(next.contains("read back"), "{next}");
     drop(node);
 }

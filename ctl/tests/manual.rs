@@ -81,8 +81,11 @@ async fn the_nodes_of_a_zone_are_drained() {
     // A new cluster refuses labels until its members have told each other what they know.
     let labels = async || run("milletctl node label one zone=b || echo refused").await.trim() != "refused";
     until_async("labels are taken", labels, Duration::from_secs(60)).await;
+    let lists = async |text: &str| run("milletctl node list").await.contains(text);
+    until_async("the member sees the worker", async || lists("two").await, Duration::from_secs(60)).await;
     run("milletctl node label two zone=a").await;
     run(&block("operate/labels.md", "for node")).await;
+    until_async("the member sees the drain", async || lists("draining").await, Duration::from_secs(60)).await;
     let nodes = run("milletctl node list").await;
     let draining: Vec<_> = nodes.lines().filter(|line| line.contains("draining")).collect();
     assert!(matches!(draining[..], [line] if line.starts_with("two")), "{nodes}");

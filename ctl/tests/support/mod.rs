@@ -49,8 +49,7 @@ pub fn refused(output: &Output) -> (Option<i32>, [String; 3]) {
     (output.status.code(), lines.try_into().unwrap_or_else(|l| panic!("three lines, not {l:?}")))
 }
 
-/// An address that nobody listens on.
+/// An address that nobody listens on. On 127.0.0.1, another test's node could get its port.
 pub fn closed() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    listener.local_addr().expect("bound").to_string()
+    millet_testkit::free_addresses(1).remove(0)
 }
