@@ -35,7 +35,7 @@ async fn r18_the_session_of_a_node_that_is_killed_is_closed_at_once() {
     assert_eq!(ledger(&other, HERO).await, Some(vec![1]), "the grain answers elsewhere");
     println!("from kill -9 to the grain's answer elsewhere: {:?}", died.elapsed());
     assert_eq!(stage.launcher.code(), 137);
-    assert!(stage.launcher.has_said("its session is closed"));
+    stage.launcher.until("its session is closed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -122,10 +122,13 @@ fn the_first_process_of_a_container_reaps_orphans() {
     let command = [words(&["-pf"]), Process::launch(words(&["sh", "-c", script, &file]))].concat();
     let mut container = Process::start("unshare", &command);
     match container.code() {
-        1 if container.has_said("unshare") => skip_unprivileged(
-            "realm::launcher::the_first_process_of_a_container_reaps_orphans",
-            "the right to make a process namespace",
-        ),
+        1 => {
+            container.until("unshare");
+            skip_unprivileged(
+                "realm::launcher::the_first_process_of_a_container_reaps_orphans",
+                "the right to make a process namespace",
+            );
+        }
         code => assert_eq!(code, 5),
     }
 }
