@@ -81,17 +81,15 @@ async fn callers_connect_anew_again_and_again_and_no_call_fails() {
         let (client, connections) = (client.clone(), connections.clone());
         async move {
             let mut calls = 0;
-            while connections.load(Ordering::Relaxed) < 6 {
+            while calls < 6 || connections.load(Ordering::Relaxed) < 6 {
                 let key = key.to_string();
                 let limit = Duration::from_secs(10);
                 client.call_json("test.Bumper", &key, "bump", "{}", limit).await.expect("answered");
                 calls += 1;
             }
-            calls
         }
     };
-    let calls: usize = futures::future::join_all((1..=20).map(calls)).await.into_iter().sum();
-    assert!(calls > 100, "{calls}");
+    futures::future::join_all((1..=20).map(calls)).await;
     node.shutdown().await;
 }
 

@@ -90,8 +90,13 @@ async fn a_node_is_alive_at_once_and_ready_and_started_with_its_session() {
     let waiting = builder(config).launch().await.expect("listens");
     assert_eq!(page(addr(&waiting), "/livez").await, (200, "alive\n".into()));
     for path in ["/readyz", "/startupz"] {
-        let (status, why) = page(addr(&waiting), path).await;
-        assert!(status == 503 && why.contains("belongs to no cluster yet"), "{path}: {status} {why}");
+        // The reason is empty until the node's first check of its readiness.
+        let says_why = async || {
+            let (status, why) = page(addr(&waiting), path).await;
+            assert_eq!(status, 503, "{path}: {why}");
+            why.contains("belongs to no cluster yet")
+        };
+        until_async("the page says that there is no cluster", says_why, LIMIT).await;
     }
     let refused = waiting.get::<CounterService>(1).add(1).await.expect_err("no session");
     assert!(refused.to_string().contains("millet init"), "{refused}");

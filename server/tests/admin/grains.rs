@@ -6,7 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use millet::{Key, Node, NodeBuilder, config::Config, grain, prelude::*};
@@ -15,7 +15,7 @@ use millet_proto::admin::{
     GrainOrder, GrainState, ListGrainsRequest, ListGrainsResponse, ListKindsRequest, MigrateGrainRequest,
     Page, ReleaseGrainRequest, WriteOptions, grain_service_client::GrainServiceClient,
 };
-use millet_testkit::until_async;
+use millet_testkit::{until_async, until_some};
 use tokio::sync::Semaphore;
 use tonic::{Code, Status, transport::Channel};
 
@@ -266,9 +266,14 @@ async fn one_grain_is_shown_with_owner_states_and_failures_and_leaves_quarantine
     assert_eq!(shown.states.get("total").map(String::as_str), Some("5"));
     assert_eq!(shown.notes, Vec::<String>::new());
     let text = Key::text("b1").expect("a key");
-    let (_, session) = cluster.nodes[0].get::<BoardService>(text).post().await.expect("answered");
-    let board = show(&client, named("test.Board", "b1"), false).await;
-    assert_eq!(board.owner.as_ref().map(|o| o.session), Some(session));
+    // The shards of a new cluster still move, and a move ends the activation.
+    let board = async || {
+        let (_, session) = cluster.nodes[0].get::<BoardService>(text.clone()).post().await.expect("answered");
+        let board = show(&client, named("test.Board", "b1"), false).await;
+        (board.owner.as_ref()?.session == session && board.grain.as_ref()?.session == session)
+            .then_some(board)
+    };
+    let board = until_some("it is shown where it has answered", board, LIMIT).await;
     assert!(board.owner.expect("held").shard.is_some() && board.grain.expect("active").shard.is_some());
 
     // Three panics: seen from everywhere, with what was said; then released.
@@ -394,15 +399,21 @@ async fn a_grain_that_migrates_under_calls_loses_and_doubles_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plans_revision_is_as_new_as_a_lease_that_was_just_granted() {
+    /// A node waits so long for its view, and then answers with the revision that it has.
+    const CATCH_UP: Duration = Duration::from_millis(200);
     let cluster = Cluster::start().await;
     let mut client = client(&cluster.nodes[1]).await;
     for key in 0..20 {
         cluster.nodes[0].get::<CounterService>(key).total().await.expect("answered");
         let name = || named("test.Counter", key);
         let ask = MigrateGrainRequest { name: name(), to: cluster.nodes[2].id().to_string(), options: dry() };
+        let began = Instant::now();
         let plan = client.migrate_grain(ask).await.expect("answered").into_inner().result.expect("a plan");
+        let may_have_given_up = began.elapsed() >= CATCH_UP;
         let unchanged = dry().map(|dry| WriteOptions { if_revision: plan.revision, ..dry });
-        migrate(&client, name(), &cluster.nodes[2], unchanged).await.expect("nothing has changed");
+        if let Err(refusal) = migrate(&client, name(), &cluster.nodes[2], unchanged).await {
+            assert!(may_have_given_up && refusal.code() == Code::Aborted, "nothing has changed: {refusal}");
+        }
     }
     cluster.end().await;
 }

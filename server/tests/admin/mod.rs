@@ -7,7 +7,7 @@ mod labels;
 mod members;
 mod nodes;
 mod pins;
-mod placement;
+pub mod placement;
 mod reshard;
 mod secrets;
 mod states;

@@ -24,7 +24,7 @@ fn bumper(n: u64) -> Option<GrainName> {
     Some(GrainName { r#type: "test.Bumper".into(), key: n.to_string() })
 }
 
-pub(super) async fn placement(node: &Node) -> PlacementServiceClient<Channel> {
+pub async fn placement(node: &Node) -> PlacementServiceClient<Channel> {
     PlacementServiceClient::new(admin(node).await)
 }
 
@@ -86,7 +86,9 @@ async fn a_lost_nodes_grain_is_told_from_its_grant_to_the_next() {
             kinds: vec![EventKind::Session.into()],
             ..WatchEventsRequest::default()
         };
-        let told = events(node, ask).await;
+        let has_end = |told: &Vec<Event>| told.iter().any(|e| e.session == was.session && e.what == "ended");
+        let applied = async || Some(events(node, ask.clone()).await).filter(has_end);
+        let told = until_some("this member has applied the session's end", applied, LIMIT).await;
         let its: Vec<_> = told.iter().filter(|e| e.session == was.session).map(|e| e.what.as_str()).collect();
         assert_eq!(its, ["opened", "alive", "ended"]);
         // Taken up at another member, behind each of them.
@@ -132,13 +134,13 @@ async fn r18_an_evicted_nodes_session_ends_when_its_time_is_over() {
         .await
         .expect("a stream")
         .into_inner();
-    let start = Instant::now();
+    let (start, valid_for) = (Instant::now(), out.directory().session_figures().valid_for);
     let evict = EvictNodeRequest { node: name, options: once("evict-1") };
     let done =
         client.evict_node(evict.clone()).await.expect("evicted").into_inner().result.expect("a result");
     assert!(done.done, "{done:?}");
-    // Its last renewal lies at most a keepalive and a Tick before the eviction.
-    assert!(start.elapsed() > Duration::from_secs(3), "after {:?}", start.elapsed());
+    // Its last renewal may have been late. The time to live ends 800 ms after the validity that it gave (R9).
+    assert!(start.elapsed() > valid_for + Duration::from_millis(300), "after {:?}", start.elapsed());
     let again = client.evict_node(evict).await.expect("known").into_inner().result.expect("a result");
     assert_eq!(again, done, "the same write is done once: its next session is left alone");
     let ended = async {
@@ -163,17 +165,15 @@ async fn r18_an_evicted_nodes_session_ends_when_its_time_is_over() {
 }
 
 /// Which node each shard is with, once all are with one and nothing more is due.
-pub(super) async fn settled(
-    client: &mut PlacementServiceClient<Channel>,
-    nodes: usize,
-) -> BTreeMap<u32, u64> {
+pub async fn settled(client: &mut PlacementServiceClient<Channel>, nodes: usize) -> BTreeMap<u32, u64> {
     let rows = async || {
         let rows = shards(&mut client.clone()).await;
         let ask = PlanRingRequest::default();
         let plan = client.clone().plan_ring(ask).await.ok()?.into_inner();
         let due =
             plan.notes.iter().any(|n| n.contains("test.Board")) || plan.plans.iter().any(|p| p.moves > 0);
-        let all = rows.iter().all(|row| row.state == "assigned");
+        // The plan is about these rows only if no shard has moved between the requests.
+        let all = rows.iter().all(|row| row.state == "assigned") && rows == shards(&mut client.clone()).await;
         let rows: BTreeMap<_, _> = rows.into_iter().map(|row| (row.shard, row.node)).collect();
         let hosts: std::collections::BTreeSet<_> = rows.values().collect();
         (all && !due && hosts.len() == nodes).then_some(rows)
@@ -230,13 +230,15 @@ async fn a_shard_is_moved_by_hand_and_its_calls_go_on() {
         let refused = client.move_shard(wish).await.expect_err(text);
         assert!(refused.code() == code && refused.message().contains(text), "{refused}");
     }
-    let told = events(
-        &cluster.nodes[0],
-        WatchEventsRequest { backlog: 100, kinds: vec![EventKind::Shard.into()], ..Default::default() },
-    )
-    .await;
+    let ask = WatchEventsRequest { backlog: 100, kinds: vec![EventKind::Shard.into()], ..Default::default() };
     let subject = format!("test.Board/{shard}");
-    let way: Vec<_> = told.iter().filter(|e| e.subject == subject).map(|e| e.what.as_str()).collect();
+    let applied = async || {
+        let mut told = events(&cluster.nodes[0], ask.clone()).await;
+        told.retain(|e| e.subject == subject);
+        (told.last()?.node == target.id().0).then_some(told)
+    };
+    let told = until_some("another member has applied the move", applied, LIMIT).await;
+    let way: Vec<_> = told.iter().map(|e| e.what.as_str()).collect();
     assert!(way.ends_with(&["revoking", "free", "assigned"]), "{way:?}");
     cluster.end().await;
 }

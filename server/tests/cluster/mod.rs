@@ -4,7 +4,7 @@ mod steady;
 
 use std::time::Duration;
 
-use millet::{Node, NodeBuilder, config::Config, grain, prelude::*, world::World};
+use millet::{Node, NodeBuilder, config::Config, core::model::SessionState, grain, prelude::*, world::World};
 use millet_testkit::{free_addresses, until_async, until_ok};
 
 pub use steady::steady;
@@ -175,15 +175,14 @@ pub async fn init(members: &[String]) -> String {
         .await
 }
 
-/// Waits until every node is ready and knows the session of every other. A node's own start waits for neither.
+/// Waits until every node is ready and sees every other as alive. A node's own start waits for neither.
 pub async fn all_ready(nodes: &[Node]) {
     let ready = futures::future::join_all(nodes.iter().map(Node::ready));
     tokio::time::timeout(LIMIT, ready).await.expect("every node becomes ready");
     let knows_all = |node: &Node| {
         let view = node.directory().view();
-        nodes
-            .iter()
-            .all(|other| other.directory().living_session().is_some_and(|id| view.session(id).is_some()))
+        let state = |other: &Node| Some(view.session(other.directory().living_session()?)?.state);
+        nodes.iter().all(|other| state(other) == Some(SessionState::Alive))
     };
     until_async("every node knows the others", async || nodes.iter().all(knows_all), LIMIT).await;
 }

@@ -203,7 +203,8 @@ async fn a_client_that_answers_no_heartbeat_is_dropped() {
     assert_eq!(Raw::plain(&alone.node, "ada").await.until("Kick").await["error"], "heartbeat");
     alone.has_refused("heartbeat", 1).await;
     assert_eq!(log_until(&alone.node, "ada", "left 1").await, ["joined 1", "left 1"]);
-    assert_eq!(alone.metric("millet_client_sessions").await, 0);
+    until_async("no session is counted", async || alone.metric("millet_client_sessions").await == 0, LIMIT)
+        .await;
 }
 
 #[tokio::test]

@@ -23,7 +23,7 @@ use millet::{
     world::{Dial, Net as _, OsNet, RealDisk, World},
 };
 use millet_directory::{PeerId, Peers, Residents};
-use millet_testkit::until_async;
+use millet_testkit::{until_async, until_some};
 use node::{Echo, Who, node, node_in, node_of};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
@@ -373,12 +373,21 @@ async fn r15_a_deadline_already_past_is_not_sent_and_one_that_comes_ends_the_cal
     let past = kind(a.transport.call(&b.peer, &a.call_in(1, 0, "x", Duration::ZERO)).await);
     assert!(matches!(past, ErrorKind::DeadlineExceeded { .. }), "{past:?}");
     a.transport.call(&b.peer, &a.envelope(1, 0, "x")).await.expect("answered");
-    let late = kind(a.transport.call(&b.peer, &a.call_in(1, 1, "parked", Duration::from_millis(200))).await);
+    // On a busy machine the deadline may pass before the call has left or arrived.
+    let mut key = 1;
+    let arrived = async || {
+        key += 1;
+        let call = a.call_in(key, 1, "parked", Duration::from_millis(200));
+        let late = kind(a.transport.call(&b.peer, &call).await);
+        let seen = b.echo.seen.lock();
+        seen.iter()
+            .find(|(parked, _)| parked.target == call.target)
+            .map(|(parked, _)| (late, parked.deadline))
+    };
+    let (late, deadline) = until_some("a call arrives", arrived, LIMIT).await;
     assert!(matches!(late, ErrorKind::Unknown { .. }), "{late:?}");
     // The receiver's deadline, on its own clock, was not later than the sender's.
-    let seen = b.echo.seen.lock();
-    let (parked, _) = seen.last().expect("it arrived");
-    assert!(parked.deadline <= b.world.clock.boottime());
+    assert!(deadline <= b.world.clock.boottime());
 }
 
 #[tokio::test(flavor = "multi_thread")]

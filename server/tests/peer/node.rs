@@ -72,11 +72,13 @@ impl Residents for Echo {
     fn dispatch(&self, envelope: Envelope) -> BoxFuture<'static, Outcome> {
         let me = self.me.get().and_then(Weak::upgrade).expect("attached");
         Box::pin(async move {
+            // Before the count, or a test could open the gate before this turn listens.
+            let opened = me.gate.notified();
             me.started.fetch_add(1, Ordering::SeqCst);
             let (method, args) = (envelope.method, envelope.args.clone());
             me.seen.lock().push((envelope, args.clone()));
             if method == MethodId(1) {
-                me.gate.notified().await;
+                opened.await;
             }
             if method == MethodId(2) {
                 // The caller's limit is shorter.

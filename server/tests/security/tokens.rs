@@ -160,7 +160,9 @@ async fn each_role_does_what_it_may_and_no_secret_is_ever_written() {
 
     // Pages: signs of life for everybody, metrics for who may look.
     for page in ["/livez", "/readyz", "/startupz"] {
-        assert!(here.get(page, None).await.starts_with("HTTP/1.1 200"), "{page}");
+        // The pages learn of readiness four times a second.
+        let is_good = async || here.get(page, None).await.starts_with("HTTP/1.1 200");
+        millet_testkit::until_async(page, is_good, CALL).await;
     }
     let refused = here.get("/metrics", None).await;
     assert!(refused.starts_with("HTTP/1.1 401") && refused.contains("www-authenticate: Bearer"), "{refused}");
