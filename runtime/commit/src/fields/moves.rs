@@ -86,7 +86,7 @@ fn follow_removed(fields: Fields<'_>, cargo: Option<&Cargo>) -> Result<(), Strin
                     .departures
                     .get_or_insert_default()
                     .0
-                    .push(Departure { is_overwritten: false, ..departure.clone() });
+                    .push(Departure { overwritten: None, ..departure.clone() });
             }
         }
     })
@@ -147,7 +147,10 @@ impl Removed {
         let old = Vec::from_iter(candidates.iter().map(|row| Old {
             traits: traits(row.key.as_deref(), &row.known),
             stored: &row.stored,
-            is_overwritten: matches!(row.source, Source::Own(at) if self.own[at].1.is_overwritten),
+            overwritten: match row.source {
+                Source::Own(at) => self.own[at].1.overwritten,
+                Source::Carried(_) => None,
+            },
         }));
         let new = Vec::from_iter(inserted.iter().map(|(key, known)| traits(Some(key), known)));
         for (from, to) in pair(&old, &new) {
@@ -237,5 +240,5 @@ impl Removed {
 }
 
 fn traits<'a>(key: Option<&'a [u8]>, known: &Known) -> Traits<'a> {
-    Traits { key, whole: known.whole, id: known.id, kind: known.kind }
+    Traits { key, whole: known.whole, id: known.id, kind: known.kind, texts: known.texts }
 }

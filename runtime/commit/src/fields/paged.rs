@@ -9,6 +9,7 @@ use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
     reading::Found,
+    reads::Read,
     rows::Paging,
     slots::Slot,
     stored::RowValue,
@@ -42,7 +43,8 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
         let owner = self.touched.rows.paging.take().and_then(|paging| paging.owner);
-        self.touched.rows.paging = Some(Box::new(Paging { owner, cache: Cache::new(bytes).into() }));
+        self.touched.rows.paging =
+            Some(Box::new(Paging { owner, cache: Cache::new(bytes).into(), reads: None.into() }));
         self
     }
 
@@ -96,7 +98,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     where
         K: Borrow<Q>,
     {
-        Ok(self.touched.rows.find(encode(key)).await?.is_some())
+        Ok(self.touched.rows.find(encode(key), Read::Never).await?.is_some())
     }
 
     /// A copy of a row's value.
@@ -104,7 +106,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     where
         K: Borrow<Q>,
     {
-        Ok(self.touched.rows.find(encode(key)).await?.map(|found| Self::owned(found).1))
+        Ok(self.touched.rows.find(encode(key), Read::ByKey).await?.map(|found| Self::owned(found).1))
     }
 
     /// The value of a row, to change it in place. It is written only if its JSON changes.

@@ -5,6 +5,7 @@ use std::{borrow::Borrow, fmt, marker::PhantomData, ops::RangeBounds, sync::Arc}
 use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
+    reads::Read,
     rows::Rows,
     slots::Slot,
     stored::RowValue,
@@ -72,7 +73,7 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.get(key).is_some()
+        self.rows.get(&encode(key)).is_some()
     }
 
     /// The value of a row.
@@ -80,7 +81,9 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        Some(&self.rows.get(&encode(key))?.typed::<K, V>().1)
+        let row = self.rows.held.get(&encode(key))?;
+        row.note_read(Read::ByKey);
+        Some(&row.pair.typed::<K, V>().1)
     }
 
     /// The value of a row, to change it in place. It is written only if its JSON changes.
@@ -138,6 +141,7 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     /// The rows with these keys, in order; `.rev()` begins with the highest. A range that ends before its start is empty.
     pub fn range(&self, keys: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.rows.held.range(Span::of(&keys).bounds()).map(|(_, row)| {
+            row.note_read(Read::Seen);
             let (key, value) = row.pair.typed::<K, V>();
             (key, value)
         })

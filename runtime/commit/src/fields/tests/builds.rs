@@ -121,6 +121,80 @@ async fn a_row_without_an_id_keeps_its_unknown_fields_unless_it_may_be_another()
     }
 }
 
+/// A row with neither an id nor a kind.
+#[derive(Clone, Serialize, Deserialize)]
+struct Thing {
+    name: String,
+    wear: u8,
+}
+
+fn thing(name: &str, wear: u8) -> Thing {
+    Thing { name: name.into(), wear }
+}
+
+/// A table of so many swords, each with the unknown field `enchant`.
+async fn swords(count: u32) -> Arc<Bench> {
+    let (bench, sword) = (Bench::with_pages_of(1000), json!({ "name": "sword", "wear": 0, "enchant": 9 }));
+    let mut newer = bench.whole().await.unwrap();
+    newer.extend((0..count).map(|key| (key, sword.clone())));
+    bench.save(&mut newer).await.unwrap();
+    bench
+}
+
+async fn is_enchanted(bench: &Arc<Bench>, key: u32) -> bool {
+    bench.paged::<u32, Value>().await.get(&key).await.unwrap().unwrap()["enchant"] == 9
+}
+
+#[tokio::test]
+async fn an_apple_does_not_get_the_enchant_of_the_sword_that_it_replaces() {
+    let cases = [
+        ("apple", false),
+        ("worn", false),
+        ("sword", true),
+        ("contains get-other apple", false),
+        ("list apple", false),
+        ("list worn", true),
+        ("get worn", true),
+        ("get renamed", true),
+        ("get-mut renamed", true),
+        ("get worn save apple", false),
+        ("get worn save sword", true),
+    ];
+    for (steps, keeps) in cases {
+        let (one, other) = (swords(2).await, swords(2).await);
+        let (mut whole, mut paged) = (one.whole::<u32, _>().await.unwrap(), other.paged::<u32, _>().await);
+        for step in steps.split(' ').chain(["save"]) {
+            let new = if step == "worn" { thing("sword", 1) } else { thing(step, 0) };
+            match step {
+                "contains" => _ = (whole.contains_key(&0), paged.contains_key(&0).await.unwrap()),
+                "get" => _ = (whole.get(&0), paged.get(&0).await.unwrap()),
+                "get-other" => _ = (whole.get(&1), paged.get(&1).await.unwrap()),
+                "get-mut" => _ = (whole.get_mut(&0), paged.get_mut(&0).await.unwrap()),
+                "list" => _ = (whole.iter().next(), paged.range(.., 2).await.unwrap()),
+                "save" => one.save(&mut whole).await.and(other.save(&mut paged).await).unwrap(),
+                _ => _ = (whole.insert(0, new.clone()), paged.insert(0, new).await.unwrap()),
+            }
+        }
+        for (bench, table) in [(one, whole.as_state_or_table()), (other, paged.as_state_or_table())] {
+            let found = (is_enchanted(&bench, 0).await, table.slot().drops().count());
+            assert_eq!(found, (keeps, u64::from(!keeps)), "{steps}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_update_keeps_unknown_fields_after_more_reads_than_a_paged_table_remembers() {
+    let bench = swords(4100).await;
+    let mut older = bench.paged::<u32, Thing>().await;
+    older.range(.., 4097).await.unwrap();
+    older.get(&4098).await.unwrap();
+    for (key, keeps) in [(4098, true), (4099, false)] {
+        older.insert(key, thing("renamed", 0)).await.unwrap();
+        bench.save(&mut older).await.unwrap();
+        assert_eq!(is_enchanted(&bench, key).await, keeps);
+    }
+}
+
 #[tokio::test]
 async fn a_row_that_may_have_inherited_unknown_fields_is_counted() {
     async fn inherited<V: RowValue>(turn: fn(&mut Table<u8, V>), row: Value) -> u64 {
