@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Form, Written,
     digest::digest,
+    lost::Unmatched,
     raw::{Inside, Node, parse, same},
     read::{Seen, read, read_with},
     roomy,
@@ -64,14 +65,10 @@ struct Item {
 }
 
 /// What is kept of `json`, from which `value` was read.
-pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(
-    json: &str,
-    value: &T,
-    has_unknown_key: bool,
-) -> Option<Kept> {
+pub(crate) fn unread<T: Serialize + for<'de> Deserialize<'de>>(json: &str, value: &T) -> Option<Kept> {
     let passes = |places: &[usize]| read_with::<T>(json, Form::Stored, places, &mut Seen::default()).is_ok();
     let reads_the_same = |json: &str| matches!(read::<T>(json, Form::Stored), Ok(other) if digest(&other).ok() == digest(value).ok());
-    beyond(json, written(value, Form::Stored, false).ok()?, &passes, &reads_the_same, has_unknown_key)
+    beyond(json, written(value, Form::Stored, false).ok()?, &passes, &reads_the_same)
 }
 
 /// The part of [`unread`] that is the same for all types. `passes` says whether the type passes over these places.
@@ -80,33 +77,30 @@ fn beyond(
     Written { json: known, shapes }: Written,
     passes: &dyn Fn(&[usize]) -> bool,
     reads_the_same: &dyn Fn(&str) -> bool,
-    has_unknown_key: bool,
 ) -> Option<Kept> {
     if known == json {
         return None;
     }
     let (stored, known) = (parse(json).ok()?, parse(&known).ok()?);
-    let mut left = Vec::new();
-    compare(&stored, &known, &mut left);
-    let variants = variants::unknown(json, &stored, &known, reads_the_same);
-    if left.is_empty() && variants.is_empty() {
+    if stored.print == known.print {
         return None;
     }
+    let mut left = Vec::new();
+    compare(&stored, &known, &mut left);
+    let (variants, mut lost) = variants::unknown(json, &stored, &known, reads_the_same);
     // A field may be read and not written, on purpose: to be dropped.
     let (places, untried) = passed(&mut left, passes);
-    // So is a map's key that became the `#[serde(other)]` variant. Several may have merged, so none is put back.
-    let keys = left.iter().filter(|(at, _)| has_unknown_key && !places.contains(at)).map(|(_, name)| *name);
-    let lost = untried.into_iter().chain(keys).map(str::to_owned).collect();
-    let mut sorter = Sorter { places, variants, shapes, lost, renamed: None, aliased: Vec::new() };
+    lost.extend(untried.into_iter().map(str::to_owned));
+    let mut sorter =
+        Sorter { places, variants, shapes, lost, renamed: None, unmatched: Unmatched::default() };
     let (_, part) = sorter.part(&stored, &known);
-    let Sorter { mut lost, renamed, mut aliased, .. } = sorter;
-    let (unread, _) = passed(&mut aliased, passes);
-    lost.extend(aliased.into_iter().filter(|(at, _)| unread.contains(at)).map(|(_, name)| name.to_owned()));
+    let Sorter { mut lost, renamed, unmatched, .. } = sorter;
+    lost.extend(unmatched.unknown(json, known.text, passes, reads_the_same));
     (part.is_some() || !lost.is_empty()).then_some(Kept { part, lost, renamed })
 }
 
 /// The places of those `members` that the type passes over, and the names that were not tried.
-fn passed<'a>(
+pub(crate) fn passed<'a>(
     members: &mut [(usize, &'a str)],
     passes: &dyn Fn(&[usize]) -> bool,
 ) -> (HashSet<usize>, Vec<&'a str>) {
@@ -119,14 +113,6 @@ fn passed<'a>(
     let of = |name| Vec::from_iter(members.iter().filter(|(_, n)| *n == name).map(|(at, _)| *at));
     let places = names.by_ref().take(TRIED).map(of).filter(|places| passes(places)).flatten().collect();
     (places, names.collect())
-}
-
-/// All members in a value, by place and name.
-fn members_in<'a>(node: &'a Node<'_>, found: &mut Vec<(usize, &'a str)>) {
-    if let Inside::Object(members) = &node.inside {
-        found.extend(members.iter().map(|member| (member.value.at, &*member.name)));
-    }
-    node.children().for_each(|child| roomy(0, || members_in(child, found)));
 }
 
 /// Members of `stored` that `known` does not have, by place and name.
@@ -154,8 +140,7 @@ struct Sorter<'a> {
     shapes: Shapes,
     lost: BTreeSet<String>,
     renamed: Option<Box<(String, String)>>,
-    /// Members in what is read under one name and written under another, or not at all.
-    aliased: Vec<(usize, &'a str)>,
+    unmatched: Unmatched<'a>,
 }
 
 impl<'a> Sorter<'a> {
@@ -170,7 +155,7 @@ impl<'a> Sorter<'a> {
                         None if self.places.contains(&member.value.at) => {
                             own.push((member.head.to_owned(), member.value.text.to_owned()));
                         }
-                        None => members_in(&member.value, &mut self.aliased),
+                        None => self.unmatched.add_member(member, self.shapes.first(known.at).is_none()),
                         Some(known) => {
                             let (same, part) = roomy(0, || self.part(&member.value, known));
                             agree &= same;
@@ -195,6 +180,7 @@ impl<'a> Sorter<'a> {
                     let mut names = BTreeSet::new();
                     parts.iter().flatten().for_each(|part| part.names(&mut names));
                     self.lost.extend(names.into_iter().map(str::to_owned));
+                    self.unmatched.add_items(items, known);
                     return (false, None);
                 }
                 (true, Part::list(parts, known, &self.shapes))

@@ -166,7 +166,7 @@ impl<'de> Deserializer<'de> for Key<'_, 'de> {
     ) -> Result<V::Value, Error> {
         let seen = &mut self.reader.seen;
         if seen.notes_variants && !variants.contains(&&*self.text) {
-            (seen.unread, seen.unknown_key) = (true, true);
+            seen.unread = true;
         }
         visitor.visit_enum(self.text.into_deserializer())
     }

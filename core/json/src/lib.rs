@@ -16,6 +16,7 @@
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
 //!   `shape`: which variant an object is; `variants`: those that a type does not know; `twice`: a field under two names.
+//! - `lost`: what a type does not know, and `keep` has no place for.
 //! - `known`: recognises a value that has moved; `versioned`: the form of a value with a version.
 //! - `resolve` with `mismatch`: which texts stand for numbers or bytes; `quote`: long integers in JSON that others wrote.
 //! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
@@ -27,6 +28,7 @@ mod inside;
 mod keep;
 mod key;
 pub mod known;
+mod lost;
 mod mismatch;
 pub mod named;
 pub mod parameters;
@@ -158,7 +160,7 @@ pub fn load<T: Serialize + for<'de> Deserialize<'de>>(json: &[u8]) -> Result<Loa
         Ok(value) => value,
         Err(error) => return load_conflicting(json, error),
     };
-    let kept = if seen.unread { keep::unread(json, &value, seen.unknown_key) } else { None };
+    let kept = if seen.unread { keep::unread(json, &value) } else { None };
     Ok(Loaded { value, kept })
 }
 
@@ -178,10 +180,7 @@ fn load_conflicting<T: Serialize + for<'de> Deserialize<'de>>(
         && let Some((json, names)) = twice::set_aside(json, &twice_at)
         && let Ok(value) = read_with(&json, Form::Stored, &[], &mut seen)
     {
-        return Ok(Loaded {
-            kept: Kept::with_lost(keep::unread(&json, &value, seen.unknown_key), names),
-            value,
-        });
+        return Ok(Loaded { kept: Kept::with_lost(keep::unread(&json, &value), names), value });
     }
     Err(error)
 }

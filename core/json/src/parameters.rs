@@ -2,7 +2,7 @@
 //!
 //! A build may add a parameter or remove one. A call that shows both at once may come from a rename, and is refused.
 
-use crate::Error;
+use crate::{Error, named::skipped};
 
 /// An error shows so many names of unread arguments, and so many characters of each: the caller chooses them.
 const SHOWN_NAMES: usize = 8;
@@ -30,7 +30,7 @@ impl Parameters<'_> {
         }
     }
 
-    /// Renames the arguments in `sent` to the parameters that they mean.
+    /// Renames the arguments in `sent` to the parameters that they mean, and notes the others as skipped.
     ///
     /// # Errors
     /// A parameter is left without an argument, and an argument without a parameter.
@@ -41,9 +41,13 @@ impl Parameters<'_> {
         self.rename(sent);
         let missing = Vec::from_iter(self.names.iter().copied().filter(|name| !has(sent, name)));
         let unread = sent.iter().filter(|(name, _)| !self.knows(name)).take(SHOWN_NAMES);
+        if missing.is_empty() {
+            unread.for_each(|(name, _)| skipped::note(name));
+            return Ok(());
+        }
         let unread =
             Vec::from_iter(unread.map(|(name, _)| String::from_iter(name.escape_debug().take(SHOWN_CHARS))));
-        if missing.is_empty() || unread.is_empty() {
+        if unread.is_empty() {
             return Ok(());
         }
         Err(Error::new(format!(

@@ -7,6 +7,7 @@
 //! A sent value has no marks, so [`resolve`] decides for each text.
 
 mod numbers;
+mod seen;
 
 use std::borrow::Cow;
 
@@ -15,11 +16,13 @@ use serde::de::{
     Deserialize, Deserializer, Error as _, IntoDeserializer as _, Unexpected, Visitor, value::MapDeserializer,
 };
 
+pub(crate) use self::seen::Seen;
 use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
     mismatch,
-    resolve::{self, Doubts, Guess, SPOILED, bytes},
+    named::skipped,
+    resolve::{self, Guess, SPOILED, bytes},
     roomy,
     scan::{Cursor, Number, is_base64, number_in, odd_number},
 };
@@ -37,33 +40,6 @@ pub(crate) struct Reader<'de> {
     pub(crate) seen: Seen,
     /// Where members stand that nobody may read, in order.
     pub(crate) unwanted: &'de [usize],
-}
-
-/// What was met on the way.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Seen {
-    /// A text that the other guess takes for a number.
-    pub doubtful: bool,
-    /// Something that a type did not read, or may not have read.
-    pub unread: bool,
-    /// An integer beyond 64 bits that was read as text.
-    pub large: bool,
-    /// A sent text that could stand for bytes.
-    pub base64: bool,
-    /// Set by the caller: an unknown variant counts as `unread`.
-    pub notes_variants: bool,
-    /// Such a variant was the key of a map.
-    pub unknown_key: bool,
-    /// Where the reading has ended.
-    pub end: usize,
-}
-
-impl Seen {
-    /// `has_refused`: the read has failed, or a type has refused a text on the way.
-    pub fn doubts(self, has_refused: bool) -> Option<Doubts> {
-        let (numbers, bytes) = (has_refused && self.unread, self.base64);
-        (numbers || bytes).then_some(Doubts { numbers, bytes })
-    }
 }
 
 /// A value from JSON.
@@ -270,7 +246,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.seen.unread = true;
+        (self.seen.unread, self.seen.buffered) = (true, true);
         let opens = self.cursor.peek()?;
         match opens {
             b'"' => return self.any_text(visitor),
@@ -476,6 +452,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.seen.unread = true;
+        if self.form == Form::Sent {
+            skipped::note_member(&self.cursor.text[..self.cursor.at]);
+        }
         self.cursor.skip()?;
         visitor.visit_unit()
     }

@@ -18,6 +18,7 @@ use serde::{
 
 use crate::{
     Any, Copy, Error, Form, members, mismatch,
+    named::skipped,
     parameters::Parameters,
     parse,
     read::{Reader, Seen},
@@ -27,6 +28,8 @@ use crate::{
 
 /// No argument of a Rust method has this name.
 const MARK: &str = "$json";
+/// What `MARK` and its nil add to a message.
+pub(crate) const MARK_BYTES: usize = MARK.len() + 2;
 
 /// A JSON object with arguments as MessagePack, ready to travel.
 ///
@@ -224,6 +227,9 @@ impl<'de> Deserializer<'de> for Argument<'de> {
         (reader.compact, reader.seen) = (self.of.compact, self.of.seen.get());
         let read = visitor.visit_some(&mut reader);
         self.of.seen.set(reader.seen);
+        if reader.seen.buffered {
+            skipped::note_buffered();
+        }
         read
     }
     forward_to_deserialize_any! {

@@ -1,6 +1,9 @@
 //! What another build has stored: unknown variants, a field under two names, a version.
 
-use std::{collections::BTreeMap, marker::PhantomData};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    marker::PhantomData,
+};
 
 use millet_json::{known::is_in_message, load, named::skipped, versioned};
 use serde::{Deserialize, Serialize};
@@ -51,6 +54,61 @@ fn an_unknown_variant_as_a_key_is_reported() {
     let dropped = |json| turn::<BTreeMap<Class, u8>>(json, |_| {}).1;
     assert_eq!(dropped(r#"{"Knight":1,"Druid":2,"Bard":3,"Other":4}"#), ["Bard", "Druid"]);
     assert_eq!(dropped(r#"{"Squire":1,"Other":4}"#), [""; 0]);
+}
+
+#[test]
+fn an_unknown_key_is_reported_in_a_tagged_enum_and_in_a_flattened_map() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Tagged {
+        Wins { by: BTreeMap<Class, u8> },
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Flat {
+        level: u8,
+        #[serde(flatten)]
+        by: BTreeMap<Class, u8>,
+    }
+    assert_eq!(turn::<Tagged>(r#"{"kind":"Wins","by":{"Squire":1,"Druid" :2}}"#, |_| {}).1, ["Druid"]);
+    assert_eq!(turn::<Flat>(r#"{"level":1,"Squire":1,"Druid":2}"#, |_| {}).1, ["Druid"]);
+}
+
+#[test]
+fn more_than_32_unknown_variants_are_kept_or_reported() {
+    let json = serde_json::json!(BTreeMap::from_iter((10..50).map(|n| (n, format!("Class{n}"))))).to_string();
+    becomes::<BTreeMap<u8, Class>>(&json, |_| {}, &json);
+    let (_, dropped) = turn::<BTreeMap<u8, Class>>(&json.replace("Class49", "Squire"), |_| {});
+    assert_eq!(dropped, ["(any variants among more than 32 changed texts)"]);
+}
+
+#[test]
+fn a_tuple_with_more_elements_is_not_loaded() {
+    assert!(load::<(u8, u8)>(b"[1,2,3]").is_err());
+}
+
+#[test]
+fn what_a_set_loses_by_sorting_or_merging_its_items_is_reported() {
+    #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    struct Badge {
+        class: Class,
+    }
+    let dropped = |json| turn::<BTreeSet<Option<Badge>>>(json, |_| {}).1;
+    assert_eq!(dropped(r#"[{"class":"Knight"},{"class":"Knight","gem":"red"}]"#), ["gem"]);
+    assert_eq!(dropped(r#"[{"class":"Knight","gem":"red"},null]"#), ["gem"]);
+    assert_eq!(dropped(r#"[{"class":"Druid"},null]"#), ["Druid"]);
+    assert_eq!(dropped(r#"[{"class":"Squire"},null]"#), [""; 0]);
+}
+
+#[test]
+fn an_unknown_variant_under_an_alias_is_reported() {
+    #[derive(Serialize, Deserialize)]
+    struct Renamed {
+        #[serde(alias = "job")]
+        class: Class,
+        #[serde(default, skip_serializing, rename = "motto")]
+        _motto: String,
+    }
+    assert_eq!(turn::<Renamed>(r#"{"job":"Druid","motto":"on"}"#, |_| {}).1, ["Druid"]);
 }
 
 #[derive(Serialize, Deserialize, Default, Debug)]

@@ -9,6 +9,7 @@ mod arguments;
 pub mod fingerprint;
 #[doc(hidden)]
 pub mod pages;
+mod protobuf;
 #[doc(hidden)]
 pub mod returned;
 mod weight;
@@ -29,8 +30,8 @@ use serde::{
     de::{DeserializeOwned, DeserializeSeed},
 };
 
-use arguments::Names;
 pub use arguments::{Arguments, argument};
+use arguments::{Names, WithNames};
 #[doc(hidden)]
 pub use millet_manifest::signature;
 pub use weight::heap_bytes;
@@ -60,7 +61,7 @@ pub fn encode_message<T: prost::Message>(args: &T, place: &str) -> Result<Bytes,
     if bytes > limits::MESSAGE_BYTES {
         return Err(too_large("arguments", bytes, place));
     }
-    Ok(args.encode_to_vec().into())
+    Ok(protobuf::encode(args, bytes))
 }
 
 /// Protobuf arguments from bytes.
@@ -68,17 +69,15 @@ pub fn encode_message<T: prost::Message>(args: &T, place: &str) -> Result<Bytes,
 /// # Errors
 /// `BadArgument` with the message and field that prost names.
 pub fn decode_message<T: prost::Message + Default>(args: Bytes, place: &str) -> Result<T, ErrorKind> {
-    T::decode(args).map_err(|e| ErrorKind::BadArgument { why: format!("{place}: {e}") })
+    protobuf::decode(args).map_err(|e| ErrorKind::BadArgument { why: format!("{place}: {e}") })
 }
 
 /// The outcome of a contract-first method.
 pub fn encode_message_result<T: prost::Message>(result: Result<T, Refusal>, place: &str) -> Outcome {
-    match result {
-        Ok(v) if v.encoded_len() > limits::MESSAGE_BYTES => {
-            Err(unsent(too_large(LARGE_RESULT, v.encoded_len(), place)))
-        }
-        Ok(v) => Ok(v.encode_to_vec().into()),
-        Err(refusal) => Err(CallError::App(AppError::Refusal(refusal))),
+    let value = result.map_err(|refusal| CallError::App(AppError::Refusal(refusal)))?;
+    match value.encoded_len() {
+        bytes @ ..=limits::MESSAGE_BYTES => Ok(protobuf::encode(&value, bytes)),
+        more => Err(unsent(too_large(LARGE_RESULT, more, place))),
     }
 }
 
@@ -91,7 +90,7 @@ pub fn decode_message_result<T: prost::Message + Default>(
     place: &str,
 ) -> Result<T, CallError<Refusal>> {
     match outcome {
-        Ok(bytes) => T::decode(bytes).map_err(|e| unreadable(place, &e)),
+        Ok(bytes) => protobuf::decode(bytes).map_err(|e| unreadable(place, &e)),
         Err(CallError::App(AppError::Refusal(r))) => Err(CallError::App(r)),
         Err(CallError::App(AppError::Encoded(_))) => {
             Err(unreadable(place, &"a Rust-first error; the grain is of another version"))
@@ -142,9 +141,15 @@ fn encode_answer<T: Wire>(value: &T, place: &str) -> Outcome {
     encode_named_exactly(value, place, decode).map_err(unsent)
 }
 
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    named::reading(bytes, || skipped::read(bytes, PhantomData).map_err(|e| e.to_string()))
-        .map_err(|e| e.to_string())?
+fn read<T: Wire>(bytes: &[u8]) -> Result<T, String> {
+    let checked = || {
+        let value = skipped::read(bytes, PhantomData).map_err(|e| e.to_string())?;
+        if skipped::has_buffered() {
+            skipped::check_buffered(bytes, &value, &|other| skipped::read(other, PhantomData).ok());
+        }
+        Ok(value)
+    };
+    named::reading(bytes, checked).map_err(|e| e.to_string())?
 }
 
 /// A value from MessagePack with named fields.
@@ -168,7 +173,7 @@ pub fn decode_arguments<A: Arguments>(
     names: &'static [&'static str],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decoding(bytes, place, || read_arguments(bytes, names, &[]))
+    decoding(bytes, place, || read_and_check(bytes, names, &[]))
 }
 
 /// As [`decode_arguments`], for a method with `#[formerly]` parameters.
@@ -179,7 +184,23 @@ pub fn decode_aliased_arguments<A: Arguments>(
     aliases: &'static [(&'static str, &'static str)],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decoding(bytes, place, || read_arguments(bytes, names, aliases))
+    decoding(bytes, place, || read_and_check(bytes, names, aliases))
+}
+
+#[inline(always)]
+fn read_and_check<A: Arguments>(
+    bytes: &[u8],
+    names: &'static [&'static str],
+    aliases: &'static [(&'static str, &'static str)],
+) -> Result<A, String> {
+    let arguments = read_arguments(bytes, names, aliases)?;
+    if !skipped::has_buffered() {
+        return Ok(arguments);
+    }
+    let arguments = WithNames(arguments, names);
+    let read = |other: &[u8]| Some(WithNames(read_arguments(other, names, aliases).ok()?, names));
+    skipped::check_buffered(bytes, &arguments, &read);
+    Ok(arguments.0)
 }
 
 #[inline(always)]

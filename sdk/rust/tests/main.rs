@@ -5,3 +5,4 @@ mod goodbye;
 mod node;
 mod patience;
 mod requests;
+mod skipped;

@@ -27,7 +27,8 @@ pub(super) fn of(mut bytes: &[u8]) -> Option<usize> {
 }
 
 /// Passes over a scalar, or the head of a list or map; how many values lie in it.
-fn next(bytes: &mut &[u8]) -> Option<u64> {
+#[inline]
+pub(super) fn next(bytes: &mut &[u8]) -> Option<u64> {
     let marker = *bytes.split_off_first()?;
     let mut number =
         |width: usize| Some(bytes.split_off(..width)?.iter().fold(0, |n, b| n << 8 | u64::from(*b)));

@@ -2,6 +2,7 @@
 //! lacks. Its recursion has no limit for enums, and its limit for lists is more than a stack holds: here the depth is
 //! measured first. And it writes `Some(None)` as `None`: such a value is read back before it is sent.
 
+mod buffered;
 mod depth;
 pub mod skipped;
 mod survey;

@@ -1,7 +1,7 @@
 //! Notices the fields of a message that its type skips, because only the sender's build knows them.
 //!
 //! The codec reads through [`read`], and a node asks [`during`]. Generated code lies between the two, so the names pass
-//! through the thread. What serde buffers first is not seen: flattened structs, and enums with `tag` or `untagged`.
+//! through the thread. A read does not see into what serde buffers first, so [`check_buffered`] follows it.
 
 use std::{
     cell::{Cell, RefCell},
@@ -9,9 +9,12 @@ use std::{
     fmt,
 };
 
-use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
+use serde::{
+    Serialize,
+    de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor},
 };
+
+use super::buffered;
 
 /// So many names of one message are noted, and so many characters of each: the sender chooses them.
 const NOTED_NAMES: usize = 8;
@@ -19,6 +22,7 @@ const NOTED_CHARS: usize = 64;
 
 thread_local! {
     static HAS_SKIPPED: Cell<bool> = const { Cell::new(false) };
+    static HAS_BUFFERED: Cell<bool> = const { Cell::new(false) };
     static NAMES: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
 }
 
@@ -32,6 +36,21 @@ pub fn read<'de, S: DeserializeSeed<'de>>(
     seed: S,
 ) -> Result<S::Value, rmp_serde::decode::Error> {
     seed.deserialize(Watched(&mut rmp_serde::Deserializer::from_read_ref(bytes), &Cell::new("")))
+}
+
+/// Whether a read since the last [`check_buffered`] has met a flattened struct, or an enum with `tag` or `untagged`.
+#[inline(always)]
+pub fn has_buffered() -> bool {
+    HAS_BUFFERED.get()
+}
+
+/// Notes the fields that such types have skipped. `value` was read from `sent`, and `read` reads another message likewise.
+#[inline(never)]
+pub fn check_buffered<T: Serialize>(sent: &[u8], value: &T, read: &dyn Fn(&[u8]) -> Option<T>) {
+    if !HAS_SKIPPED.get() {
+        buffered::check(sent, value, read);
+    }
+    HAS_BUFFERED.set(false);
 }
 
 /// Runs `decode`. If a [`read`] in it has skipped fields, `report` gets their names.
@@ -50,8 +69,20 @@ fn take_names() -> BTreeSet<String> {
     NAMES.take()
 }
 
+#[inline]
+pub(crate) fn note_buffered() {
+    HAS_BUFFERED.set(true);
+}
+
+/// Notes the member whose value follows this JSON.
 #[cold]
-fn note(name: &str) {
+pub(crate) fn note_member(before: &str) {
+    before.trim_end().strip_suffix(':').and_then(|head| head.rsplit('"').nth(1)).into_iter().for_each(note);
+}
+
+/// Notes a skipped field for [`during`].
+#[cold]
+pub fn note(name: &str) {
     NAMES.with_borrow_mut(|names| {
         if !HAS_SKIPPED.replace(true) {
             names.clear();
@@ -87,7 +118,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, 'de, D> {
     type Error = D::Error;
 
     plain! {
-        deserialize_any deserialize_bool deserialize_char deserialize_str deserialize_string deserialize_unit
+        deserialize_bool deserialize_char deserialize_str deserialize_string deserialize_unit
         deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_f32
         deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128 deserialize_f64
         deserialize_bytes deserialize_byte_buf
@@ -102,6 +133,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, 'de, D> {
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
     }
 
+    #[inline]
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        note_buffered();
+        self.0.deserialize_any(visitor)
+    }
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         note(self.1.get());
         self.0.deserialize_ignored_any(visitor)

@@ -5,8 +5,9 @@ use std::{fmt, marker::PhantomData};
 
 use millet_json::{parameters::Parameters, travel};
 use serde::{
-    Deserialize, Deserializer,
+    Deserialize, Deserializer, Serialize, Serializer,
     de::{DeserializeOwned, DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visitor},
+    ser::SerializeMap,
 };
 
 /// So many names of one call are matched to parameters. Later ones count as not sent, which can only refuse the call.
@@ -34,11 +35,17 @@ pub trait Arguments: Default {
     /// # Errors
     /// Those of their types.
     fn read_all<'de, S: SeqAccess<'de>>(list: S) -> Result<Self, S::Error>;
+
+    /// Writes all under these `names`.
+    #[doc(hidden)]
+    fn write_all<M: SerializeMap>(&self, _names: &[&str], map: M) -> Result<M::Ok, M::Error> {
+        map.end()
+    }
 }
 
 impl Arguments for () {
     fn read_one<'de, M: MapAccess<'de>>(&mut self, _: usize, map: &mut M) -> Result<bool, M::Error> {
-        map.next_value().map(|Unread| true)
+        map.next_value().map(|IgnoredAny| true)
     }
 
     fn read_all<'de, S: SeqAccess<'de>>(_: S) -> Result<Self, S::Error> {
@@ -46,7 +53,7 @@ impl Arguments for () {
     }
 }
 
-impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Rest) {
+impl<T: Serialize + DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Rest) {
     #[inline]
     fn read_one<'de, M: MapAccess<'de>>(&mut self, index: usize, map: &mut M) -> Result<bool, M::Error> {
         match index {
@@ -58,14 +65,21 @@ impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Res
     fn read_all<'de, S: SeqAccess<'de>>(mut list: S) -> Result<Self, S::Error> {
         Ok((list.next_element()?.map(|Sent(first)| first), Rest::read_all(list)?))
     }
+
+    #[inline]
+    fn write_all<M: SerializeMap>(&self, names: &[&str], mut map: M) -> Result<M::Ok, M::Error> {
+        let [name, rest @ ..] = names else { return map.end() };
+        map.serialize_entry(name, &self.0)?;
+        self.1.write_all(rest, map)
+    }
 }
 
-/// An argument without a parameter. Unlike `IgnoredAny`, it does not count as a skipped field.
-struct Unread;
+/// Arguments with their names, which are written as a caller of this build writes them.
+pub(super) struct WithNames<A>(pub(super) A, pub(super) &'static [&'static str]);
 
-impl<'de> Deserialize<'de> for Unread {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(IgnoredAny).map(|_| Self)
+impl<A: Arguments> Serialize for WithNames<A> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.0.write_all(self.1, to.serialize_map(Some(self.1.len()))?)
     }
 }
 
