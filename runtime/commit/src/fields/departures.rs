@@ -7,7 +7,6 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{
     cargo::RowId,
-    reads::Read,
     rows::{Row, Rows},
     slots::Slot,
 };
@@ -23,8 +22,9 @@ pub(crate) struct Departure {
     /// See [`type_hash`].
     pub(crate) ty: u64,
     pub(crate) has_unknown: bool,
-    /// An `insert` of this turn has replaced it, after this read.
-    pub(crate) overwritten: Option<Read>,
+    /// An `insert` of this turn has replaced it.
+    pub(crate) is_overwritten: bool,
+    pub(crate) was_read: bool,
     /// Its transaction carries it, and counts it if no table takes it.
     pub(crate) carried: Option<RowId>,
     pub(crate) is_taken: bool,
@@ -34,13 +34,14 @@ impl Rows {
     /// Remembers a row that has left its key, in case the turn puts it elsewhere.
     pub(crate) fn depart(&mut self, key: &Bytes, row: &Row, carried: Option<RowId>, is_overwritten: bool) {
         if self.slot.has_unknown() && !row.json.is_empty() {
-            let overwritten = is_overwritten.then(|| self.read_of(key, row));
+            let was_read = self.was_read(key, row);
             self.departures.get_or_insert_default().0.push(Departure {
                 key: key.clone(),
                 json: row.json.clone(),
                 ty: type_hash(row.pair.type_name()),
                 has_unknown: row.has_unknown,
-                overwritten,
+                is_overwritten,
+                was_read,
                 carried,
                 is_taken: false,
             });

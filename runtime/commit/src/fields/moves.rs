@@ -86,7 +86,7 @@ fn follow_removed(fields: Fields<'_>, cargo: Option<&Cargo>) -> Result<(), Strin
                     .departures
                     .get_or_insert_default()
                     .0
-                    .push(Departure { overwritten: None, ..departure.clone() });
+                    .push(Departure { is_overwritten: false, ..departure.clone() });
             }
         }
     })
@@ -147,10 +147,8 @@ impl Removed {
         let old = Vec::from_iter(candidates.iter().map(|row| Old {
             traits: traits(row.key.as_deref(), &row.known),
             stored: &row.stored,
-            overwritten: match row.source {
-                Source::Own(at) => self.own[at].1.overwritten,
-                Source::Carried(_) => None,
-            },
+            is_overwritten: matches!(row.source, Source::Own(at) if self.own[at].1.is_overwritten),
+            was_read: matches!(row.source, Source::Own(at) if self.own[at].1.was_read),
         }));
         let new = Vec::from_iter(inserted.iter().map(|(key, known)| traits(Some(key), known)));
         for (from, to) in pair(&old, &new) {

@@ -9,7 +9,6 @@ use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
     reading::Found,
-    reads::Read,
     rows::Paging,
     slots::Slot,
     stored::RowValue,
@@ -98,7 +97,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     where
         K: Borrow<Q>,
     {
-        Ok(self.touched.rows.find(encode(key), Read::Never).await?.is_some())
+        Ok(self.touched.rows.find(encode(key)).await?.is_some())
     }
 
     /// A copy of a row's value.
@@ -106,7 +105,11 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     where
         K: Borrow<Q>,
     {
-        Ok(self.touched.rows.find(encode(key), Read::ByKey).await?.map(|found| Self::owned(found).1))
+        let found = self.touched.rows.find(encode(key)).await?;
+        if found.is_some() && self.touched.rows.slot.has_unknown() {
+            self.touched.rows.note_paged_read(&encode(key));
+        }
+        Ok(found.map(|found| Self::owned(found).1))
     }
 
     /// The value of a row, to change it in place. It is written only if its JSON changes.

@@ -1,11 +1,9 @@
 //! Decides which inserted row is which removed one. Pure.
 //!
-//! An overwritten row stays the same one by its `id`, its `kind`, or because the code has read it. Only a row with an `id`
-//! is found under another key: equal values alone are often chance.
+//! An overwritten row stays the same one unless something shows otherwise. Only a row with an `id` is found under
+//! another key: equal values alone are often chance.
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use super::reads::Read;
 
 /// What can be compared of a row. Each number is a hash.
 #[derive(Clone, Copy)]
@@ -16,7 +14,6 @@ pub(super) struct Traits<'a> {
     pub(super) whole: u64,
     pub(super) id: Option<u64>,
     pub(super) kind: Option<u64>,
-    /// `None` for a list or a map, whose items are recognised one by one.
     pub(super) texts: Option<u64>,
 }
 
@@ -24,8 +21,10 @@ pub(super) struct Traits<'a> {
 pub(super) struct Old<'a> {
     pub(super) traits: Traits<'a>,
     pub(super) stored: &'a [u8],
-    /// By `insert`, without a `remove` before, and after this read.
-    pub(super) overwritten: Option<Read>,
+    /// By `insert`, without a `remove` before.
+    pub(super) is_overwritten: bool,
+    /// By its key, since its last save.
+    pub(super) was_read: bool,
 }
 
 /// What two rows must have in common: perhaps their key, and one hash.
@@ -83,20 +82,12 @@ fn updated(removed: &[Old<'_>], inserted: &[Traits<'_>]) -> Vec<(usize, usize)> 
     let swapped = swapped(pairs.iter().map(|&(from, to)| (removed[from].traits.whole, inserted[to].whole)));
     pairs.retain(|&(from, to)| {
         let (old, new) = (removed[from].traits, inserted[to]);
-        removed[from].overwritten.is_some_and(|read| is_update(old, new, read))
-            && !swapped.contains(&(old.whole, new.whole))
+        // Code that has not read a sword does not rename it: it puts another thing in its place.
+        let may_be_update = old.kind.is_some() || removed[from].was_read || old.texts == new.texts;
+        let is_same = old.id == new.id && (old.id.is_some() || old.kind == new.kind && may_be_update);
+        removed[from].is_overwritten && is_same && !swapped.contains(&(old.whole, new.whole))
     });
     pairs
-}
-
-fn is_update(old: Traits<'_>, new: Traits<'_>, read: Read) -> bool {
-    match read {
-        _ if old.id.or(new.id).is_some() => old.id == new.id,
-        _ if old.kind.or(new.kind).is_some() => old.kind == new.kind,
-        Read::ByKey => true,
-        Read::Seen => old.texts == new.texts,
-        Read::Never => old.whole == new.whole || old.texts.is_none(),
-    }
 }
 
 /// Of these changes from one value to another, those in cycles: 1 to 2 beside 2 to 1, but not beside 2 to 3.

@@ -19,7 +19,6 @@ use millet_core::{
 use crate::fields::{
     key::Span,
     owner::Owner,
-    reads::Read,
     rows::{CLEARED_ROWS, HELD_BYTES, Paging, Pair, Rows},
     slots::Slot,
     writing::{is_outage, retry},
@@ -93,23 +92,14 @@ impl Cursor {
 }
 
 impl Rows {
-    pub(crate) fn find(&self, key: Bytes, read: Read) -> Reading<'_, Option<Found<'_>>> {
+    pub(crate) fn find(&self, key: Bytes) -> Reading<'_, Option<Found<'_>>> {
         Box::pin(async move {
             if self.before.contains_key(&key) {
-                self.note_paged_read(&key, read);
                 return Ok(self.get(&key).map(Found::Touched));
             }
             let Some(json) = self.stored(&key).await.map_err(unavailable)? else { return Ok(None) };
-            self.found(&key, &json, read).map(Some)
+            Ok(Some(Found::Stored(self.parse(&key, &json).map_err(unavailable)?)))
         })
-    }
-
-    fn found(&self, key: &[u8], json: &[u8], read: Read) -> Result<Found<'_>, PlatformError> {
-        let (pair, kept) = self.parse_with_kept(key, json).map_err(unavailable)?;
-        if kept.is_some() {
-            self.note_paged_read(key, read);
-        }
-        Ok(Found::Stored(pair))
     }
 
     /// The first `limit` rows of a span.
@@ -125,7 +115,7 @@ impl Rows {
                     page.into_iter().filter(|(key, _)| !self.before.contains_key(key)).take(missing)
                 {
                     bytes += key.len() + json.len();
-                    found.insert(key.clone(), self.found(&key, &json, Read::Seen)?);
+                    found.insert(key.clone(), Found::Stored(self.parse(&key, &json).map_err(unavailable)?));
                 }
                 if bytes > HELD_BYTES {
                     let what = format!("a range of {} rows of table {:?}", found.len(), self.slot.name);

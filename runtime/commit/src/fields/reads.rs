@@ -1,10 +1,10 @@
-//! Remembers which rows with unknown fields a grain's code has read.
+//! Remembers which rows with unknown fields a grain's code has read by their keys, since each was last saved.
 //!
-//! Code that has not read a row cannot insert an update of it. For a row without an `id`, `pairing` has no better evidence.
+//! For a row without an `id`, that is how `pairing` tells a renamed row from a replaced one.
 
 use std::{
-    collections::BTreeMap,
-    sync::atomic::{AtomicU8, Ordering},
+    collections::BTreeSet,
+    sync::atomic::{AtomicBool, Ordering},
 };
 
 use xxhash_rust::xxh3::xxh3_64;
@@ -14,79 +14,59 @@ use super::rows::{Row, Rows};
 /// A paged table remembers so many rows. Beyond that, a read counts for all rows until the next save.
 const PAGED_ROWS: usize = 4096;
 
-/// How an activation has read a row.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Read {
-    #[default]
-    Never,
-    /// In a range, or before the row's last save.
-    Seen,
-    /// By its key, since its last save.
-    ByKey,
-}
-
-/// The [`Read`] of a row in memory. Shared turns raise it.
+/// Whether a row in memory was read. Shared turns set it too.
 #[derive(Default)]
-pub(crate) struct ReadCell(AtomicU8);
+pub(crate) struct ReadCell(AtomicBool);
 
-/// The [`Read`]s of a paged table, by the hashes of their keys.
+/// The hashes of the keys that a paged table has read.
 #[derive(Default)]
-pub(crate) struct PagedReads {
-    by_key: BTreeMap<u64, Read>,
-    /// The highest that has found no room.
-    overflow: Read,
-}
+pub(crate) struct PagedReads(BTreeSet<u64>);
 
 impl Row {
     #[inline]
-    pub(crate) fn note_read(&self, read: Read) {
+    pub(crate) fn note_read(&self) {
         if self.has_unknown {
-            self.read.0.fetch_max(read as u8, Ordering::Relaxed);
+            self.read.0.store(true, Ordering::Relaxed);
         }
     }
 }
 
 impl Rows {
-    pub(crate) fn read_of(&self, key: &[u8], row: &Row) -> Read {
-        let held = [Read::Never, Read::Seen, Read::ByKey][usize::from(row.read.0.load(Ordering::Relaxed))];
-        let paged = self.paging.as_ref().and_then(|paging| Some(paging.reads.lock().as_ref()?.of(key)));
-        held.max(paged.unwrap_or_default())
+    pub(crate) fn was_read(&self, key: &[u8], row: &Row) -> bool {
+        let has_key = |reads: &PagedReads| reads.is_full() || reads.0.contains(&xxh3_64(key));
+        row.read.0.load(Ordering::Relaxed)
+            || self.paging.as_ref().is_some_and(|paging| paging.reads.lock().as_deref().is_some_and(has_key))
     }
 
     /// Does nothing for a table that is loaded whole.
-    #[inline]
-    pub(crate) fn note_paged_read(&self, key: &[u8], read: Read) {
-        if let Some(paging) = self.paging.as_ref().filter(|_| self.slot.has_unknown()) {
-            paging.reads.lock().get_or_insert_default().note(key, read);
+    pub(crate) fn note_paged_read(&self, key: &[u8]) {
+        let Some(paging) = &self.paging else { return };
+        let mut reads = paging.reads.lock();
+        let reads = reads.get_or_insert_default();
+        if !reads.is_full() {
+            reads.0.insert(xxh3_64(key));
         }
     }
 
-    /// The touched rows are saved. The code may still have copies of them.
+    /// The touched rows are saved.
     #[cold]
-    pub(crate) fn age_reads(&mut self) {
-        let mut paged = self.paging.as_mut().map(|paging| paging.reads.get_mut().get_or_insert_default());
-        if let Some(reads) = paged.as_mut().filter(|reads| reads.overflow > Read::Never) {
-            (reads.by_key, reads.overflow) = Default::default();
+    pub(crate) fn forget_reads(&mut self) {
+        let mut paged = self.paging.as_mut().and_then(|paging| paging.reads.get_mut().as_mut());
+        if let Some(reads) = paged.as_mut().filter(|reads| reads.is_full()) {
+            reads.0.clear();
         }
         for key in self.before.keys() {
-            let Some(row) = self.held.get_mut(key).filter(|row| row.has_unknown) else { continue };
-            *row.read.0.get_mut() = Read::Seen as u8;
             if let Some(reads) = &mut paged {
-                reads.by_key.remove(&xxh3_64(key));
-                reads.note(key, Read::Seen);
+                reads.0.remove(&xxh3_64(key));
+            } else if let Some(row) = self.held.get_mut(key) {
+                row.read = ReadCell::default();
             }
         }
     }
 }
 
 impl PagedReads {
-    fn of(&self, key: &[u8]) -> Read {
-        self.overflow.max(self.by_key.get(&xxh3_64(key)).copied().unwrap_or_default())
-    }
-
-    fn note(&mut self, key: &[u8], read: Read) {
-        let has_room = self.by_key.len() < PAGED_ROWS;
-        let noted = if has_room { self.by_key.entry(xxh3_64(key)).or_default() } else { &mut self.overflow };
-        *noted = read.max(*noted);
+    fn is_full(&self) -> bool {
+        self.0.len() >= PAGED_ROWS
     }
 }

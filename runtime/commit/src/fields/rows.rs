@@ -27,7 +27,7 @@ use crate::fields::{
     departures::{Departures, type_hash, without_version},
     key::{self, RowKey},
     owner::Owner,
-    reads::{PagedReads, Read, ReadCell},
+    reads::{PagedReads, ReadCell},
     slots::Slot,
     stored::{RowValue, panic_as_error},
 };
@@ -246,7 +246,7 @@ impl Rows {
 
     pub(crate) fn get_mut(&mut self, key: Bytes) -> Option<&mut dyn Pair> {
         let row = self.held.get_mut(&key)?;
-        row.note_read(Read::ByKey);
+        row.note_read();
         self.before.entry(key).or_insert_with(|| Some(row.json.clone()));
         Some(&mut *row.pair)
     }
@@ -367,7 +367,7 @@ impl Rows {
         };
         (self.version, self.held_bytes, self.is_cleared) = (version, self.bytes_when_saved(), false);
         if self.slot.has_unknown() {
-            self.age_reads();
+            self.forget_reads();
         }
         let touched = std::mem::take(&mut self.before);
         let Some(paging) = &mut self.paging else { return };

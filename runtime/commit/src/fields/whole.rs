@@ -5,7 +5,6 @@ use std::{borrow::Borrow, fmt, marker::PhantomData, ops::RangeBounds, sync::Arc}
 use crate::fields::{
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
-    reads::Read,
     rows::Rows,
     slots::Slot,
     stored::RowValue,
@@ -82,7 +81,7 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
         K: Borrow<Q>,
     {
         let row = self.rows.held.get(&encode(key))?;
-        row.note_read(Read::ByKey);
+        row.note_read();
         Some(&row.pair.typed::<K, V>().1)
     }
 
@@ -141,7 +140,6 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     /// The rows with these keys, in order; `.rev()` begins with the highest. A range that ends before its start is empty.
     pub fn range(&self, keys: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.rows.held.range(Span::of(&keys).bounds()).map(|(_, row)| {
-            row.note_read(Read::Seen);
             let (key, value) = row.pair.typed::<K, V>();
             (key, value)
         })

@@ -149,7 +149,7 @@ async fn is_enchanted(bench: &Arc<Bench>, key: u32) -> bool {
 async fn an_apple_does_not_get_the_enchant_of_the_sword_that_it_replaces() {
     let cases = [
         ("apple", false),
-        ("worn", false),
+        ("worn", true),
         ("sword", true),
         ("contains get-other apple", false),
         ("list apple", false),
@@ -186,8 +186,9 @@ async fn an_apple_does_not_get_the_enchant_of_the_sword_that_it_replaces() {
 async fn an_update_keeps_unknown_fields_after_more_reads_than_a_paged_table_remembers() {
     let bench = swords(4100).await;
     let mut older = bench.paged::<u32, Thing>().await;
-    older.range(.., 4097).await.unwrap();
-    older.get(&4098).await.unwrap();
+    for key in 0..=4098 {
+        older.get(&key).await.unwrap();
+    }
     for (key, keeps) in [(4098, true), (4099, false)] {
         older.insert(key, thing("renamed", 0)).await.unwrap();
         bench.save(&mut older).await.unwrap();
