@@ -8,6 +8,7 @@ use crate::{
     named,
     raw::{Inside, Node, members, parse},
     roomy,
+    scan::odd_number,
     shape::{Shapes, hash},
     write, written,
 };
@@ -48,6 +49,7 @@ fn texts(node: &Node<'_>, shapes: &Shapes) -> Option<u64> {
         Inside::Object(members) if shapes.first(node.at).is_some() => {
             Some(members.iter().fold(0, |all, m| hash(&(all, &m.name, roomy(0, || texts(&m.value, shapes))))))
         }
+        _ if odd_number(node.text.trim_matches('"')).is_some() => None,
         _ => node.text.starts_with('"').then_some(node.print),
     }
 }
