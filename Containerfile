@@ -12,6 +12,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
 
 FROM debian:trixie-slim AS base
 COPY --from=build /out/millet /out/milletctl /usr/local/bin/
+# Where a host has transparent huge pages always on, they would fill the gaps that the allocator has returned.
+ENV MIMALLOC_ALLOW_THP=0
 # Nobody in particular; the chart runs as the same.
 USER 10001:10001
 # Without a command this is a member of the metadata store that hosts no grains. With one, it closes the node's session

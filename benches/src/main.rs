@@ -41,11 +41,6 @@ use row::{Figures, Size};
 use rows::ROWS;
 use sweeps::SWEEPS;
 
-/// For a comparison. Millet's programs ship with the system's allocator (docs/dependencies.md).
-#[cfg(feature = "mimalloc")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 const USAGE: &str = "usage: millet-benches list
        millet-benches run ROW SIDE [--smoke] [--callers N] [--seconds N]
        millet-benches sweeps
@@ -69,6 +64,9 @@ fn main() -> ExitCode {
 }
 
 fn act(words: &[&str]) -> Result<()> {
+    // The tests' profile measures no time, and its instructions are counted with the system's allocator.
+    #[cfg(all(feature = "mimalloc", not(debug_assertions)))]
+    millet_allocator::start()?;
     match words {
         ["list"] => println!("{}", serde_json::to_string(ROWS)?),
         ["run", row, side, size @ ..] => run(row, side, Size::parse(size)?)?,

@@ -37,7 +37,7 @@ pub enum Template {
     Hello,
 }
 
-/// Name in the project, and text. `{name}`, `{millet}` and `{histogram}` are filled in except in Rust.
+/// Name in the project, and text. `{name}`, `{lite}` and `{allocator}` are filled in except in Rust.
 const HELLO: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../templates/hello/Cargo.toml.in")),
     ("Containerfile", include_str!("../templates/hello/Containerfile.in")),
@@ -47,9 +47,6 @@ const HELLO: &[(&str, &str)] = &[
     (".gitignore", "/target\n"),
     (".dockerignore", "target\n.git\n"),
 ];
-
-/// The package that a project takes as `millet`: it compiles Raft and TLS only on request.
-const LITE: &str = "package = \"millet-lite\"";
 
 pub fn run(new: &New) -> Result<Answer, Trouble> {
     let dir = &new.dir;
@@ -61,13 +58,13 @@ pub fn run(new: &New) -> Result<Answer, Trouble> {
         return Err(Trouble::new(Exit::Failed, what, "name one that does not exist"));
     }
     let name = package(dir)?;
-    let millet = dependency(new)?;
+    let (lite, allocator) = (source(new, "server/lite")?, source(new, "server/allocator")?);
     let Template::Hello = new.template;
     for (file, text) in HELLO {
         let path = dir.join(file);
         let text = match *file {
             "Cargo.toml" | "Containerfile" | "README.md" => {
-                text.replace("{name}", &name).replace("{millet}", &millet)
+                text.replace("{name}", &name).replace("{lite}", &lite).replace("{allocator}", &allocator)
             }
             _ => (*text).to_owned(),
         };
@@ -95,12 +92,12 @@ fn package(dir: &Path) -> Result<String, Trouble> {
     }
 }
 
-/// Where `millet` comes from, as TOML.
-fn dependency(new: &New) -> Result<String, Trouble> {
+/// Where the package in this folder of Millet's comes from, as TOML.
+fn source(new: &New, folder: &str) -> Result<String, Trouble> {
     // A TOML string of these is the same as a JSON one.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     if let Some(git) = new.millet_git.as_deref().map(quote) {
-        return Ok(format!("{{ {LITE}, git = {git} }}"));
+        return Ok(format!("git = {git}"));
     }
     let root = new.millet_path.clone().unwrap_or_default();
     let root = fs::canonicalize(&root)
@@ -110,7 +107,7 @@ fn dependency(new: &New) -> Result<String, Trouble> {
             let what = format!("{} holds no millet: no server/Cargo.toml", root.display());
             Trouble::new(Exit::NotFound, what, "name the folder of Millet's repository")
         })?;
-    Ok(format!("{{ {LITE}, path = {} }}", quote(&root.join("server/lite").display().to_string())))
+    Ok(format!("path = {}", quote(&root.join(folder).display().to_string())))
 }
 
 #[cfg(test)]

@@ -76,6 +76,9 @@ fn main() -> ExitCode {
         _ => load(None).ok(),
     };
     let logging = logs::start(&settings.unwrap_or_default());
+    if let Err(error) = millet_allocator::start() {
+        tracing::warn!(%error, "cannot start the thread that returns freed memory to the system");
+    }
     let (done, code) = match command {
         Command::Run { config, command } if command.is_empty() => (block_on(run(config, logging)), 1),
         Command::Run { command, .. } => return launch(&command),

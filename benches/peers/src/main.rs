@@ -4,6 +4,9 @@
 //! Each peer has a file with its counter. `row` has the work; `drive` and `memory` are the files that measure Millet.
 
 mod actix;
+#[cfg(feature = "mimalloc")]
+#[path = "../../../server/allocator/src/lib.rs"]
+mod allocator;
 mod coerce;
 #[expect(dead_code, reason = "the peers do not run every row")]
 #[path = "../../src/drive.rs"]
@@ -22,11 +25,9 @@ use anyhow::{Result, bail};
 use drive::in_pool;
 use row::Figures;
 
-#[cfg(feature = "mimalloc")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> Result<()> {
+    #[cfg(feature = "mimalloc")]
+    allocator::start()?;
     let words: Vec<String> = std::env::args().skip(1).collect();
     match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["run", row, peer] => println!("{}", serde_json::to_string(&BTreeMap::from_iter(run(row, peer)?))?),

@@ -19,6 +19,7 @@ const DOWN_TIME: Duration = Duration::from_secs(4);
 type Pids = watch::Sender<[Option<u32>; NODES]>;
 
 fn main() -> Result<()> {
+    millet_allocator::start()?;
     let args: Vec<String> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => cluster(),

@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::{process::Command, sync::Notify, task::JoinSet, time};
 
 fn main() -> Result<()> {
+    millet_allocator::start()?;
     let args: Vec<String> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => cluster(1),

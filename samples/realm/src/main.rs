@@ -57,6 +57,7 @@ enum Command {
 }
 
 fn main() -> anyhow::Result<ExitCode> {
+    millet_allocator::start()?;
     let cli = Cli::parse();
     // A node that reads settings logs as they say, once it has read them.
     if !matches!(&cli.command, Some(Command::Node(node)) if node.reads_settings()) {

@@ -49,7 +49,7 @@ pub const USAGE: &str =
              --save lands them, --smoke counts fewer, in the profile that tests share
   --runs     passes over the chosen rows, sides alternating (5); over the points of the sweeps (3)
   --profile  dist, as shipped, or release, which builds faster (dist; with --counts: release)
-  --mimalloc measures with mimalloc in place of the system's allocator, the peers too
+  --mimalloc, --system-allocator  for the peers too (mimalloc, as shipped; with --counts: the system's)
   --no-peers neither builds nor runs benches/peers
   --save     overwrites the results in benches/results and the tables of manual and README; with FILTER only
              those. It refuses a busy machine
@@ -76,7 +76,8 @@ struct Options {
     size: Vec<String>,
     /// The one size at which sweeps run, if the command line gives one.
     point: Option<u64>,
-    mimalloc: bool,
+    /// The choice of allocator, if the command line makes one.
+    mimalloc: Option<bool>,
     no_peers: bool,
     json: bool,
     save: bool,
@@ -287,8 +288,13 @@ impl Options {
         if self.filters.is_empty() && !self.readme { page::Scope::All } else { page::Scope::Chosen }
     }
 
+    /// mimalloc purges by the clock, which would make counts depend on the machine's load.
+    fn has_mimalloc(&self) -> bool {
+        self.mimalloc.unwrap_or(!self.counts)
+    }
+
     fn allocator(&self) -> &'static str {
-        if self.mimalloc { "mimalloc" } else { "the system's" }
+        if self.has_mimalloc() { "mimalloc" } else { "the system's" }
     }
 
     fn wants(&self, row: &str) -> bool {
@@ -314,8 +320,8 @@ fn parse(words: &[&str]) -> Result<Options> {
             "--point" => options.point = Some(value()?.parse().context("--point needs a number")?),
             "--sweeps" => options.sweeps = true,
             "--readme" => options.readme = true,
-            "--mimalloc" => options.mimalloc = true,
-            "--system-allocator" => options.mimalloc = false,
+            "--mimalloc" => options.mimalloc = Some(true),
+            "--system-allocator" => options.mimalloc = Some(false),
             "--no-peers" => options.no_peers = true,
             "--json" => options.json = true,
             "--save" => options.save = true,
@@ -343,6 +349,7 @@ fn parse(words: &[&str]) -> Result<Options> {
         );
     }
     if options.save {
+        ensure!(!(options.counts && options.has_mimalloc()), "counts are saved with the system's allocator");
         ensure!(!options.no_peers, "--save overwrites whole rows, so it takes no --no-peers");
         ensure!(
             !options.counts || options.filters.is_empty(),
@@ -364,7 +371,7 @@ fn build(root: &Path, options: &Options) -> Result<PathBuf> {
     let profile = if options.list { "dev" } else { options.profile() };
     // Alone: no feature of a test tool may get into what is measured.
     let mut alone = vec!["-p", "millet-benches", "--profile", profile];
-    alone.extend(options.mimalloc.then_some("--features=mimalloc"));
+    alone.extend((!options.has_mimalloc()).then_some("--no-default-features"));
     // Otherwise rustix asks the kernel for the vDSO, which valgrind has unmapped.
     alone.push("--features=rustix/use-libc-auxv");
     // Whatever the shell says: split for incremental builds, code is inlined less.
@@ -376,7 +383,7 @@ fn build_peers(root: &Path, options: &Options) -> Result<PathBuf> {
     let mut cargo = cargo::command(&root.join("benches/peers"));
     cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_TARGET_DIR", cargo::target(root).join("peers"));
     let mut flags = vec!["--locked", "--profile", options.profile()];
-    flags.extend(options.mimalloc.then_some("--features=mimalloc"));
+    flags.extend((!options.has_mimalloc()).then_some("--no-default-features"));
     cargo::executable(&mut cargo, "millet-peers", &flags)
 }
 
@@ -407,6 +414,13 @@ mod tests {
         assert_eq!(profile(&["--counts", "--profile", "dist"]), "dist");
         assert_eq!(profile(&["--counts", "--smoke"]), "dev");
         assert_eq!(profile(&["--smoke"]), "dev");
+    }
+
+    #[test]
+    fn times_are_taken_with_mimalloc_and_counts_without_unless_told() {
+        let has = |words: &[&str]| parse(words).unwrap().has_mimalloc();
+        assert!(has(&[]) && has(&["--counts", "--mimalloc"]));
+        assert!(!has(&["--counts"]) && !has(&["--system-allocator"]));
     }
 
     #[test]
@@ -445,6 +459,7 @@ mod tests {
             &["--profile", "dev"],
             &["--smoke", "--profile", "release"],
             &["--counts", "--save", "ask"],
+            &["--counts", "--save", "--mimalloc"],
             &["--callers"],
             &["--save", "--no-peers"],
             &["--save", "--binary", "older"],

@@ -60,6 +60,9 @@ fn grains(node: NodeBuilder) -> NodeBuilder {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<ExitCode> {
+    // mimalloc in place of the system's allocator.
+    #[cfg(feature = "cluster")]
+    millet_allocator::start()?;
     let has = |word| std::env::args_os().skip(1).any(|arg| arg == word);
     if has("manifest") {
         // What this build stores and serves.
