@@ -6,11 +6,14 @@ use anyhow::{Context, Result};
 
 use crate::drive::TICK_US;
 
+/// How the names of a node's threads begin that write to sockets, and to no file.
+const NETWORK_THREADS: [&str; 5] = ["millet-io", "millet-grains", "raft", "meta-leader", "tokio-"];
+
 /// The CPU time and the written bytes of a process and all its descendants, also those that have ended.
 #[derive(Clone, Copy)]
 pub struct Usage {
     pub cpu_us: f64,
-    /// Linux counts the page cache that becomes dirty, which can be more than the disk gets.
+    /// The bytes that were passed to calls that write files.
     pub written_bytes: f64,
 }
 
@@ -22,7 +25,7 @@ impl Usage {
         let (mut usage, mut next) = (Self { cpu_us: 0.0, written_bytes: 0.0 }, vec![std::process::id()]);
         while let Some(pid) = next.pop() {
             next.extend(all.iter().filter(|stat| stat.parent == u64::from(pid)).map(|stat| stat.pid));
-            match (figure(pid, "io", "write_bytes:"), Stat::read(pid)) {
+            match (written_bytes(pid), Stat::read(pid)) {
                 (written, Some(stat)) => {
                     usage.cpu_us += stat.ticks as f64 * TICK_US;
                     usage.written_bytes += written? as f64;
@@ -48,6 +51,18 @@ impl Stat {
         let field = |n: usize| text.rsplit_once(')')?.1.split_whitespace().nth(n - 3)?.parse::<u64>().ok();
         Some(Self { pid, parent: field(4)?, ticks: (14..=17).map(field).sum::<Option<u64>>()? })
     }
+}
+
+/// Linux's `write_bytes` counts a whole folio for each small append, so this reads `wchar`. That leaves out `send`, which
+/// PostgreSQL uses, but includes a node's `writev` to sockets.
+fn written_bytes(pid: u32) -> Result<u64> {
+    let sent = |thread: fs::DirEntry| {
+        let name = fs::read_to_string(thread.path().join("comm")).ok()?;
+        let bytes = figure(pid, &format!("task/{}/io", thread.file_name().display()), "wchar:").ok()?;
+        NETWORK_THREADS.iter().any(|start| name.starts_with(start)).then_some(bytes)
+    };
+    let sent: u64 = fs::read_dir(format!("/proc/{pid}/task"))?.flatten().filter_map(sent).sum();
+    Ok(figure(pid, "io", "wchar:")?.saturating_sub(sent))
 }
 
 /// The highest resident memory that any of these processes has had.
