@@ -27,8 +27,37 @@ const LINES: &[Line] = &[
         .beside("etcd", ["one_p50_us", "etcd"]),
     line("saves of 10,000 grains", "commit-transfer", ["per_s", "plain saves"], Unit::PerSecond),
     line("10 KB saves of 100,000 grains", "data-built-in", ["100,000", "per_s"], Unit::PerSecond),
-    line("transfers between two grains", "commit-transfer", ["per_s", "millet"], Unit::PerSecond)
+    line(
+        "transfers between two grains, one copy each",
+        "fair-transfer-1",
+        ["per_s", "millet"],
+        Unit::PerSecond,
+    )
+    .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
+    line("… one caller", "fair-transfer-1", ["one_p50_us", "millet"], Unit::Micros)
+        .beside("PostgreSQL", ["one_p50_us", "PostgreSQL"]),
+    line("… 62 % on one account", "fair-zipf-1", ["per_s", "millet"], Unit::PerSecond)
         .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
+    line(
+        "transfers between two grains, three copies each",
+        "fair-transfer-3",
+        ["per_s", "millet"],
+        Unit::PerSecond,
+    )
+    .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
+    line("… one caller", "fair-transfer-3", ["one_p50_us", "millet"], Unit::Micros)
+        .beside("PostgreSQL", ["one_p50_us", "PostgreSQL"]),
+    line("… 62 % on one account", "fair-zipf-3", ["per_s", "millet"], Unit::PerSecond)
+        .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
+    line("… from three nodes to one shop", "fair-shop", ["per_s", "millet"], Unit::PerSecond)
+        .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
+    line(
+        "local transfers, three copies against one",
+        "commit-transfer",
+        ["per_s", "millet"],
+        Unit::PerSecond,
+    )
+    .beside("PostgreSQL", ["per_s", "PostgreSQL"]),
     line("… one caller", "commit-transfer", ["one_p50_us", "millet"], Unit::Micros)
         .beside("PostgreSQL", ["one_p50_us", "PostgreSQL"]),
     line("… 62 % on one account", "commit-zipf", ["per_s", "millet"], Unit::PerSecond)
@@ -90,7 +119,7 @@ fn pages(root: &Path) -> Result<Vec<(&'static str, String)>> {
     let blocks = [
         ("docs/performance.md", "runs", saved::runs(&rows)),
         ("docs/scaling.md", "runs", saved::runs(&sweeps)),
-        ("README.md", "figures", table(&Vec::from_iter(rows.into_iter().chain(sweeps)))?),
+        ("README.md", "figures", table(&Vec::from_iter(rows.into_iter().chain(sweeps)))),
     ];
     let pages = blocks.into_iter().map(|(path, name, block)| {
         let mut text = read(path)?;
@@ -100,13 +129,11 @@ fn pages(root: &Path) -> Result<Vec<(&'static str, String)>> {
     pages.collect()
 }
 
-fn table(sections: &[Section<'_>]) -> Result<String> {
-    let lines = LINES.iter().map(|line| {
-        let section = sections.iter().find(|section| section.name == line.section);
-        Ok(line.cells(section.with_context(|| format!("no results of {} are saved", line.section))?))
-    });
+fn table(sections: &[Section<'_>]) -> String {
+    let saved = |line: &Line| sections.iter().find(|section| section.name == line.section);
+    let lines = LINES.iter().filter_map(|line| Some(line.cells(saved(line)?)));
     let head = page::cells("work | Millet | in the same run | Millet is | commit, load");
-    let table = page::table(once(head).chain(lines.collect::<Result<Vec<_>>>()?));
+    let table = page::table(once(head).chain(lines));
     let runs = || sections.iter().filter(|section| shows(section.name)).map(|section| &section.run);
     let machines: BTreeSet<_> =
         runs().map(|run| format!("{}, profile {}", run.hardware, run.profile)).collect();
@@ -114,7 +141,12 @@ fn table(sections: &[Section<'_>]) -> Result<String> {
     if runs().any(saved::Run::was_busy) {
         text += " **A load above half the cores means a busy machine: those figures are rough.**";
     }
-    Ok(text)
+    let unsaved: BTreeSet<_> =
+        LINES.iter().filter(|line| saved(line).is_none()).map(|line| line.section).collect();
+    if !unsaved.is_empty() {
+        text += &format!(" No results are saved of `{}`.", Vec::from_iter(unsaved).join("`, `"));
+    }
+    text
 }
 
 const fn line(work: &'static str, section: &'static str, ours: Cell, unit: Unit) -> Line {
@@ -184,6 +216,15 @@ mod tests {
                 "a figure of the README is not saved"
             );
         }
+    }
+
+    #[test]
+    fn a_row_is_named_below_the_table_until_it_is_saved() {
+        let file = "CPU, 2 cores. Profile: `dist`. Allocator: any. Passes: 3.\nCommit abc, load 0.5 at the start.\n\
+                    ## fair-shop\n| figure | millet | PostgreSQL |\n| per_s | 2 (1 .. 3) | 5 (4 .. 6) |\n";
+        let text = table(&saved::read(file).unwrap());
+        assert!(text.contains("one shop | 2.00/s | PostgreSQL: 5.00/s | behind |"), "{text}");
+        assert!(text.contains("`fair-zipf-1`") && !text.contains("`fair-shop`"), "{text}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Three member processes that sync every write, and the workers that host the accounts.
+//! Member processes that sync every write, and the workers that host the accounts.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -14,12 +14,12 @@ use super::{
     grain::{Account, AccountService, EVENTS, IS_HOT},
     load::wait,
 };
-use crate::{child::Child, host::Members, node::with_node, row::Figures};
+use crate::{child::Child, floors::sql::Copies, host::Members, node::with_node, row::Figures};
 
 /// A count that stands still for so long has lost something.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Where and how the accounts run.
+/// Where and how the accounts run. There are three members, unless it says otherwise.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Hosting {
     /// In the callers' process.
@@ -28,8 +28,13 @@ pub enum Hosting {
     Hot,
     /// The same as `Local`, with the topic.
     WithTopic,
-    /// In two other processes.
-    Remote,
+    /// In so many other processes, with a member for each copy.
+    Apart(usize, Copies),
+}
+
+impl Hosting {
+    /// The variant *remote* of a row.
+    pub const REMOTE: Self = Self::Apart(2, Copies::Three);
 }
 
 /// A running cluster.
@@ -46,12 +51,19 @@ impl Bank {
         work: impl FnOnce(&mut Self) -> Result<Figures> + Send + 'static,
     ) -> Result<Figures> {
         IS_HOT.store(hosting == Hosting::Hot, Ordering::Relaxed);
-        let members = Members::three()?;
+        let members = if matches!(hosting, Hosting::Apart(_, Copies::One)) {
+            Members::one()?
+        } else {
+            Members::three()?
+        };
         let worker = members.worker("callers");
         let (worker, hosts) = match hosting {
             Hosting::Local | Hosting::Hot => (worker.grain::<Account>(), Vec::new()),
             Hosting::WithTopic => (worker.grain::<Account>().topics(&[&EVENTS]), Vec::new()),
-            Hosting::Remote => (worker, vec![members.accounts_process("a")?, members.accounts_process("b")?]),
+            Hosting::Apart(hosts, _) => {
+                let hosts = (0..hosts).map(|n| members.accounts_process(&format!("host{n}")));
+                (worker, hosts.collect::<Result<_>>()?)
+            }
         };
         with_node(worker, move |node| async move {
             tokio::task::spawn_blocking(move || work(&mut Self { node, hosts, members })).await?

@@ -36,7 +36,8 @@ pub(super) fn saves(hosting: Hosting, keys: u64, callers: u64, size: Size) -> Re
             async move { Ok(account.add(1).await.map(drop)?) }
         });
         let mut figures = load.measure(callers, size.time(), &bank.pids())?;
-        figures.extend([("one_p50_us", load.median_us(size.time() / 5)?), ("failed", load.failed() as f64)]);
+        figures.extend(load.alone(size.time() / 5)?);
+        figures.push(("failed", load.failed() as f64));
         let (sum, most) = (bank.add_to_all(keys, 0)?.iter().sum::<u64>(), keys + load.made());
         ensure!(
             (most - load.failed()..=most).contains(&sum),

@@ -16,7 +16,7 @@ use crate::{
     row::Figures,
 };
 
-/// Waits for a future, on the thread of `Bank::run`.
+/// Waits for a future, on a thread that may block, such as that of `Bank::run`.
 pub fn wait<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Handle::current().block_on(work)
 }
@@ -60,9 +60,12 @@ where
         Ok(figures)
     }
 
-    /// The median of one caller, in microseconds.
-    pub fn median_us(self: &Arc<Self>, time: Duration) -> Result<f64> {
-        Ok(drive::quantiles(&mut self.run(1, time)?)[0].1)
+    /// The rate and the median of one caller.
+    pub fn alone(self: &Arc<Self>, time: Duration) -> Result<Figures> {
+        let start = Instant::now();
+        let mut latencies = self.run(1, time)?;
+        let per_s = latencies.len() as f64 / start.elapsed().as_secs_f64();
+        Ok(vec![("one_per_s", per_s), ("one_p50_us", drive::quantiles(&mut latencies)[0].1)])
     }
 
     /// Runs the callers until the time is over and their last calls have ended. Returns the answered calls' latencies.

@@ -27,7 +27,7 @@ pub const ROW: Row = Row {
     sides: &[
         Side::new("millet", |size| sends(Hosting::Local, size)),
         Side::new("Restate", calls).needs(restate::PROGRAM),
-        Side::new("millet, remote", |size| sends(Hosting::Remote, size)),
+        Side::new("millet, remote", |size| sends(Hosting::REMOTE, size)),
     ],
     goals: &[Goal::at_least("per_s", 5.0).times("Restate")],
     peers: &[],

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     drive,
-    floors::sql,
+    floors::sql::{self, Copies, Draw},
     row::{Figures, Goal, Row, Side, Size},
 };
 
@@ -28,15 +28,14 @@ pub const UNIFORM: Row = Row {
            server that syncs: a prepared call of a function with two updates in key order, from pgbench, over the best \
            of 64, 16 and 4 connections (`callers`), and over all 64 (`unpooled_per_s`)",
     sides: &[
-        Side::new("millet", |size| transfers(Hosting::Local, None, size)),
+        Side::new("millet", |size| transfers(Hosting::Local, Draw::Uniform, size)),
         Side::new("plain saves", |size| saves(Hosting::Local, accounts(size), size.callers(CALLERS), size)),
-        Side::new("PostgreSQL", |size| in_sql(None, size)).needs(sql::PROGRAM),
-        Side::new("millet, remote", |size| transfers(Hosting::Remote, None, size)),
+        Side::new("PostgreSQL", |size| in_sql(Copies::One, Draw::Uniform, size)).needs(sql::PROGRAM),
+        Side::new("millet, remote", |size| transfers(Hosting::REMOTE, Draw::Uniform, size)),
     ],
     goals: &[
         Goal::at_least("per_s", 0.35).times("plain saves"),
         Goal::at_most("one_p50_us", 1.5).times("plain saves"),
-        Goal::at_least("per_s", 3.0).times("PostgreSQL"),
         Goal::at_most("failed", 0.0),
     ],
     peers: &[],
@@ -50,7 +49,7 @@ pub const SKEWED: Row = Row {
            the first account",
     sides: &[
         Side::new("millet", |size| transfers(Hosting::Local, ZIPF, size)),
-        Side::new("PostgreSQL", |size| in_sql(ZIPF, size)).needs(sql::PROGRAM),
+        Side::new("PostgreSQL", |size| in_sql(Copies::One, ZIPF, size)).needs(sql::PROGRAM),
         Side::new("millet, hot", |size| transfers(Hosting::Hot, ZIPF, size)),
     ],
     goals: &[Goal::at_least("per_s", 1.0).times("PostgreSQL"), Goal::at_most("failed", 0.0)],
@@ -58,7 +57,7 @@ pub const SKEWED: Row = Row {
 };
 
 const CALLERS: u64 = 64;
-const ZIPF: Option<f64> = Some(1.5);
+pub(super) const ZIPF: Draw = Draw::Zipf(1.5);
 /// No account runs out of money.
 const OPENING: u64 = 1_000_000_000;
 
@@ -66,9 +65,10 @@ fn accounts(size: Size) -> u64 {
     size.of(10_000, 50)
 }
 
-fn transfers(hosting: Hosting, zipf: Option<f64>, size: Size) -> Result<Figures> {
+/// Measures transfers between grains, and checks every balance.
+pub(super) fn transfers(hosting: Hosting, draw: Draw, size: Size) -> Result<Figures> {
     Bank::run(hosting, move |bank| {
-        let (node, pairs) = (bank.node.clone(), Pairs::new(accounts(size), zipf));
+        let (node, pairs) = (bank.node.clone(), Pairs::new(accounts(size), draw));
         let expected: Arc<[_]> =
             bank.add_to_all(accounts(size), OPENING)?.into_iter().map(AtomicU64::new).collect();
         let ledger = expected.clone();
@@ -84,7 +84,8 @@ fn transfers(hosting: Hosting, zipf: Option<f64>, size: Size) -> Result<Figures>
         });
         let mut figures = load.measure(size.callers(CALLERS), size.time(), &bank.pids())?;
         figures.push(("repeats", bank.repeated()? as f64 / load.made() as f64));
-        figures.extend([("one_p50_us", load.median_us(size.time() / 5)?), ("failed", load.failed() as f64)]);
+        figures.extend(load.alone(size.time() / 5)?);
+        figures.push(("failed", load.failed() as f64));
         let expected: Vec<_> = expected.iter().map(|balance| balance.load(Relaxed)).collect();
         audit(&bank.add_to_all(accounts(size), 0)?, &expected, load.failed())?;
         Ok(figures)
@@ -101,10 +102,10 @@ fn audit(found: &[u64], expected: &[u64], failed: u64) -> Result<()> {
 }
 
 /// PostgreSQL is often faster behind a small pool, so its best rate counts.
-fn in_sql(zipf: Option<f64>, size: Size) -> Result<Figures> {
+pub(super) fn in_sql(copies: Copies, draw: Draw, size: Size) -> Result<Figures> {
     let callers = size.callers(CALLERS);
-    let mut bank = sql::Bank::start(accounts(size), OPENING, zipf, callers)?;
-    let median_us = bank.median_us(size.of(1_000, 10))?;
+    let mut bank = sql::Bank::start(copies, accounts(size), OPENING, draw, callers)?;
+    let alone = bank.alone(size.of(1_000, 10))?;
     let unpooled = bank.rate(callers, size.time())?;
     let (mut best, mut pool) = (unpooled, callers);
     for clients in [64, 16, 4].into_iter().filter(|clients| *clients < callers) {
@@ -113,33 +114,37 @@ fn in_sql(zipf: Option<f64>, size: Size) -> Result<Figures> {
             (best, pool) = (rate, clients);
         }
     }
-    Ok(vec![
-        ("per_s", best),
-        ("callers", pool as f64),
-        ("unpooled_per_s", unpooled),
-        ("one_p50_us", median_us),
-    ])
+    Ok([vec![("per_s", best), ("callers", pool as f64), ("unpooled_per_s", unpooled)], alone].concat())
 }
 
-/// Draws the accounts of a transfer as pgbench's script does. Holds the running sum of their weights.
-struct Pairs(Vec<u64>);
+/// Draws the accounts of a transfer as pgbench's script does.
+struct Pairs {
+    /// The running sum of the weights of the accounts that pay.
+    sums: Vec<u64>,
+    shop: Option<usize>,
+}
 
 impl Pairs {
-    fn new(accounts: u64, zipf: Option<f64>) -> Self {
+    fn new(accounts: u64, draw: Draw) -> Self {
+        let (payers, exponent, shop) = match draw {
+            Draw::Uniform => (accounts, 0.0, None),
+            Draw::Zipf(exponent) => (accounts, exponent, None),
+            Draw::Shop => (accounts - 1, 0.0, Some(accounts as usize - 1)),
+        };
         let mut sum = 0;
-        let sums = (1..=accounts).map(|rank| {
-            sum += (1e12 / (rank as f64).powf(zipf.unwrap_or(0.0))) as u64;
+        let sums = (1..=payers).map(|rank| {
+            sum += (1e12 / (rank as f64).powf(exponent)) as u64;
             sum
         });
-        Self(sums.collect())
+        Self { sums: sums.collect(), shop }
     }
 
     fn draw(&self, mut seed: u64) -> (usize, usize) {
         let [from, to] = [(); 2].map(|()| {
-            let point = drive::draw(&mut seed, self.0[self.0.len() - 1]);
-            self.0.partition_point(|sum| *sum <= point)
+            let point = drive::draw(&mut seed, self.sums[self.sums.len() - 1]);
+            self.sums.partition_point(|sum| *sum <= point)
         });
-        (from, if to == from { (to + 1) % self.0.len() } else { to })
+        (from, self.shop.unwrap_or(if to == from { (to + 1) % self.sums.len() } else { to }))
     }
 }
 
@@ -149,13 +154,20 @@ mod tests {
 
     #[test]
     fn pairs_are_two_accounts_with_the_stated_skew() {
-        for (zipf, expected) in [(ZIPF, 6_050..6_400), (None, 0..10)] {
-            let pairs = Pairs::new(10_000, zipf);
+        for (draw, expected) in [(ZIPF, 6_050..6_400), (Draw::Uniform, 0..10)] {
+            let pairs = Pairs::new(10_000, draw);
             let drawn: Vec<_> = (0..10_000).map(|seed| pairs.draw(seed)).collect();
             assert!(drawn.iter().all(|(from, to)| from != to));
             let first = drawn.iter().filter(|(from, to)| *from == 0 || *to == 0).count();
             assert!(expected.contains(&first), "{first}");
         }
+    }
+
+    #[test]
+    fn every_player_pays_the_shop() {
+        let pairs = Pairs::new(3, Draw::Shop);
+        let drawn: std::collections::BTreeSet<_> = (0..100).map(|seed| pairs.draw(seed)).collect();
+        assert_eq!(Vec::from_iter(drawn), [(0, 2), (1, 2)]);
     }
 
     #[test]
