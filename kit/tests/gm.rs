@@ -236,7 +236,12 @@ async fn an_erasure_writes_only_to_the_users_own_boards() {
 
 #[tokio::test(start_paused = true)]
 async fn scores_from_before_the_index_are_erased_and_indexed() {
-    let kit = Kit::new().board("b", Board::last().archive(0));
+    erase_and_index(Board::last()).await;
+    erase_and_index(Board::last().paged()).await;
+}
+
+async fn erase_and_index(rules: Board) {
+    let kit = Kit::new().board("b", rules.archive(0));
     let mut cluster = start_alone(kit.clone()).await;
     // The board needs two steps for them.
     let scores = (1_000..3_010).map(|n| (n.to_string(), -n)).collect();

@@ -17,30 +17,30 @@ type Line = (u64, String, i64);
 
 /// Users and scores, highest first.
 #[derive(Default)]
-struct Model(Vec<(String, i64)>);
+pub struct Model(pub Vec<(String, i64)>);
 
 impl Model {
-    fn set(&mut self, user: &str, score: i64) {
+    pub fn set(&mut self, user: &str, score: i64) {
         if !self.0.contains(&(user.into(), score)) {
             self.0.retain(|(other, _)| other != user);
             self.0.insert(self.0.partition_point(|(_, other)| *other >= score), (user.into(), score));
         }
     }
 
-    fn lines(&self) -> Vec<Line> {
+    pub fn lines(&self) -> Vec<Line> {
         self.0.iter().zip(1..).map(|((user, score), rank)| (rank, user.clone(), *score)).collect()
     }
 
-    fn of(&self, users: &[String]) -> Vec<Line> {
+    pub fn of(&self, users: &[String]) -> Vec<Line> {
         self.lines().into_iter().filter(|line| users.contains(&line.1)).collect()
     }
 }
 
-fn lines(places: impl IntoIterator<Item = Place>) -> Vec<Line> {
+pub fn lines(places: impl IntoIterator<Item = Place>) -> Vec<Line> {
     places.into_iter().map(|place| (place.rank, place.user, place.score)).collect()
 }
 
-async fn all_lines(board: &RankRef) -> Vec<Line> {
+pub async fn all_lines(board: &RankRef) -> Vec<Line> {
     let mut all = Vec::new();
     loop {
         let page = answered(async || board.page(1, all.len() as u64, 100).await).await.unwrap();
@@ -51,63 +51,85 @@ async fn all_lines(board: &RankRef) -> Vec<Line> {
     }
 }
 
-/// The stored rows of the board `b`: scores, leaves, branches.
-pub async fn row_counts(cluster: &Cluster) -> [usize; 3] {
-    async fn count<K: millet::RowKey>(cluster: &Cluster, table: &str) -> usize {
-        let mut pages = cluster.node(0).stored::<RankService>().rows::<K, serde_json::Value>(key("b"), table);
-        let mut count = 0;
-        while let Some(page) = pages.next_page().await.unwrap() {
-            count += page.len();
-        }
-        count
+/// A stored table of the board `b`.
+pub async fn rows<K: millet::RowKey>(cluster: &Cluster, table: &str) -> Vec<(K, serde_json::Value)> {
+    let node = cluster.node((0..usize::MAX).find(|number| cluster.is_running(*number)).unwrap());
+    let (mut pages, mut rows) = (node.stored::<RankService>().rows(key("b"), table), Vec::new());
+    while let Some(page) = pages.next_page().await.unwrap() {
+        rows.extend(page);
     }
-    let nodes = async |table| count::<(u64, u64)>(cluster, table).await;
-    [count::<(u64, String)>(cluster, "scores").await, nodes("leaves").await, nodes("branches").await]
+    rows
+}
+
+/// The stored rows of the board `b`: scores, leaves, branches, buckets, journal.
+pub async fn row_counts(cluster: &Cluster) -> [usize; 5] {
+    let count = async |table| rows::<(u64, u64)>(cluster, table).await.len();
+    let scores = rows::<(u64, String)>(cluster, "scores").await.len();
+    [scores, count("leaves").await, count("branches").await, count("buckets").await, count("journal").await]
+}
+
+/// Makes one random call, and checks its answer.
+pub async fn play(board: &RankRef, model: &mut Model, random: &mut SmallRng, user_count: i64) {
+    let users: Vec<String> = (0..12).map(|_| format!("u{}", random.random_range(0..user_count))).collect();
+    let (user, score) = (users[0].clone(), random.random_range(-40..40));
+    match random.random_range(0..6) {
+        0 => {
+            board.remove(user.clone()).await.unwrap();
+            model.0.retain(|(other, _)| *other != user);
+        }
+        1 => {
+            let scores: Vec<_> = users.into_iter().chain([user]).zip(score..).collect();
+            scores.iter().for_each(|(user, score)| model.set(user, *score));
+            assert_eq!(board.import(scores).await, Ok(13));
+        }
+        2 => assert_eq!(lines(board.among(users.clone()).await.unwrap()), model.of(&users)),
+        _ => {
+            model.set(&user, score);
+            let place = board.submit(user.clone(), score).await.unwrap();
+            let near: Vec<_> =
+                model.lines().into_iter().filter(|line| line.0.abs_diff(place.rank) <= 5).collect();
+            assert_eq!(lines([place]), model.of(&users[..1]));
+            assert_eq!(lines(board.around(user, 5).await.unwrap()), near);
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_board_equals_a_sorted_list_while_it_grows_shrinks_and_loses_its_node() {
-    let mut cluster = start(|node| Kit::new().board("b", Board::last().fanout(8)).install(node)).await;
+    let [grown, emptied] = grow_and_shrink(Board::last()).await;
+    assert_eq!([grown, emptied], [[0, 0, 0, 3, 1]; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paged_board_equals_a_sorted_list_too() {
+    let [grown, emptied] = grow_and_shrink(Board::last().paged().fanout(8)).await;
+    assert!(grown[2] > 8, "the tree has two levels of branches");
+    assert_eq!(emptied, [0, 1, 0, 0, 0]);
+}
+
+/// Returns the row counts of the grown and of the emptied board.
+async fn grow_and_shrink(rules: Board) -> [[usize; 5]; 2] {
+    let mut cluster = start(move |node| Kit::new().board("b", rules.clone()).install(node)).await;
     let (board, mut model) = (cluster.get::<RankService>(key("b")), Model::default());
     let mut random = SmallRng::seed_from_u64(47);
     for host in 1..=3 {
         for _ in 0..100 {
-            let users: Vec<String> = (0..12).map(|_| format!("u{}", random.random_range(0..500))).collect();
-            let (user, score) = (users[0].clone(), random.random_range(-40..40));
-            match random.random_range(0..6) {
-                0 => {
-                    board.remove(user.clone()).await.unwrap();
-                    model.0.retain(|(other, _)| *other != user);
-                }
-                1 => {
-                    let scores: Vec<_> = users.into_iter().chain([user]).zip(score..).collect();
-                    scores.iter().for_each(|(user, score)| model.set(user, *score));
-                    assert_eq!(board.import(scores).await, Ok(13));
-                }
-                2 => assert_eq!(lines(board.among(users.clone()).await.unwrap()), model.of(&users)),
-                _ => {
-                    model.set(&user, score);
-                    let place = board.submit(user.clone(), score).await.unwrap();
-                    let near: Vec<_> =
-                        model.lines().into_iter().filter(|line| line.0.abs_diff(place.rank) <= 5).collect();
-                    assert_eq!(lines([place]), model.of(&users[..1]));
-                    assert_eq!(lines(board.around(user, 5).await.unwrap()), near);
-                }
-            }
+            play(&board, &mut model, &mut random, 500).await;
         }
         cluster.crash(host);
         cluster.add().await.unwrap();
         assert_eq!(all_lines(&board).await, model.lines());
     }
-    assert!(row_counts(&cluster).await[2] > 8, "the tree has two levels of branches");
+    let grown = row_counts(&cluster).await;
     while !model.0.is_empty() {
         board.remove(model.0.remove(random.random_range(0..model.0.len())).0).await.unwrap();
         if model.0.len() % 25 == 0 {
             assert_eq!(all_lines(&board).await, model.lines());
         }
     }
-    assert_eq!(row_counts(&cluster).await, [0, 1, 0]);
+    let emptied = row_counts(&cluster).await;
     assert_eq!(board.submit("ada".into(), 1).await.unwrap().rank, 1);
+    [grown, emptied]
 }
 
 #[tokio::test(start_paused = true)]
@@ -134,7 +156,7 @@ async fn best_last_and_sum_hold_at_the_ends_of_the_scale() {
 
 #[tokio::test(start_paused = true)]
 async fn a_score_that_splits_a_leaf_counts_once_whichever_node_crashes() {
-    let crashes = Crashes::new(2, |node| Kit::new().board("b", Board::sum().fanout(8)).install(node));
+    let crashes = Crashes::new(2, |node| Kit::new().board("b", Board::sum().paged().fanout(8)).install(node));
     crashes
         .run(async |trial| {
             let board = trial.get::<RankService>(key("b"));
@@ -153,7 +175,7 @@ async fn a_score_that_splits_a_leaf_counts_once_whichever_node_crashes() {
 #[tokio::test(start_paused = true)]
 async fn updates_of_cached_rows_share_commits_and_outlive_their_node() {
     const TRIP: Duration = Duration::from_millis(50);
-    let mut cluster = start(|node| Kit::new().board("b", Board::last()).install(node)).await;
+    let mut cluster = start(|node| Kit::new().board("b", Board::last().paged()).install(node)).await;
     let board = &cluster.get::<RankService>(key("b"));
     let mut model = Model((0..50).map(|n| (format!("u{n}"), -n)).collect());
     board.import(model.0.clone()).await.unwrap();
@@ -173,10 +195,10 @@ async fn updates_of_cached_rows_share_commits_and_outlive_their_node() {
 
 /// The clock is paused, so the time of a call counts its trips to the store.
 #[tokio::test(start_paused = true)]
-async fn a_large_board_reads_few_rows_and_stores_no_half_update() {
+async fn a_large_paged_board_reads_few_rows_and_stores_no_half_update() {
     const TRIP: Duration = Duration::from_millis(200);
     let cluster =
-        start(|node| Kit::new().board("b", Board::last().cache_bytes(128 << 10)).install(node)).await;
+        start(|node| Kit::new().board("b", Board::last().paged().cache_bytes(128 << 10)).install(node)).await;
     let (board, user) = (cluster.get::<RankService>(key("b")), |n: i64| format!("u{n:05}"));
     for first in [1, 4_001] {
         assert_eq!(board.import((first..first + 4_000).map(|n| (user(n), -n)).collect()).await, Ok(4_000));

@@ -61,7 +61,7 @@ async fn end_a_season(cluster: &Cluster, user_count: i64, reset: impl Future<Out
     board.import((1..=user_count).map(|n| (n.to_string(), -n)).collect()).await.unwrap();
     reset.await;
     answered(async || board.submit("ada".into(), 1).await).await.unwrap();
-    eventually(async || (row_counts(cluster).await == [1, 1, 0]).then_some(())).await;
+    eventually(async || (row_counts(cluster).await == [0, 0, 0, 1, 0]).then_some(())).await;
     let judge = cluster.get::<HeroService>(key("judge"));
     let rewarded =
         eventually(async || judge.matches().await.ok().filter(|users| users.contains(&"102".into()))).await;

@@ -21,6 +21,7 @@ pub struct Board {
     pub(super) archive: u64,
     pub(super) rewarded_places: u64,
     pub(super) reward: Reward,
+    pub(super) is_paged: bool,
     pub(super) fanout: usize,
     pub(super) cache_bytes: usize,
 }
@@ -59,6 +60,7 @@ impl Board {
             archive: 1,
             rewarded_places: 0,
             reward: Arc::new(|_, _| Ok(())),
+            is_paged: false,
             fanout: 64,
             cache_bytes: CACHE_BYTES,
         }
@@ -104,7 +106,13 @@ impl Board {
         Self { rewarded_places: places, reward: Arc::new(reward), ..self }
     }
 
-    /// Stores up to so many entries in one row of new seasons, instead of 64. Fewer make smaller rows and more levels.
+    /// Keeps the running season out of memory, in a stored tree like the ended ones. The board then activates at once at
+    /// any size, and Millet 0.1.1 can read it. An update that misses the cache needs three reads and a commit of its own.
+    pub fn paged(self) -> Self {
+        Self { is_paged: true, ..self }
+    }
+
+    /// Stores up to so many entries in one row of a new season's tree, instead of 64. Fewer make smaller rows and more levels.
     ///
     /// # Panics
     /// Outside 8 to 64.
@@ -113,8 +121,8 @@ impl Board {
         Self { fanout, ..self }
     }
 
-    /// Caches up to so many bytes of scores and leaves for each key of this board, instead of 2 MiB. With 1 KiB for each
-    /// entry, a board stops reading the store, and calls of `submit` share commits.
+    /// Caches up to so many bytes of scores and leaves for each key of this board, instead of 2 MiB. It serves ended seasons
+    /// and [`paged`](Self::paged) boards. With 1 KiB for each entry, they stop reading the store.
     pub fn cache_bytes(self, bytes: usize) -> Self {
         Self { cache_bytes: bytes, ..self }
     }

@@ -34,9 +34,17 @@ pub(super) struct Calendar {
 pub(super) enum Indexed {
     #[default]
     Unknown,
-    /// Those up to this season and user. The board is adding the rest.
+    /// Those in trees, up to this season and user. The board is adding the rest.
     UpTo((u64, String)),
+    /// Those in trees, and those in memory before this season and slot.
+    BeforeSlot((u64, u32)),
     All,
+}
+
+impl Indexed {
+    pub fn is_under_way(&self) -> bool {
+        matches!(self, Self::UpTo(_) | Self::BeforeSlot(_))
+    }
 }
 
 impl Calendar {

@@ -1,10 +1,16 @@
 //! Leaderboards with exact ranks, seasons and rewards. Clients read them, and only servers submit scores.
 //!
-//! A board is one grain. Its activation loads the root of each season, and reads other rows when it needs them.
+//! A board is one grain. Its activation loads the running season, and reads rows of ended ones when it needs them.
 
 mod board;
+mod bucket;
 mod calendar;
 pub(crate) mod index;
+mod moving;
+mod order;
+mod packed;
+mod ranking;
+mod season;
 mod standings;
 mod tree;
 mod upkeep;
@@ -20,9 +26,11 @@ use millet::{
     data::{DataCtx, DataError},
     prelude::*,
 };
+use moving::Moving;
+use season::{Home, Season};
 use serde::{Deserialize, Serialize};
 pub use standings::Place;
-use standings::{Season, Standings};
+use standings::Standings;
 use tree::Root;
 
 use crate::{
@@ -35,6 +43,8 @@ use crate::{
 const PAGE_PLACES: usize = 100;
 /// Scores in one import: well within the 10,000 rows of a commit.
 const IMPORT_SCORES: usize = 4_000;
+/// Calls that can wait for a board, as they must while a large one loads. More are `Overloaded`.
+const MAILBOX_CALLS: usize = 65_536;
 
 /// The grain `kit.Rank/BOARD`. The key `BOARD:ANYTHING` is a separate board with the same rules.
 pub struct Rank {
@@ -42,6 +52,7 @@ pub struct Rank {
     calendar: Persistent<Calendar>,
     seasons: Table<u64, Season>,
     standings: Standings,
+    moving: Moving,
 }
 
 /// A season that can be read.
@@ -62,7 +73,10 @@ impl Grain for Rank {
     type Service = RankService;
     fn options() -> GrainOptions {
         // No client can call `submit_once`, so the game decides how often it runs for a player.
-        sharded().hot().player_answer_bytes(GrainOptions::default().player_answer_bytes)
+        sharded()
+            .hot()
+            .mailbox(MAILBOX_CALLS)
+            .player_answer_bytes(GrainOptions::default().player_answer_bytes)
     }
     fn create(c: &mut Create<'_, Self>) -> Self {
         let (key, boards) = (c.key().to_string(), c.resource::<Boards>());
@@ -73,9 +87,13 @@ impl Grain for Rank {
             calendar: c.state(CALENDAR),
             seasons: c.table("seasons"),
             standings: Standings::declare(c, cache_bytes),
+            moving: Moving::default(),
         }
     }
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
+        self.standings.load(&self.seasons).await.map_err(|error| error.to_string())?;
+        self.moving = Moving::new(now_ms(ctx));
+        self.check_homes(ctx);
         if self.calendar.season == 0 {
             end_if_empty(ctx, |board| board.calendar.season == 0);
         } else if self.board.is_some() {
@@ -100,11 +118,11 @@ impl Rank {
         score: i64,
     ) -> Result<Place, CallError<KitError>> {
         user_key(&user)?;
-        let (board, season, standings) = self.open_season(ctx).await?;
-        let (is_lowest_first, entry_count) = (season.is_lowest_first, season.root.entry_count());
+        let (board, season, home, standings) = self.open_season(ctx).await?;
+        let (is_lowest_first, entry_count) = (season.is_lowest_first, season.entry_count());
         let combine = |old: Option<i64>| old.map_or(score, |old| board.combine(old, score, is_lowest_first));
-        let place = standings.update(season, user, combine).await?;
-        if season.root.entry_count() > entry_count {
+        let place = standings.update(season, home, user, combine).await?;
+        if season.entry_count() > entry_count {
             index::insert(ctx, vec![(season.root.season, place.user.clone())])?;
         }
         Ok(place)
@@ -124,7 +142,7 @@ impl Rank {
     }
 
     /// Replaces the scores of up to 4,000 users, and returns how many from the start of the list it has taken. Call it
-    /// again with the rest. A list that is sorted by score loads fastest.
+    /// again with the rest.
     async fn import(
         &mut self,
         ctx: &Ctx<Self>,
@@ -132,8 +150,8 @@ impl Rank {
     ) -> Result<usize, CallError<KitError>> {
         check_size("the scores of an import", scores.len(), 1..=IMPORT_SCORES)?;
         scores.iter().try_for_each(|(user, _)| user_key(user).map(drop))?;
-        let (_, season, standings) = self.open_season(ctx).await?;
-        let taken = standings.import(season, &scores).await;
+        let (_, season, home, standings) = self.open_season(ctx).await?;
+        let taken = standings.import(season, home, &scores).await;
         // An import that fails keeps some of its scores.
         let stored = scores.into_iter().take(*taken.as_ref().unwrap_or(&IMPORT_SCORES));
         index::insert(ctx, stored.map(|(user, _)| (season.root.season, user)).collect())?;
@@ -211,7 +229,7 @@ impl Rank {
         let ends_ms = cron.and_then(|cron| self.calendar.end_ms(cron, None, now_ms(ctx)));
         let info = |season, stored: Option<&Season>| SeasonInfo {
             season,
-            entry_count: stored.map_or(0, |stored| stored.root.entry_count()),
+            entry_count: stored.map_or(0, |stored| stored.entry_count()),
             ended_ms: stored.and_then(|stored| stored.ended_ms),
             ends_ms: ends_ms.filter(|_| season == self.current()),
         };
@@ -290,15 +308,17 @@ impl Rank {
     async fn open_season(
         &mut self,
         ctx: &Ctx<Self>,
-    ) -> Result<(&Board, &mut Season, &mut Standings), CallError<KitError>> {
+    ) -> Result<(&Board, &mut Season, Home, &mut Standings), CallError<KitError>> {
         self.catch_up(ctx).await?;
         self.check_index(ctx)?;
+        self.check_homes(ctx);
         let (board, number) = (declared(&self.board)?, self.current());
         if !self.seasons.contains_key(&number) {
             self.calendar.season = number;
             self.seasons.insert(number, Season::new(Root::new(number, board.fanout), board.is_lowest_first));
         }
-        Ok((board, self.seasons.get_mut(&number).expect("it was just inserted"), &mut self.standings))
+        let home = self.home(ctx, self.seasons.get(&number).expect("it was just inserted"));
+        Ok((board, self.seasons.get_mut(&number).expect("it was just inserted"), home, &mut self.standings))
     }
 }
 

@@ -1,16 +1,25 @@
-//! The scores of a board's seasons: a row for each user, and the tree that orders them. Both change in one commit.
-//! Every key begins with its season, so a reset moves no row.
+//! The scores of a board's seasons. A running season is in memory (`packed`). An ended one has a row for each user, and a
+//! tree that orders them. Every key begins with its season, so a reset moves no row.
+//!
+//! While a season moves, its best entries are in memory and the others in the tree. Each step shifts that border in one
+//! commit, and every method works wherever the border is.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
+    ops::{Bound, Range},
 };
 
 use futures::future::try_join_all;
-use millet::{PagedTable, RowKey, RowValue, prelude::*};
+use millet::{PagedTable, RowKey, RowValue, Table, prelude::*};
 use serde::{Deserialize, Serialize};
 
-use super::tree::{Entry, Nodes, Position, Root};
+use super::{
+    bucket::UNRANKED,
+    packed::Packed,
+    ranking::Ranking,
+    season::{Home, Season},
+    tree::{Entry, Nodes, Position, damaged},
+};
 
 /// Holds all branches of 10 million entries, which take about 10 MB. A small board uses only what it has.
 const BRANCH_CACHE_BYTES: usize = 32 << 20;
@@ -20,6 +29,8 @@ const IMPORT_CHUNK: usize = 100;
 const IMPORT_LEAVES: usize = 150;
 /// Scores that one step of a purge removes. It removes an eighth as many leaves, and branches.
 const PURGE_ROWS: usize = 512;
+/// Entries that one step moves between memory and the tree.
+const MOVE_ENTRIES: u64 = 512;
 
 /// A user's place on a board.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -33,66 +44,15 @@ pub struct Place {
     pub score: i64,
 }
 
-/// A season that has had a score. It keeps the order with which it began.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Season {
-    pub root: Root,
-    pub is_lowest_first: bool,
-    pub ended_ms: Option<u64>,
-    /// The index of the next entry to reward; `None` when all rewards are sent.
-    pub next_reward: Option<u64>,
-    update_count: u64,
-    /// It falls behind when 0.1.1 makes an update, which the index does not hear of.
-    #[serde(default)]
-    tracked_count: u64,
-}
-
 /// A score, and the number of the update that set it.
 type Score = (i64, u64);
 
 pub(super) struct Standings {
     scores: PagedTable<(u64, String), Score>,
     nodes: Nodes,
-}
-
-impl Season {
-    pub fn new(root: Root, is_lowest_first: bool) -> Self {
-        Self {
-            root,
-            is_lowest_first,
-            ended_ms: None,
-            next_reward: Some(0),
-            update_count: 0,
-            tracked_count: 0,
-        }
-    }
-
-    pub fn has_untracked_updates(&self) -> bool {
-        self.tracked_count != self.update_count
-    }
-
-    pub fn track_updates(&mut self) {
-        self.tracked_count = self.update_count;
-    }
-
-    /// Turns a score into its ascending form, and back. Unlike `-`, `!` cannot overflow.
-    fn flip(&self, score: i64) -> i64 {
-        if self.is_lowest_first { score } else { !score }
-    }
-
-    fn position(&self, (score, update): Score) -> Position {
-        (self.flip(score), update)
-    }
-
-    fn key(&self, user: &str) -> (u64, String) {
-        (self.root.season, user.to_owned())
-    }
-
-    fn stamp(&mut self, score: i64) -> Score {
-        self.update_count += 1;
-        self.tracked_count += 1;
-        (score, self.update_count)
-    }
+    packed: Packed,
+    /// The leaves that the turn has changed.
+    edited: BTreeSet<u64>,
 }
 
 impl Standings {
@@ -102,6 +62,8 @@ impl Standings {
         Self {
             scores: c.paged_table("scores").cache_bytes(cache_bytes / 2),
             nodes: Nodes { branches, leaves },
+            packed: Packed::declare(c),
+            edited: BTreeSet::new(),
         }
     }
 
@@ -109,13 +71,27 @@ impl Standings {
         p.visit_table(&mut self.scores);
         p.visit_table(&mut self.nodes.branches);
         p.visit_table(&mut self.nodes.leaves);
+        self.packed.persist(p);
+    }
+
+    pub async fn load(&mut self, seasons: &Table<u64, Season>) -> Result<(), PlatformError> {
+        let heads = Vec::from_iter(seasons.iter().filter_map(|(_, season)| season.head()));
+        for (number, head) in heads {
+            self.packed.load(number, head).await?;
+        }
+        Ok(())
+    }
+
+    /// See [`Packed::retain`].
+    pub fn unload_unused(&mut self, seasons: &Table<u64, Season>) {
+        self.packed.retain(|number| seasons.get(&number).and_then(Season::head).is_some());
     }
 
     pub fn is_empty(&self) -> bool {
-        self.scores.is_empty()
+        self.scores.is_empty() && self.packed.is_empty()
     }
 
-    /// The seasons and users of the scores that follow `last`.
+    /// The seasons and users of the trees that follow `last`.
     pub async fn entries_after(
         &self,
         last: (u64, String),
@@ -125,10 +101,19 @@ impl Standings {
         Ok(rows.into_iter().map(|(key, _)| key).collect())
     }
 
+    /// The keys of the users in these slots. A user who has moved to the tree keeps the slot.
+    pub fn entries_in(&self, season: &Season, slots: Range<u32>) -> Vec<(u64, String)> {
+        let keys = self.read(season, |ranking| {
+            let users = slots.map(|slot| ranking.user(slot)).filter(|user| !user.is_empty());
+            Some(users.map(|user| season.key(user)).collect())
+        });
+        keys.unwrap_or_default()
+    }
+
     pub async fn place(&self, season: &Season, user: String) -> Result<Option<Place>, PlatformError> {
-        let Some(stored) = self.scores.get(&season.key(&user)).await? else { return Ok(None) };
-        let index = self.nodes.index_of(&season.root, season.position(stored)).await?;
-        Ok(Some(Place { rank: index + 1, user, score: stored.0 }))
+        let Some(position) = self.find(season, &user).await? else { return Ok(None) };
+        let index = self.index_of(season, &user, position).await?;
+        Ok(Some(Place { rank: index + 1, user, score: season.flip(position.0) }))
     }
 
     pub async fn places(
@@ -137,7 +122,7 @@ impl Standings {
         skip: u64,
         limit: usize,
     ) -> Result<Vec<Place>, PlatformError> {
-        let entries = self.nodes.entries(&season.root, skip, limit).await?;
+        let entries = self.entries(season, skip, limit).await?;
         let place = |(Entry((score, _), user), n)| Place { rank: skip + n, user, score: season.flip(score) };
         Ok(entries.into_iter().zip(1_u64..).map(place).collect())
     }
@@ -146,75 +131,82 @@ impl Standings {
     pub async fn update(
         &mut self,
         season: &mut Season,
+        home: Home,
         user: String,
         combine: impl FnOnce(Option<i64>) -> i64,
     ) -> Result<Place, PlatformError> {
-        let old = self.scores.get(&season.key(&user)).await?;
-        let score = combine(old.map(|(score, _)| score));
-        if let Some(old) = old {
-            let position = season.position(old);
-            if old.0 == score {
-                return Ok(Place {
-                    rank: self.nodes.index_of(&season.root, position).await? + 1,
-                    user,
-                    score,
-                });
-            }
-            self.nodes.remove(&mut season.root, position).await?;
+        let old = self.find(season, &user).await?;
+        let score = combine(old.map(|(score, _)| season.flip(score)));
+        if let Some(old) = old.filter(|old| season.flip(old.0) == score) {
+            return Ok(Place { rank: self.index_of(season, &user, old).await? + 1, user, score });
         }
+        self.begin(season, home);
         let new = season.stamp(score);
-        self.scores.insert(season.key(&user), new).await?;
-        let entry = Entry(season.position(new), user.clone());
-        Ok(Place { rank: self.nodes.insert(&mut season.root, entry).await?.index + 1, user, score })
+        let index = self.put(season, home, &user, old, new).await?;
+        self.finish(season);
+        Ok(Place { rank: index + 1, user, score })
     }
 
     /// Sets as many of these scores as fit into a commit, and returns their number.
     pub async fn import(
         &mut self,
         season: &mut Season,
+        home: Home,
         scores: &[(String, i64)],
     ) -> Result<usize, PlatformError> {
-        let are_new = self.are_new(season, scores).await?;
-        if are_new {
-            self.nodes.prepare_leaves(&season.root, scores.len()).await?;
-        }
-        let (mut taken, mut leaves, mut rows) = (0, BTreeSet::new(), BTreeMap::new());
-        for chunk in scores.chunks(IMPORT_CHUNK) {
-            if !are_new {
-                // A failed read keeps the turn's changes, so the scores must agree with the tree before it.
-                self.scores.insert_all(rows).await?;
-                rows = self.read_scores(season, chunk).await?;
-            }
-            for (user, score) in chunk {
-                match rows.get(&season.key(user)).map(|old| (old.0, season.position(*old))) {
-                    Some((old, _)) if old == *score => continue,
-                    Some((_, position)) => {
-                        _ = leaves.insert(self.nodes.remove(&mut season.root, position).await?.leaf)
-                    }
-                    None => {}
-                }
-                let new = season.stamp(*score);
-                rows.insert(season.key(user), new);
-                let entry = Entry(season.position(new), user.clone());
-                leaves.insert(self.nodes.insert(&mut season.root, entry).await?.leaf);
-            }
-            taken += chunk.len();
-            if leaves.len() > IMPORT_LEAVES {
-                break;
-            }
-        }
-        self.scores.insert_all(rows).await?;
-        Ok(taken)
+        self.begin(season, home);
+        let taken = self.put_all(season, home, scores).await;
+        // A failed read keeps the turn's changes.
+        self.finish(season);
+        taken
     }
 
     /// False if the user has no score in this season.
     pub async fn remove(&mut self, season: &mut Season, user: &str) -> Result<bool, PlatformError> {
-        let Some(old) = self.scores.remove(&season.key(user)).await? else { return Ok(false) };
-        let position = season.position(old);
-        let index = self.nodes.remove(&mut season.root, position).await?.index;
+        let Some(position) = self.find(season, user).await? else { return Ok(false) };
+        let index = self.index_of(season, user, position).await?;
+        self.begin(season, Home::Tree);
+        if season.root.covers(position) {
+            self.remove_from_tree(season, user, position).await?;
+        }
+        if let Some((number, head)) = season.head_mut() {
+            self.packed.remove(number, head, user);
+        }
+        self.finish(season);
         // Those behind move up, and the rewards must not skip one of them.
         season.next_reward = season.next_reward.map(|next| next - u64::from(index < next));
         Ok(true)
+    }
+
+    /// Moves the entries at the border to `home`, or discards rows that have no entries any more.
+    pub async fn move_some(&mut self, season: &mut Season, home: Home) -> Result<(), PlatformError> {
+        if let Some(head) = season.packed.as_mut().filter(|head| head.is_retired) {
+            if self.packed.discard_some(season.root.season, head) {
+                season.remove_head();
+            }
+            return Ok(());
+        }
+        let border = season.count_in_memory();
+        let (skip, limit) = match home {
+            Home::Memory => (border, MOVE_ENTRIES),
+            Home::Tree => (border.saturating_sub(MOVE_ENTRIES), border.min(MOVE_ENTRIES)),
+        };
+        let mut entries = self.entries(season, skip, limit as usize).await?;
+        if home == Home::Tree {
+            entries.reverse();
+        }
+        self.begin(season, home);
+        for Entry(position, user) in entries {
+            self.put(season, home, &user, Some(position), position).await?;
+            if !self.has_room(season) {
+                break;
+            }
+        }
+        self.finish(season);
+        if let Some((_, head)) = season.head_mut() {
+            head.is_retired = head.entry_count == 0;
+        }
+        Ok(())
     }
 
     /// Removes some rows of the seasons before this one, and returns the keys of the scores. `None` if there were no rows.
@@ -225,22 +217,150 @@ impl Standings {
         Ok((scores.len() + leaves.len() + branches.len() > 0).then_some(scores))
     }
 
-    /// True if no stored user lies between these, as when a new board is filled in the order of ids.
-    async fn are_new(&self, season: &Season, scores: &[(String, i64)]) -> Result<bool, PlatformError> {
-        let (Some((first, _)), Some((last, _))) = (scores.iter().min(), scores.iter().max()) else {
-            return Ok(true);
-        };
-        Ok(self.scores.range(season.key(first)..=season.key(last), 1).await?.is_empty())
+    /// `None` too if the season has no part in memory.
+    fn read<T>(&self, season: &Season, read: impl FnOnce(&Ranking) -> Option<T>) -> Option<T> {
+        season.head().and_then(|(number, head)| self.packed.read(number, head, read))
     }
 
-    async fn read_scores(
-        &self,
-        season: &Season,
+    fn find_in_memory(&self, season: &Season, user: &str) -> Option<Position> {
+        self.read(season, |ranking| Some(ranking.position(ranking.slot_of(user)?)))
+            .filter(|found| *found != UNRANKED)
+    }
+
+    async fn find(&self, season: &Season, user: &str) -> Result<Option<Position>, PlatformError> {
+        let found = self.find_in_memory(season, user);
+        if found.is_some() || season.root.entry_count() == 0 {
+            return Ok(found);
+        }
+        Ok(self.scores.get(&season.key(user)).await?.map(|(score, update)| (season.flip(score), update)))
+    }
+
+    async fn index_of(&self, season: &Season, user: &str, position: Position) -> Result<u64, PlatformError> {
+        if season.root.covers(position) {
+            return Ok(season.count_in_memory() + self.nodes.index_of(&season.root, position).await?);
+        }
+        self.read(season, |ranking| Some(ranking.order().index_of(ranking.slot_of(user)?, position)))
+            .ok_or_else(damaged)
+    }
+
+    async fn entries(&self, season: &Season, skip: u64, limit: usize) -> Result<Vec<Entry>, PlatformError> {
+        let entries = self.read(season, |ranking| {
+            let entry = |slot| Entry(ranking.position(slot), ranking.user(slot).to_owned());
+            Some(Vec::from_iter(ranking.order().after(skip).take(limit).map(entry)))
+        });
+        let (mut entries, skip) =
+            (entries.unwrap_or_default(), skip.saturating_sub(season.count_in_memory()));
+        entries.extend(self.nodes.entries(&season.root, skip, limit - entries.len()).await?);
+        Ok(entries)
+    }
+
+    /// Call it once in a turn for each season that changes. For `Home::Memory`, it gives the season such a part.
+    fn begin(&mut self, season: &mut Season, home: Home) {
+        if home == Home::Memory {
+            season.ensure_head();
+        }
+        if let Some((number, head)) = season.head() {
+            self.packed.begin(number, head);
+        }
+        self.edited.clear();
+    }
+
+    fn has_room(&self, season: &Season) -> bool {
+        self.read(season, |ranking| Some(self.packed.has_room(ranking))).unwrap_or(true)
+    }
+
+    fn finish(&mut self, season: &mut Season) {
+        if let Some((number, head)) = season.head_mut() {
+            self.packed.finish(number, head);
+        }
+    }
+
+    /// Gives the user a position, and returns its index. One at the border goes to `home`. A failure discards the turn.
+    async fn put(
+        &mut self,
+        season: &mut Season,
+        home: Home,
+        user: &str,
+        old: Option<Position>,
+        new: Position,
+    ) -> Result<u64, PlatformError> {
+        let in_tree = old.filter(|old| season.root.covers(*old));
+        if let Some(old) = in_tree {
+            self.remove_from_tree(season, user, old).await?;
+        }
+        let fits_memory = match home {
+            Home::Memory => !season.root.covers(new),
+            Home::Tree => {
+                let last = self.read(season, |ranking| Some(ranking.position(ranking.order().last()?)));
+                last.is_some_and(|last| new < last)
+            }
+        };
+        if let Some((number, head)) = season.head_mut() {
+            if fits_memory {
+                let slot = self.packed.set(number, head, user, new);
+                return Ok(self.packed.read(number, head, |ranking| ranking.order().index_of(slot, new)));
+            }
+            if old.is_some() && in_tree.is_none() {
+                self.packed.set(number, head, user, UNRANKED);
+            }
+        }
+        self.scores.insert_unread(season.key(user), (season.flip(new.0), new.1));
+        let edited = self.nodes.insert(&mut season.root, Entry(new, user.to_owned())).await?;
+        self.edited.insert(edited.leaf);
+        Ok(season.count_in_memory() + edited.index)
+    }
+
+    async fn remove_from_tree(
+        &mut self,
+        season: &mut Season,
+        user: &str,
+        position: Position,
+    ) -> Result<(), PlatformError> {
+        self.scores.remove_unread(&season.key(user));
+        self.edited.insert(self.nodes.remove(&mut season.root, position).await?.leaf);
+        Ok(())
+    }
+
+    async fn put_all(
+        &mut self,
+        season: &mut Season,
+        home: Home,
         scores: &[(String, i64)],
-    ) -> Result<BTreeMap<(u64, String), Score>, PlatformError> {
-        let keys: BTreeSet<_> = scores.iter().map(|(user, _)| season.key(user)).collect();
-        let found = try_join_all(keys.iter().map(|key| self.scores.get(key))).await?;
-        Ok(keys.into_iter().zip(found).filter_map(|(key, score)| Some((key, score?))).collect())
+    ) -> Result<usize, PlatformError> {
+        let needs_reads = self.may_be_in_tree(season, scores).await?;
+        let (mut taken, mut known) = (0, BTreeMap::new());
+        for chunk in scores.chunks(IMPORT_CHUNK) {
+            if needs_reads {
+                let found = try_join_all(chunk.iter().map(|(user, _)| self.find(season, user))).await?;
+                known.extend(chunk.iter().zip(found).filter_map(|((user, _), old)| Some((user, old?))));
+            }
+            for (user, score) in chunk {
+                let old = known.get(user).copied().or_else(|| self.find_in_memory(season, user));
+                if old.is_none_or(|old| season.flip(old.0) != *score) {
+                    let new = season.stamp(*score);
+                    self.put(season, home, user, old, new).await?;
+                    known.insert(user, new);
+                }
+                taken += 1;
+                if !self.has_room(season) {
+                    return Ok(taken);
+                }
+            }
+            if self.edited.len() > IMPORT_LEAVES {
+                break;
+            }
+        }
+        Ok(taken)
+    }
+
+    /// False if no user of the tree lies between these, as when a new board is filled in the order of ids.
+    async fn may_be_in_tree(&self, season: &Season, scores: &[(String, i64)]) -> Result<bool, PlatformError> {
+        let (1.., Some((first, _)), Some((last, _))) =
+            (season.root.entry_count(), scores.iter().min(), scores.iter().max())
+        else {
+            return Ok(false);
+        };
+        Ok(!self.scores.range(season.key(first)..=season.key(last), 1).await?.is_empty())
     }
 }
 

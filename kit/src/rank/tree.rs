@@ -3,13 +3,10 @@
 
 use std::mem::take;
 
-use futures::future::try_join_all;
 use millet::{PagedTable, RowValue, prelude::*};
 use serde::{Deserialize, Serialize};
 
 const DAMAGED: &str = "the board's tables disagree; restore the board from a backup, or erase it";
-/// Reads that `prepare_leaves` has under way.
-const PREPARED_LEAVES: usize = 128;
 
 /// An entry's sort key: its score in ascending form, then the number of its update. No two are equal.
 pub(super) type Position = (i64, u64);
@@ -57,6 +54,11 @@ impl Root {
         count(&self.children)
     }
 
+    /// Whether this position is the tree's first, or behind it.
+    pub fn covers(&self, position: Position) -> bool {
+        self.children.first().is_some_and(|first| first.entry_count() > 0 && first.position() <= position)
+    }
+
     fn new_id(&mut self) -> u64 {
         self.last_id += 1;
         self.last_id
@@ -84,14 +86,6 @@ impl Nodes {
         }
         entries.truncate(limit);
         Ok(entries)
-    }
-
-    /// A table reads a key before it adds the row. This caches those reads for the leaves of so many new entries, all at
-    /// once, so that their splits do not wait for the store one by one.
-    pub async fn prepare_leaves(&self, root: &Root, entry_count: usize) -> Result<(), PlatformError> {
-        let count = (entry_count / (root.fanout / 2)).min(PREPARED_LEAVES);
-        let keys: Vec<NodeKey> = (root.last_id + 1..).take(count).map(|id| (root.season, id)).collect();
-        try_join_all(keys.iter().map(|key| self.leaves.contains_key(key))).await.map(drop)
     }
 
     pub async fn insert(&mut self, root: &mut Root, entry: Entry) -> Result<Edited, PlatformError> {
@@ -198,7 +192,7 @@ async fn put_back<T: Item>(
     if node.len() > root.fanout {
         let (upper_id, upper) = (root.new_id(), node.split_off(node.len() / 2));
         parent.insert(at + 1, Child::of(upper_id, &upper));
-        table.insert((root.season, upper_id), upper).await?;
+        table.insert_unread((root.season, upper_id), upper);
     }
     parent[at] = Child::of(id, &node);
     table.insert((root.season, id), node).await.map(drop)
@@ -223,7 +217,7 @@ fn count(items: &[impl Item]) -> u64 {
     items.iter().map(Item::entry_count).sum()
 }
 
-fn damaged() -> PlatformError {
+pub(super) fn damaged() -> PlatformError {
     ErrorKind::Unavailable { what: DAMAGED.into() }.into()
 }
 

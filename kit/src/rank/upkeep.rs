@@ -80,6 +80,7 @@ impl Rank {
             ended.ended_ms = Some(end_ms);
         }
         self.calendar.season = number + 1;
+        self.check_homes(ctx);
         Ok(())
     }
 
@@ -113,6 +114,11 @@ impl Rank {
     /// False if no row is older than the archive.
     pub(super) async fn purge_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, CallError<KitError>> {
         let oldest = self.current().saturating_sub(declared(&self.board)?.archive);
+        if self.seasons.range(..oldest).any(|(_, season)| season.packed.is_some()) {
+            // Only trees are purged.
+            self.move_some(ctx).await?;
+            return Ok(true);
+        }
         self.seasons.retain(|number, _| *number >= oldest);
         let first_kept = self.seasons.iter().next().map_or(self.current(), |(number, _)| *number);
         let Some(entries) = self.standings.purge_before(first_kept).await? else { return Ok(false) };
@@ -126,7 +132,7 @@ impl Rank {
         let missed = Vec::from_iter(missed.map(|(number, _)| *number));
         let indexed = match &self.calendar.indexed {
             _ if !index::is_reliable(ctx) => Indexed::Unknown,
-            Indexed::All | Indexed::UpTo(_) if missed.is_empty() => return Ok(()),
+            Indexed::All | Indexed::UpTo(_) | Indexed::BeforeSlot(_) if missed.is_empty() => return Ok(()),
             _ if self.standings.is_empty() => Indexed::All,
             _ => {
                 ctx.send::<RankService>(ctx.key().clone()).settle()?;
@@ -145,11 +151,29 @@ impl Rank {
     /// False if no entry waits for the index.
     pub(super) async fn index_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, PlatformError> {
         self.check_index(ctx)?;
-        let Indexed::UpTo(last) = &self.calendar.indexed else { return Ok(false) };
-        let entries = self.standings.entries_after(last.clone(), INDEX_ENTRIES).await?;
-        self.calendar.indexed = entries.get(INDEX_ENTRIES - 1).cloned().map_or(Indexed::All, Indexed::UpTo);
+        let (indexed, entries) = match &self.calendar.indexed {
+            Indexed::Unknown | Indexed::All => return Ok(false),
+            Indexed::UpTo(last) => {
+                let entries = self.standings.entries_after(last.clone(), INDEX_ENTRIES).await?;
+                let last = entries.get(INDEX_ENTRIES - 1).cloned();
+                (last.map_or(Indexed::BeforeSlot((0, 0)), Indexed::UpTo), entries)
+            }
+            Indexed::BeforeSlot(next) => self.slots_from(*next).unwrap_or((Indexed::All, Vec::new())),
+        };
+        self.calendar.indexed = indexed;
         index::insert(ctx, entries)?;
         Ok(self.calendar.indexed != Indexed::All)
+    }
+
+    /// The next entries in memory, and how far the index is with them.
+    fn slots_from(&self, (first_season, slot): (u64, u32)) -> Option<(Indexed, Vec<(u64, String)>)> {
+        self.seasons.range(first_season..).find_map(|(_, season)| {
+            let (number, head) = season.head()?;
+            let start = if number == first_season { slot } else { 0 };
+            let end = head.slot_count().min(start.saturating_add(INDEX_ENTRIES as u32));
+            (start < end)
+                .then(|| (Indexed::BeforeSlot((number, end)), self.standings.entries_in(season, start..end)))
+        })
     }
 
     fn repair(&mut self, ctx: &Ctx<Self>, reminder_ms: Option<u64>) -> Result<(), PlatformError> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const USERS: [&str; 3] = ["north", "south", "west"];
 /// The gold for the winner of a cup's season.
 pub(super) const PRIZE: u64 = 7;
-/// Enough for the board's leaves to split, and few enough for scores to be replaced.
+/// Enough for several buckets of the board, and few enough for scores to be replaced.
 const PLAYERS: u64 = 1_000;
 
 /// What a user asks for.

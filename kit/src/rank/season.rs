@@ -1,0 +1,112 @@
+//! A season's row: its rules, its counters, and the tops of its two parts. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    packed::Head,
+    tree::{Position, Root},
+};
+
+/// A part of a season. Each entry is in one, and all in memory are ahead of all in the tree.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Home {
+    Memory,
+    Tree,
+}
+
+/// A season that has had a score. It keeps the order with which it began.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Season {
+    pub root: Root,
+    pub is_lowest_first: bool,
+    pub ended_ms: Option<u64>,
+    /// The index of the next entry to reward; `None` when all rewards are sent.
+    pub next_reward: Option<u64>,
+    /// Null while `packed` has it. So 0.1.1, which would see only the tree, fails to activate the board.
+    update_count: Option<u64>,
+    /// It falls behind when 0.1.1 makes an update, which the index does not hear of.
+    #[serde(default)]
+    tracked_count: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub packed: Option<Head>,
+}
+
+impl Season {
+    pub fn new(root: Root, is_lowest_first: bool) -> Self {
+        Self {
+            root,
+            is_lowest_first,
+            ended_ms: None,
+            next_reward: Some(0),
+            update_count: Some(0),
+            tracked_count: 0,
+            packed: None,
+        }
+    }
+
+    pub fn entry_count(&self) -> u64 {
+        self.count_in_memory() + self.root.entry_count()
+    }
+
+    pub fn count_in_memory(&self) -> u64 {
+        self.packed.as_ref().map_or(0, |head| head.entry_count)
+    }
+
+    /// The season's number and head, if it has a part in memory.
+    pub fn head(&self) -> Option<(u64, &Head)> {
+        Some((self.root.season, self.packed.as_ref().filter(|head| !head.is_retired)?))
+    }
+
+    pub fn head_mut(&mut self) -> Option<(u64, &mut Head)> {
+        Some((self.root.season, self.packed.as_mut().filter(|head| !head.is_retired)?))
+    }
+
+    pub fn ensure_head(&mut self) {
+        self.packed.get_or_insert_with(|| Head::new(self.update_count.take().unwrap_or_default()));
+    }
+
+    pub fn remove_head(&mut self) {
+        (self.update_count, self.packed) = (Some(self.update_count()), None);
+    }
+
+    /// Whether nothing is left to move or discard.
+    pub fn is_at(&self, home: Home) -> bool {
+        match (home, &self.packed) {
+            (_, Some(head)) if head.is_retired => false,
+            (Home::Memory, _) => self.root.entry_count() == 0,
+            (Home::Tree, packed) => packed.is_none(),
+        }
+    }
+
+    pub fn has_untracked_updates(&self) -> bool {
+        self.tracked_count != self.update_count()
+    }
+
+    pub fn track_updates(&mut self) {
+        self.tracked_count = self.update_count();
+    }
+
+    /// Turns a score into its ascending form, and back. Unlike `-`, `!` cannot overflow.
+    pub fn flip(&self, score: i64) -> i64 {
+        if self.is_lowest_first { score } else { !score }
+    }
+
+    pub fn key(&self, user: &str) -> (u64, String) {
+        (self.root.season, user.to_owned())
+    }
+
+    /// Counts an update, and returns the position behind all that have this score.
+    pub fn stamp(&mut self, score: i64) -> Position {
+        let update = self.update_count() + 1;
+        match &mut self.packed {
+            Some(head) => head.update_count = update,
+            None => self.update_count = Some(update),
+        }
+        self.tracked_count += 1;
+        (self.flip(score), update)
+    }
+
+    fn update_count(&self) -> u64 {
+        self.packed.as_ref().map(|head| head.update_count).or(self.update_count).unwrap_or_default()
+    }
+}
