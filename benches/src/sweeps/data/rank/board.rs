@@ -24,15 +24,13 @@ const IMPORT_SCORES: u64 = 4_000;
 pub const PAGE_PLACES: usize = 100;
 /// A call that fails for so long fails the run.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Long, because a call may wait behind all others on a busy machine.
-const DEADLINE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
 /// Lets a node host the boards.
 pub fn install(node: NodeBuilder) -> NodeBuilder {
     let kit = Kit::new().board("small", Board::last()).board("large", Board::last());
-    kit.board("cached", Board::last().cache_bytes(10 << 20)).install(node)
+    kit.board("cached", Board::last().paged().cache_bytes(10 << 20)).install(node)
 }
 
 /// A board, and what it must hold.
@@ -48,7 +46,6 @@ impl Leaderboard {
     /// Fills a board by `import`, in the order of the ids.
     pub async fn load(node: &Node, name: &str, entries: u64) -> Result<Arc<Self>> {
         let grain = node.get::<RankService>(Key::text(name)?);
-        let grain = RankRef::from((*grain).clone().with_deadline(DEADLINE));
         let reference = Mutex::new(Reference::new(entries));
         let board = Self { grain, entries, reference, repeats: AtomicU64::new(0) };
         let (start, mut told, mut loaded) = (Instant::now(), Instant::now(), 0);

@@ -1,4 +1,4 @@
-//! Kills processes while a board is updated, and then compares the board with its reference.
+//! Moves a board and kills processes while it is updated, and then compares the board with its reference.
 
 use std::{
     sync::{
@@ -24,7 +24,10 @@ use crate::{
     child::Child,
     drive::draw,
     row::{Figures, Size},
-    sweeps::data::rig::{Rig, wait},
+    sweeps::data::{
+        rig::{Rig, wait},
+        usage::peak_bytes,
+    },
 };
 
 /// For an election, and for the updates between two kills.
@@ -45,6 +48,8 @@ enum Victim {
 #[derive(Default)]
 struct Progress {
     answered: AtomicU64,
+    /// Of one update, with its retries.
+    longest_us: AtomicU64,
     is_stopped: AtomicBool,
 }
 
@@ -59,14 +64,17 @@ pub fn run(rig: &mut Rig, mut host: Child, board: &Arc<Leaderboard>, size: Size)
     let (progress, callers) = (Arc::<Progress>::default(), size.callers(CALLERS));
     let updates = |users| keep_updating(board.clone(), users, progress.clone());
     let tasks: JoinSet<_> = Users::split(callers, &mut 2).into_iter().map(updates).collect();
-    let repeats = board.repeats.load(Relaxed);
     progress.wait_for(5 * callers);
+    let mut figures = deploy(rig, &mut host, board, &progress, callers)?;
+    let repeats = board.repeats.load(Relaxed);
     for (n, victim) in victims.iter().enumerate() {
         let start = Instant::now();
         match victim {
             Victim::Host => {
                 drop(host);
                 host = rig.members.boards_process(&format!("boards-{n}"))?;
+                wait(board.place(0))?;
+                figures.extend((n == 0).then(|| ("restart_s", start.elapsed().as_secs_f64())));
             }
             Victim::Leader => kill_leader(rig)?,
             Victim::Postgres => rig.server.as_mut().context("a server")?.restart(),
@@ -78,7 +86,30 @@ pub fn run(rig: &mut Rig, mut host: Child, board: &Arc<Leaderboard>, size: Size)
     wait(tasks.join_all()).into_iter().collect::<Result<()>>()?;
     let repeats = board.repeats.load(Relaxed) - repeats;
     let compared = wait(compare(board, size))?;
-    Ok([vec![("kills", victims.len() as f64), ("repeated_calls", repeats as f64)], compared].concat())
+    Ok([figures, vec![("kills", victims.len() as f64), ("repeated_calls", repeats as f64)], compared]
+        .concat())
+}
+
+/// Starts another host, and lets this one leave. The board moves at one of the two.
+fn deploy(
+    rig: &Rig,
+    host: &mut Child,
+    board: &Leaderboard,
+    progress: &Progress,
+    callers: u64,
+) -> Result<Figures> {
+    let repeats = board.repeats.load(Relaxed);
+    progress.longest_us.store(0, Relaxed);
+    let mut old = std::mem::replace(host, rig.members.boards_process("boards-deployed")?);
+    old.tell("leave")?;
+    old.hears()?;
+    wait(board.place(0))?;
+    progress.wait_for(5 * callers);
+    Ok(vec![
+        ("move_s", progress.longest_us.load(Relaxed) as f64 / 1e6),
+        ("move_failed_calls", (board.repeats.load(Relaxed) - repeats) as f64),
+        ("reloaded_mb", peak_bytes(&[host.pid()])? as f64 / 1e6),
+    ])
 }
 
 impl Progress {
@@ -92,7 +123,9 @@ impl Progress {
 
 async fn keep_updating(board: Arc<Leaderboard>, mut users: Users, progress: Arc<Progress>) -> Result<()> {
     while !progress.is_stopped.load(Relaxed) {
+        let start = Instant::now();
         board.update(&mut users).await.inspect_err(|_| progress.is_stopped.store(true, Relaxed))?;
+        progress.longest_us.fetch_max(start.elapsed().as_micros() as u64, Relaxed);
         progress.answered.fetch_add(1, Relaxed);
     }
     Ok(())

@@ -8,9 +8,12 @@ mod passes;
 mod redis;
 mod scores;
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 pub use board::install;
 
 use self::{board::Leaderboard, passes::Side, redis::Redis};
@@ -28,12 +31,14 @@ use crate::{
 pub const BUILT_IN: Sweep = Sweep {
     name: "rank-built-in",
     work: "one process hosts three boards of the kit, and three member processes store them. `large` has so many \
-           entries, `small` 10,000, and `cached` 10,000 with a cache that holds them all. Another process gives random \
+           entries, `small` 10,000, and `cached` 10,000 in a paged tree that is all cached. Another process gives random \
            users random scores (`update`) and asks for their places (`rank`). `always` and `everysec` are sorted sets \
            in one Redis with that `appendfsync`. All take turns in five passes. Latency and CPU time are of one caller, \
-           `per_s` is of 64. `over-small` and `over-cached` are `large` as a multiple of those, pass by pass. Then the \
-           host, the leader and the next host are killed during updates, and places are compared with a sorted list. \
-           Goal: latency and CPU time of `over-small` are at most 3",
+           `per_s` is of 64. `over-SIDE` is `large` as a multiple of that side, pass by pass. Then, during updates, the \
+           host is replaced as in a deploy: `move_s` is the longest call, and `reloaded_mb` the new host's peak memory. \
+           The host, the leader and the next host are killed, and places are compared with a sorted list. `restart_s` is \
+           from the first kill to the next rank; Redis restarts from a compacted log. Goal: latency and CPU time of \
+           `over-small` are at most 3",
     axis: "entries",
     // Ten million are more than this store is for.
     points: &[1_000_000],
@@ -44,7 +49,9 @@ pub const BUILT_IN: Sweep = Sweep {
 /// Measures boards in PostgreSQL.
 pub const POSTGRES: Sweep = Sweep {
     name: "rank-postgres",
-    work: "the work and goal of `rank-built-in`, on one PostgreSQL server with its default settings. It is killed too",
+    work: "the work and goal of `rank-built-in`, on one PostgreSQL server with its default settings. It is killed \
+           too. Further goals, over Redis: 0.7 of its updates, as many ranks, at most 0.6 of its memory and 0.5 of its \
+           restart; no call fails in the move",
     points: &[10_000_000],
     memory: |entries| (1 << 30) + entries * 300,
     run: |entries, size| run(Store::Postgres, entries, size),
@@ -71,7 +78,8 @@ fn run(store: Store, entries: u64, size: Size) -> Result<Figures> {
             ("large", Side::Millet(large.clone())),
             ("cached", Side::Millet(load("cached", few)?)),
         ];
-        if let Some(redis) = if size.smoke { None } else { Redis::start()? } {
+        let redis = if size.smoke { None } else { Redis::start()? };
+        if let Some(redis) = &redis {
             wait(redis.load(few))?;
             figures.extend(report("redis", wait(redis.load(many))?));
             let set = |fsync, entries| Side::Redis { server: redis.clone(), fsync, entries };
@@ -85,6 +93,10 @@ fn run(store: Store, entries: u64, size: Size) -> Result<Figures> {
         figures.extend(passes::measure(&sides, size)?);
         figures.extend(report("millet", space(rig, &host)?));
         drop(sides);
+        if let Some(redis) = redis {
+            let redis = Arc::into_inner(redis).context("no side uses Redis any more")?;
+            figures.extend(report("redis", redis.restart(many)?));
+        }
         figures.extend(report("millet", kills::run(rig, host, &large, size)?));
         Ok(figures)
     })

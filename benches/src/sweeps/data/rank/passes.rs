@@ -49,7 +49,7 @@ struct Sample {
     per_s: f64,
 }
 
-/// The figures of each side, and the ratios of the large board to the small ones.
+/// The figures of each side, and the ratios of the large board to the small ones and to Redis.
 pub fn measure(sides: &[(&str, Side)], size: Size) -> Result<Figures> {
     let (mut figures, mut seed) = (Figures::new(), 1);
     // A side has four turns for each pass: two operations, with one caller and with many.
@@ -73,7 +73,8 @@ pub fn measure(sides: &[(&str, Side)], size: Size) -> Result<Figures> {
             let mut all: Vec<u32> = passes.iter().flat_map(|pass| &pass.latencies).copied().collect();
             figures.extend(report(name, operation.named([p50, quantiles(&mut all)[1].1, cpu, rate])));
         }
-        for base in ["small", "cached"] {
+        for base in ["small", "cached", "always-large"].into_iter().filter(|base| samples.contains_key(base))
+        {
             let ratios = samples["large"].iter().zip(&samples[base]).map(|(large, base)| large.over(base));
             figures.extend(report(&format!("over-{base}"), operation.named(medians(ratios))));
         }

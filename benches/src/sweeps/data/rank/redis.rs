@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use millet_testkit::{free_addresses, process::Process, until};
 use tempfile::TempDir;
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpStream,
 };
 
@@ -20,12 +20,17 @@ use crate::{
     drive::draw,
     row::Figures,
     sweep::Missing,
-    sweeps::data::usage::{disk_bytes, peak_bytes},
+    sweeps::data::{
+        rig::wait,
+        usage::{disk_bytes, peak_bytes},
+    },
 };
 
 const PROGRAM: &str = "redis-server";
 /// Entries in one `ZADD`. An inline command has at most 64 KB.
 const LOAD_ENTRIES: usize = 1_000;
+/// For a rewrite of the log, and for its load.
+const PATIENCE: Duration = Duration::from_secs(600);
 
 /// The server; ended when dropped.
 pub struct Redis {
@@ -40,7 +45,27 @@ pub struct Connection(BufReader<TcpStream>);
 impl Redis {
     /// `None` if Redis is not installed.
     pub fn start() -> Result<Option<Arc<Self>>> {
-        let (folder, address) = (tempfile::tempdir()?, free_addresses(1).remove(0));
+        Self::start_in(tempfile::tempdir()?)
+    }
+
+    /// Compacts the log, which is Redis' fastest case, and kills the server. Returns the time until a new one gives a rank.
+    pub fn restart(mut self, entries: u64) -> Result<Figures> {
+        let mut connection = wait(self.connect("always"))?;
+        wait(connection.ask("BGREWRITEAOF\r\n", &["+"]))?;
+        let is_compact =
+            || wait(connection.persistence()).is_ok_and(|info| info.contains("aof_rewrite_in_progress:0"));
+        until("Redis has rewritten its log", is_compact, PATIENCE);
+        let start = Instant::now();
+        self.process.kill();
+        let next = Self::start_in(self.folder)?.context("Redis is installed")?;
+        let mut connection = Connection(BufReader::new(wait(TcpStream::connect(&next.address))?));
+        let rank = format!("ZREVRANK {entries} {}\r\n", user_id(0));
+        until("Redis has loaded its log", || wait(connection.ask(&rank, &[":"])).is_ok(), PATIENCE);
+        Ok(vec![("restart_s", start.elapsed().as_secs_f64())])
+    }
+
+    fn start_in(folder: TempDir) -> Result<Option<Arc<Self>>> {
+        let address = free_addresses(1).remove(0);
         let (host, port) = address.split_once(':').context("an address has a port")?;
         let mut command = Command::new(PROGRAM);
         command.args(["--bind", host, "--port", port, "--appendonly", "yes", "--dir"]).arg(folder.path());
@@ -96,6 +121,16 @@ impl Connection {
     pub async fn place(&mut self, entries: u64, users: &mut Users) -> Result<()> {
         let user = user_id(users.draw(entries));
         self.ask(&format!("ZREVRANK {entries} {user}\r\nZSCORE {entries} {user}\r\n"), &[":", "$", ""]).await
+    }
+
+    /// The answer to `INFO persistence`.
+    async fn persistence(&mut self) -> Result<String> {
+        let mut length = String::new();
+        self.ask("INFO persistence\r\n", &[]).await?;
+        self.0.read_line(&mut length).await?;
+        let mut text = vec![0; length.trim().trim_start_matches('$').parse::<usize>()? + "\r\n".len()];
+        self.0.read_exact(&mut text).await?;
+        Ok(String::from_utf8(text)?)
     }
 
     /// Sends commands in one write, and checks how each line of the answers begins.

@@ -6,10 +6,6 @@ use crate::drive::draw;
 
 /// Every score is below this.
 pub const SCORES: u64 = 1_000_000_000;
-/// So many consecutive users begin in one band of scores. Without bands, an import rewrites a leaf for each entry.
-const BAND_USERS: u64 = 1_000;
-/// A prime that scatters the bands.
-const BAND_STEP: u64 = 2_654_436_181;
 
 /// An id of 19 digits that rises with the user's number, as a snowflake id does.
 pub fn user_id(user: u64) -> String {
@@ -18,9 +14,8 @@ pub fn user_id(user: u64) -> String {
 
 /// The score that a user is loaded with. More than half of the users share theirs with another.
 pub fn first_score(user: u64, entries: u64) -> u64 {
-    let (bands, mut seed) = (entries.div_ceil(BAND_USERS), user);
-    let band = user / BAND_USERS * BAND_STEP % bands;
-    (band * BAND_USERS + draw(&mut seed, BAND_USERS)) * SCORES / (bands * BAND_USERS)
+    let mut seed = user;
+    draw(&mut seed, entries) * SCORES / entries
 }
 
 /// Sorts as a board does: of equal scores, the loaded ones are first, in the order of the load.
