@@ -48,7 +48,7 @@ impl<G: Runnable> Activation<G> {
         let (method, since) = ((turn >> 32) as u32, turn as u32);
         let busy_for = match turn {
             BETWEEN => Duration::ZERO,
-            _ => Duration::from_millis(u64::from(self.host.deps.ms(now).wrapping_sub(since))),
+            _ => elapsed(since, self.host.deps.ms(now)),
         };
         match phase {
             Phase::Claiming => Some(("(acquiring its lease)", busy_for, true)),
@@ -106,10 +106,7 @@ impl<G: Runnable> Activation<G> {
         let mailbox = waiting + usize::from(taken);
         let running = self.doing(phase, now).map(|(what, lasts, _)| Running { what, lasts });
         let idle = match phase {
-            Phase::Idle => {
-                let since = self.host.deps.ms(now).wrapping_sub(self.last_used.load(Ordering::Relaxed));
-                Duration::from_millis(u64::from(since))
-            }
+            Phase::Idle => elapsed(self.last_used.load(Ordering::Relaxed), self.host.deps.ms(now)),
             Phase::New
             | Phase::Claiming
             | Phase::Loading
@@ -158,7 +155,7 @@ impl<G: Runnable> Activation<G> {
     pub(crate) fn warn_if_slow(&self, method: &'static str, now: BootTime) {
         #[expect(clippy::cast_possible_truncation, reason = "the low half")]
         let since = self.turn.load(Ordering::Relaxed) as u32;
-        let took = Duration::from_millis(self.host.deps.ms(now).wrapping_sub(since).into());
+        let took = elapsed(since, self.host.deps.ms(now));
         if self.host.slow_turns.is_slow(took) {
             self.host.slow_turns.report(&self.id(), method, took, false, now);
         }
@@ -222,5 +219,23 @@ impl<G: Runnable> Activation<G> {
 
     pub(crate) fn touch(&self, now: BootTime) {
         self.last_used.store(self.host.deps.ms(now), Ordering::Relaxed);
+    }
+}
+
+/// Between two readings of a clock that wraps. Another thread may have stored `since_ms` after `now_ms` was read.
+fn elapsed(since_ms: u32, now_ms: u32) -> Duration {
+    const AHEAD_MS: u32 = 3_600_000;
+    let is_ahead = since_ms.wrapping_sub(now_ms) < AHEAD_MS;
+    Duration::from_millis(if is_ahead { 0 } else { now_ms.wrapping_sub(since_ms).into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_turn_that_began_after_the_clock_was_read_has_not_run_for_49_days() {
+        assert_eq!(elapsed(1_001, 1_000), Duration::ZERO);
+        assert_eq!(elapsed(u32::MAX, 4), Duration::from_millis(5));
     }
 }
