@@ -7,10 +7,7 @@ use crate::{
     digest::digest,
     named,
     raw::{Inside, Node, members, parse},
-    roomy,
-    scan::odd_number,
-    shape::{Shapes, hash},
-    write, written,
+    roomy, write, written,
 };
 
 /// A value as its type writes it, without unknown fields.
@@ -23,8 +20,6 @@ pub struct Known {
     pub id: Option<u64>,
     /// Of its field `kind`, likewise.
     pub kind: Option<u64>,
-    /// Of its texts and variants outside lists and maps, if it is a struct or a variant.
-    pub texts: Option<u64>,
 }
 
 impl Known {
@@ -39,18 +34,7 @@ impl Known {
     fn new(Written { json, shapes }: Written, whole: u64) -> Result<Self, Error> {
         let node = parse(&json)?;
         let [id, kind] = ["id", "kind"].map(|name| shapes.first(node.at).and(node.print_of(name)));
-        let texts = texts(&node, &shapes);
-        Ok(Self { json, whole, id, kind, texts })
-    }
-}
-
-fn texts(node: &Node<'_>, shapes: &Shapes) -> Option<u64> {
-    match &node.inside {
-        Inside::Object(members) if shapes.first(node.at).is_some() => {
-            Some(members.iter().fold(0, |all, m| hash(&(all, &m.name, roomy(0, || texts(&m.value, shapes))))))
-        }
-        _ if odd_number(node.text.trim_matches('"')).is_some() => None,
-        _ => node.text.starts_with('"').then_some(node.print),
+        Ok(Self { json, whole, id, kind })
     }
 }
 

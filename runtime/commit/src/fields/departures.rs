@@ -5,11 +5,7 @@ use bytes::Bytes;
 use millet_json::versioned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{
-    cargo::RowId,
-    rows::{Row, Rows},
-    slots::Slot,
-};
+use super::{cargo::RowId, slots::Slot};
 
 /// Of one table. Empty unless its slot has met unknown fields.
 #[derive(Default)]
@@ -24,29 +20,9 @@ pub(crate) struct Departure {
     pub(crate) has_unknown: bool,
     /// An `insert` of this turn has replaced it.
     pub(crate) is_overwritten: bool,
-    pub(crate) was_read: bool,
     /// Its transaction carries it, and counts it if no table takes it.
     pub(crate) carried: Option<RowId>,
     pub(crate) is_taken: bool,
-}
-
-impl Rows {
-    /// Remembers a row that has left its key, in case the turn puts it elsewhere.
-    pub(crate) fn depart(&mut self, key: &Bytes, row: &Row, carried: Option<RowId>, is_overwritten: bool) {
-        if self.slot.has_unknown() && !row.json.is_empty() {
-            let was_read = self.was_read(key, row);
-            self.departures.get_or_insert_default().0.push(Departure {
-                key: key.clone(),
-                json: row.json.clone(),
-                ty: type_hash(row.pair.type_name()),
-                has_unknown: row.has_unknown,
-                is_overwritten,
-                was_read,
-                carried,
-                is_taken: false,
-            });
-        }
-    }
 }
 
 /// A hash of a type's name without its modules, which another build may have changed.

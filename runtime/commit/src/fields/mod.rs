@@ -4,8 +4,8 @@
 //! - `loading`: all of a grain's stored fields, at its activation.
 //! - `staging`: encodes a turn's changes, for every kind of turn. `undo` rolls them back. `saving` stores them at once;
 //!   the `pipeline` and transactions store them later.
-//! - `versions`: upgrades of stored values. `moves`, with `departures`, `cargo`, `reads` and `pairing`: unknown fields
-//!   follow their row. `drops` counts those that do not.
+//! - `versions`: upgrades of stored values. `moves`, with `departures`, `cargo` and `pairing`: unknown fields follow their
+//!   row. `drops` counts those that do not.
 //! - `purging`: removes the rows of a large table after it was cleared.
 //! - `reading`, `writing`: requests to a store, the loop that retries them, and what a failure means.
 //! - `field`, `slots`, `stored`: a stored field without its type, its name and store, and its JSON.
@@ -23,7 +23,6 @@ mod paged;
 mod pairing;
 pub mod purging;
 mod reading;
-mod reads;
 mod rows;
 pub mod saving;
 pub mod slots;

@@ -148,7 +148,6 @@ impl Removed {
             traits: traits(row.key.as_deref(), &row.known),
             stored: &row.stored,
             is_overwritten: matches!(row.source, Source::Own(at) if self.own[at].1.is_overwritten),
-            was_read: matches!(row.source, Source::Own(at) if self.own[at].1.was_read),
         }));
         let new = Vec::from_iter(inserted.iter().map(|(key, known)| traits(Some(key), known)));
         for (from, to) in pair(&old, &new) {
@@ -238,5 +237,5 @@ impl Removed {
 }
 
 fn traits<'a>(key: Option<&'a [u8]>, known: &Known) -> Traits<'a> {
-    Traits { key, whole: known.whole, id: known.id, kind: known.kind, texts: known.texts }
+    Traits { key, whole: known.whole, id: known.id, kind: known.kind }
 }

@@ -42,8 +42,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
         let owner = self.touched.rows.paging.take().and_then(|paging| paging.owner);
-        self.touched.rows.paging =
-            Some(Box::new(Paging { owner, cache: Cache::new(bytes).into(), reads: None.into() }));
+        self.touched.rows.paging = Some(Box::new(Paging { owner, cache: Cache::new(bytes).into() }));
         self
     }
 
@@ -105,11 +104,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     where
         K: Borrow<Q>,
     {
-        let found = self.touched.rows.find(encode(key)).await?;
-        if found.is_some() && self.touched.rows.slot.has_unknown() {
-            self.touched.rows.note_paged_read(&encode(key));
-        }
-        Ok(found.map(|found| Self::owned(found).1))
+        Ok(self.touched.rows.find(encode(key)).await?.map(|found| Self::owned(found).1))
     }
 
     /// The value of a row, to change it in place. It is written only if its JSON changes.

@@ -14,7 +14,6 @@ pub(super) struct Traits<'a> {
     pub(super) whole: u64,
     pub(super) id: Option<u64>,
     pub(super) kind: Option<u64>,
-    pub(super) texts: Option<u64>,
 }
 
 /// A row that has left its key.
@@ -23,8 +22,6 @@ pub(super) struct Old<'a> {
     pub(super) stored: &'a [u8],
     /// By `insert`, without a `remove` before.
     pub(super) is_overwritten: bool,
-    /// By its key, since its last save.
-    pub(super) was_read: bool,
 }
 
 /// What two rows must have in common: perhaps their key, and one hash.
@@ -82,9 +79,7 @@ fn updated(removed: &[Old<'_>], inserted: &[Traits<'_>]) -> Vec<(usize, usize)> 
     let swapped = swapped(pairs.iter().map(|&(from, to)| (removed[from].traits.whole, inserted[to].whole)));
     pairs.retain(|&(from, to)| {
         let (old, new) = (removed[from].traits, inserted[to]);
-        // Code that has not read a sword does not rename it: it puts another thing in its place.
-        let may_be_update = old.kind.is_some() || removed[from].was_read || old.texts == new.texts;
-        let is_same = old.id == new.id && (old.id.is_some() || old.kind == new.kind && may_be_update);
+        let is_same = old.id == new.id && (old.id.is_some() || old.kind == new.kind);
         removed[from].is_overwritten && is_same && !swapped.contains(&(old.whole, new.whole))
     });
     pairs

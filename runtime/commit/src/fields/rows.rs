@@ -24,10 +24,9 @@ use parking_lot::Mutex;
 use crate::fields::{
     cache::Cache,
     cargo::{Cargo, Carried, RowId, Unknown},
-    departures::{Departures, type_hash, without_version},
+    departures::{Departure, Departures, type_hash, without_version},
     key::{self, RowKey},
     owner::Owner,
-    reads::{PagedReads, ReadCell},
     slots::Slot,
     stored::{RowValue, panic_as_error},
 };
@@ -73,7 +72,6 @@ pub(crate) struct Paging {
     /// `None` until the table is loaded.
     pub(crate) owner: Option<Weak<dyn Owner>>,
     pub(crate) cache: Mutex<Cache>,
-    pub(crate) reads: Mutex<Option<Box<PagedReads>>>,
 }
 
 pub(crate) struct Row {
@@ -82,7 +80,6 @@ pub(crate) struct Row {
     pub(crate) json: Bytes,
     /// False if `json` certainly has no such fields.
     pub(crate) has_unknown: bool,
-    pub(crate) read: ReadCell,
 }
 
 /// A table's part of a commit.
@@ -237,7 +234,7 @@ impl Rows {
 
     pub(crate) fn stored_row(&self, key: &[u8], json: Bytes) -> Result<Row, String> {
         let (pair, kept) = self.parse_with_kept(key, &json)?;
-        Ok(Row { pair, json, has_unknown: kept.is_some(), read: ReadCell::default() })
+        Ok(Row { pair, json, has_unknown: kept.is_some() })
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&dyn Pair> {
@@ -246,14 +243,12 @@ impl Rows {
 
     pub(crate) fn get_mut(&mut self, key: Bytes) -> Option<&mut dyn Pair> {
         let row = self.held.get_mut(&key)?;
-        row.note_read();
         self.before.entry(key).or_insert_with(|| Some(row.json.clone()));
         Some(&mut *row.pair)
     }
 
     pub(crate) fn insert(&mut self, key: Bytes, pair: Box<dyn Pair>) -> Option<Box<dyn Pair>> {
-        let row = Row { pair, json: Bytes::new(), has_unknown: false, read: ReadCell::default() };
-        let old = self.held.insert(key.clone(), row);
+        let old = self.held.insert(key.clone(), Row { pair, json: Bytes::new(), has_unknown: false });
         if let Some(old) = old.as_ref().filter(|_| self.slot.has_unknown()) {
             self.depart(&key, old, self.carry(&key, old), true);
         }
@@ -269,6 +264,21 @@ impl Rows {
         self.before.entry(key).or_insert(Some(row.json));
         self.len = self.len.saturating_sub(1);
         Some(row.pair)
+    }
+
+    /// Remembers a row that has left its key, in case the turn puts it elsewhere.
+    pub(crate) fn depart(&mut self, key: &Bytes, row: &Row, carried: Option<RowId>, is_overwritten: bool) {
+        if self.slot.has_unknown() && !row.json.is_empty() {
+            self.departures.get_or_insert_default().0.push(Departure {
+                key: key.clone(),
+                json: row.json.clone(),
+                ty: type_hash(row.pair.type_name()),
+                has_unknown: row.has_unknown,
+                is_overwritten,
+                carried,
+                is_taken: false,
+            });
+        }
     }
 
     /// Gives a row to the running transaction, if another grain may see it and could recognise it.
@@ -366,9 +376,6 @@ impl Rows {
             false => (Some(TableHeader::Rows(self.len as u64)), None),
         };
         (self.version, self.held_bytes, self.is_cleared) = (version, self.bytes_when_saved(), false);
-        if self.slot.has_unknown() {
-            self.forget_reads();
-        }
         let touched = std::mem::take(&mut self.before);
         let Some(paging) = &mut self.paging else { return };
         let (cache, held) = (paging.cache.get_mut(), std::mem::take(&mut self.held));

@@ -72,7 +72,7 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.rows.get(&encode(key)).is_some()
+        self.get(key).is_some()
     }
 
     /// The value of a row.
@@ -80,9 +80,7 @@ impl<K: RowKey, V: RowValue> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        let row = self.rows.held.get(&encode(key))?;
-        row.note_read();
-        Some(&row.pair.typed::<K, V>().1)
+        Some(&self.rows.get(&encode(key))?.typed::<K, V>().1)
     }
 
     /// The value of a row, to change it in place. It is written only if its JSON changes.
