@@ -30,7 +30,7 @@ use serde::{
     de::{DeserializeOwned, DeserializeSeed},
 };
 
-pub use arguments::{Arguments, argument};
+pub use arguments::{Arguments, WritableArguments, argument};
 use arguments::{Names, WithNames};
 #[doc(hidden)]
 pub use millet_manifest::signature;
@@ -173,12 +173,12 @@ pub fn decode_arguments<A: Arguments>(
     names: &'static [&'static str],
     place: &str,
 ) -> Result<A, ErrorKind> {
-    decoding(bytes, place, || read_and_check(bytes, names, &[]))
+    decoding(bytes, place, || read_arguments(bytes, names, &[]))
 }
 
-/// As [`decode_arguments`], for a method with `#[formerly]` parameters.
+/// As [`decode_arguments`], with the `#[formerly]` names. It also notes what tagged and flattened types skip.
 #[doc(hidden)]
-pub fn decode_aliased_arguments<A: Arguments>(
+pub fn decode_aliased_arguments<A: WritableArguments>(
     bytes: &[u8],
     names: &'static [&'static str],
     aliases: &'static [(&'static str, &'static str)],
@@ -188,7 +188,7 @@ pub fn decode_aliased_arguments<A: Arguments>(
 }
 
 #[inline(always)]
-fn read_and_check<A: Arguments>(
+fn read_and_check<A: WritableArguments>(
     bytes: &[u8],
     names: &'static [&'static str],
     aliases: &'static [(&'static str, &'static str)],

@@ -43,7 +43,7 @@ fn reported<T, E: std::fmt::Debug>(decode: impl FnOnce() -> Result<T, E>) -> Str
 }
 
 fn in_arguments<T: Wire>(bytes: &[u8]) -> String {
-    reported(|| codec::decode_arguments::<(Option<Option<T>>, ())>(bytes, &["it"], "test"))
+    reported(|| codec::decode_aliased_arguments::<(Option<Option<T>>, ())>(bytes, &["it"], &[], "test"))
 }
 
 fn from_node(json: &str) -> Bytes {
@@ -101,6 +101,14 @@ fn an_argument_without_a_parameter() {
     let call = r#"{"it":1,"more":2}"#;
     assert_eq!([in_arguments::<u8>(&from_node(call)), in_arguments::<u8>(&from_client(call))], ["more"; 2]);
     assert_eq!(in_arguments::<u8>(&from_node(r#"{"_it":1}"#)), "");
+}
+
+#[test]
+fn the_released_decoder_takes_a_type_that_cannot_be_written() {
+    #[derive(Deserialize)]
+    struct Count(u8);
+    let read = codec::decode_arguments(&from_node(r#"{"it":1}"#), &["it"], "test");
+    assert!(matches!(read, Ok((Some(Some(Count(1))), ()))));
 }
 
 #[test]

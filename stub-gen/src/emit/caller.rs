@@ -308,10 +308,8 @@ fn decode_fields(i: &Whole<'_>, m: &Method, place: &str) -> TokenStream {
     let (root, args) = (&i.root, args_type(i, m));
     let (names, types) = split(fields);
     let texts: Vec<_> = i.details.names_of(m).into_iter().map(|names| names.wire).collect();
-    let decode = match aliases(i, m) {
-        None => quote!(decode_arguments(&args, &[#(#texts),*], #place)),
-        Some(aliases) => quote!(decode_aliased_arguments(&args, &[#(#texts),*], #aliases, #place)),
-    };
+    let aliases = aliases(i, m).unwrap_or_else(|| quote!(&[]));
+    let decode = quote!(decode_aliased_arguments(&args, &[#(#texts),*], #aliases, #place));
     let option = quote!(::core::option::Option);
     let pairs = types.iter().rfold(quote!(()), |rest, ty| quote!((#option<#option<#ty>>, #rest)));
     let pattern = names.iter().rfold(quote!(()), |rest, name| quote!((#name, #rest)));

@@ -35,10 +35,17 @@ pub trait Arguments: Default {
     /// # Errors
     /// Those of their types.
     fn read_all<'de, S: SeqAccess<'de>>(list: S) -> Result<Self, S::Error>;
+}
 
+/// Arguments that can be written again, to compare them with what was sent.
+#[doc(hidden)]
+pub trait WritableArguments: Arguments {
     /// Writes all under these `names`.
-    #[doc(hidden)]
-    fn write_all<M: SerializeMap>(&self, _names: &[&str], map: M) -> Result<M::Ok, M::Error> {
+    fn write_all<M: SerializeMap>(&self, names: &[&str], map: M) -> Result<M::Ok, M::Error>;
+}
+
+impl WritableArguments for () {
+    fn write_all<M: SerializeMap>(&self, _: &[&str], map: M) -> Result<M::Ok, M::Error> {
         map.end()
     }
 }
@@ -53,7 +60,7 @@ impl Arguments for () {
     }
 }
 
-impl<T: Serialize + DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Rest) {
+impl<T: DeserializeOwned, Rest: Arguments> Arguments for (Option<Option<T>>, Rest) {
     #[inline]
     fn read_one<'de, M: MapAccess<'de>>(&mut self, index: usize, map: &mut M) -> Result<bool, M::Error> {
         match index {
@@ -65,7 +72,11 @@ impl<T: Serialize + DeserializeOwned, Rest: Arguments> Arguments for (Option<Opt
     fn read_all<'de, S: SeqAccess<'de>>(mut list: S) -> Result<Self, S::Error> {
         Ok((list.next_element()?.map(|Sent(first)| first), Rest::read_all(list)?))
     }
+}
 
+impl<T: Serialize + DeserializeOwned, Rest: WritableArguments> WritableArguments
+    for (Option<Option<T>>, Rest)
+{
     #[inline]
     fn write_all<M: SerializeMap>(&self, names: &[&str], mut map: M) -> Result<M::Ok, M::Error> {
         let [name, rest @ ..] = names else { return map.end() };
@@ -77,7 +88,7 @@ impl<T: Serialize + DeserializeOwned, Rest: Arguments> Arguments for (Option<Opt
 /// Arguments with their names, which are written as a caller of this build writes them.
 pub(super) struct WithNames<A>(pub(super) A, pub(super) &'static [&'static str]);
 
-impl<A: Arguments> Serialize for WithNames<A> {
+impl<A: WritableArguments> Serialize for WithNames<A> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.0.write_all(self.1, to.serialize_map(Some(self.1.len()))?)
     }
