@@ -34,8 +34,8 @@ pub(crate) fn unknown(
     compare(stored, known, &mut suspects);
     if suspects.len() > TRIED {
         // The texts of a set have only moved.
-        let written = all_texts(known.text);
-        suspects.retain(|text, _| !written.contains(text));
+        let (written, last_tried) = (all_texts(known.text), suspects.keys().nth(TRIED - 1).copied());
+        suspects.retain(|text, _| Some(*text) <= last_tried || !written.contains(text));
     }
     let (found, is_complete) = confirmed(json, suspects, NONSENSE, reads_the_same);
     (

@@ -1,14 +1,14 @@
 //! Counts and logs the fields that a node has dropped, or may have, because its build does not know them (G12).
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicU64, Ordering},
 };
 
 use parking_lot::Mutex;
 
-/// So many different skipped fields are warnings, each once for its method.
-const WARNED_SKIPS: usize = 256;
+/// So many different skipped fields of each method are warnings. Clients can choose the fields, but not the methods.
+const WARNED_SKIPS: usize = 8;
 /// So many drops are warnings, and then one in so many. A field that was removed from a type is in millions of rows.
 const WARNED: u64 = 1000;
 
@@ -18,7 +18,7 @@ pub struct Drops {
     dropped: AtomicU64,
     skipped: AtomicU64,
     inherited: AtomicU64,
-    warned_skips: Mutex<BTreeSet<String>>,
+    warned_skips: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
 
 impl Drops {
@@ -42,7 +42,8 @@ impl Drops {
     pub fn note_skipped(&self, ty: &str, method: &str, fields: BTreeSet<String>) {
         let total = self.skipped.fetch_add(1, Ordering::Relaxed) + 1;
         let (fields, mut warned) = (Vec::from_iter(fields).join(", "), self.warned_skips.lock());
-        let is_first = warned.len() < WARNED_SKIPS && warned.insert(format!("{ty} {method} {fields}"));
+        let known = warned.entry(format!("{ty} {method}")).or_default();
+        let is_first = known.len() < WARNED_SKIPS && known.insert(fields.clone());
         drop(warned);
         let what = "an argument or result has fields that this build does not know; they are lost unless a transaction \
                     carries their row";
