@@ -295,3 +295,21 @@ async fn a_load_takes_several_reads() {
     let board = deploy_board(&mut cluster, Board::last()).await;
     assert_eq!(lines(board.place("u20999".into()).await.unwrap()), [(20_999, "u20999".into(), -20_999)]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_user_who_is_removed_beside_retired_buckets_leaves_the_store_through_a_crash() {
+    let mut cluster = start(|node| Kit::new().board("b", Board::last()).install(node)).await;
+    let board = cluster.get::<RankService>(key("b"));
+    fill(&board, 10).await;
+    board.submit("winner".into(), 100).await.unwrap();
+    board.reset(1).await.unwrap();
+    while in_memory(&cluster).await > Some(0) {
+        pass(Duration::from_millis(1)).await;
+    }
+    assert_eq!(in_memory(&cluster).await, Some(0), "the buckets are retired");
+    board.remove("winner".into()).await.unwrap();
+    cluster.crash(1);
+    cluster.add().await.unwrap();
+    until_in_memory(&cluster, None).await;
+    assert!(!stored_text(&cluster, "kit.Rank").await.contains("winner"));
+}

@@ -170,6 +170,10 @@ impl Rank {
         }
         if self.calendar.season > 0 && self.board.is_some() {
             self.check_index(ctx)?;
+            if self.has_retired_buckets() {
+                // The timer that discards them would not outlive a crash.
+                ctx.send::<RankService>(ctx.key().clone()).settle()?;
+            }
         }
         Ok(())
     }

@@ -68,6 +68,11 @@ impl Rank {
         Ok(())
     }
 
+    /// Whether buckets wait to be discarded. They still name users, also removed ones.
+    pub(super) fn has_retired_buckets(&self) -> bool {
+        self.seasons.iter().any(|(_, season)| season.packed.as_ref().is_some_and(|head| head.is_retired))
+    }
+
     fn misplaced(&self, ctx: &Ctx<Self>) -> Option<(u64, Home)> {
         self.seasons.iter().find_map(|(number, season)| {
             let home = self.home(ctx, season);

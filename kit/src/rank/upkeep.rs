@@ -111,10 +111,12 @@ impl Rank {
         Ok(true)
     }
 
-    /// False if no row is older than the archive.
+    /// False if no row is retired, or older than the archive.
     pub(super) async fn purge_some(&mut self, ctx: &Ctx<Self>) -> Result<bool, CallError<KitError>> {
         let oldest = self.current().saturating_sub(declared(&self.board)?.archive);
-        if self.seasons.range(..oldest).any(|(_, season)| season.packed.is_some()) {
+        if self.has_retired_buckets()
+            || self.seasons.range(..oldest).any(|(_, season)| season.packed.is_some())
+        {
             // Only trees are purged.
             self.move_some(ctx).await?;
             return Ok(true);
