@@ -18,16 +18,13 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Form, Written,
     digest::digest,
-    lost::Unmatched,
+    lost::{Unmatched, passed},
     raw::{Inside, Node, parse, same},
     read::{Seen, read, read_with},
     roomy,
     shape::{Shapes, hash},
     variants, written,
 };
-
-/// Names that are tried one by one where some of them are read after all.
-const TRIED: usize = 32;
 
 /// What nobody read of a value.
 #[derive(Default)]
@@ -97,22 +94,6 @@ fn beyond(
     let Sorter { mut lost, renamed, unmatched, .. } = sorter;
     lost.extend(unmatched.unknown(json, known.text, passes, reads_the_same));
     (part.is_some() || !lost.is_empty()).then_some(Kept { part, lost, renamed })
-}
-
-/// The places of those `members` that the type passes over, and the names that were not tried.
-pub(crate) fn passed<'a>(
-    members: &mut [(usize, &'a str)],
-    passes: &dyn Fn(&[usize]) -> bool,
-) -> (HashSet<usize>, Vec<&'a str>) {
-    members.sort_unstable();
-    let places: Vec<usize> = members.iter().map(|(at, _)| *at).collect();
-    if places.is_empty() || passes(&places) {
-        return (places.into_iter().collect(), Vec::new());
-    }
-    let mut names = members.iter().map(|(_, name)| *name).collect::<BTreeSet<_>>().into_iter();
-    let of = |name| Vec::from_iter(members.iter().filter(|(_, n)| *n == name).map(|(at, _)| *at));
-    let places = names.by_ref().take(TRIED).map(of).filter(|places| passes(places)).flatten().collect();
-    (places, names.collect())
 }
 
 /// Members of `stored` that `known` does not have, by place and name.

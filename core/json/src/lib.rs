@@ -16,7 +16,7 @@
 //! - `write`, `read` with `inside` and `key`: values; `scan`: letters; `error`: what people are told.
 //! - `digest`: whether two values are the same; `raw`: JSON without types; `keep`: what a type does not know;
 //!   `shape`: which variant an object is; `variants`: those that a type does not know; `twice`: a field under two names.
-//! - `lost`: what a type does not know, and `keep` has no place for.
+//! - `lost`: what a type does not know, and `keep` has no place for; `skips`: what it has skipped of a message.
 //! - `known`: recognises a value that has moved; `versioned`: the form of a value with a version.
 //! - `resolve` with `mismatch`: which texts stand for numbers or bytes; `quote`: long integers in JSON that others wrote.
 //! - `named`: the same care for MessagePack; `travel`: JSON arguments as MessagePack.
@@ -38,6 +38,7 @@ mod read;
 mod resolve;
 mod scan;
 mod shape;
+mod skips;
 pub mod travel;
 mod twice;
 mod variants;

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use crate::{
-    keep::passed,
     raw::{Inside, Member, Node},
     roomy,
     variants::{self, NONSENSE, Suspects, texts},
 };
 
+/// Names that are tried one by one where some of them are read after all.
+const TRIED: usize = 32;
 /// An enum with `#[serde(other)]` reads this. A text that is read and never written does not.
 const NONSENSE_VARIANT: &str = "{\"millet.unknown\":null}";
 
@@ -87,6 +88,22 @@ impl<'a> Unmatched<'a> {
             }
         }
     }
+}
+
+/// The places of those `members` that the type passes over, and the names that were not tried.
+pub(crate) fn passed<'a>(
+    members: &mut [(usize, &'a str)],
+    passes: &dyn Fn(&[usize]) -> bool,
+) -> (HashSet<usize>, Vec<&'a str>) {
+    members.sort_unstable();
+    let places: Vec<usize> = members.iter().map(|(at, _)| *at).collect();
+    if places.is_empty() || passes(&places) {
+        return (places.into_iter().collect(), Vec::new());
+    }
+    let mut names = members.iter().map(|(_, name)| *name).collect::<BTreeSet<_>>().into_iter();
+    let of = |name| Vec::from_iter(members.iter().filter(|(_, n)| *n == name).map(|(at, _)| *at));
+    let places = names.by_ref().take(TRIED).map(of).filter(|places| passes(places)).flatten().collect();
+    (places, names.collect())
 }
 
 fn visit<'a>(node: &'a Node<'a>, skipped: &HashSet<usize>, see: &mut dyn FnMut(&'a Node<'a>)) {

@@ -2,7 +2,7 @@
 //!
 //! A build may add a parameter or remove one. A call that shows both at once may come from a rename, and is refused.
 
-use crate::{Error, named::skipped};
+use crate::{Error, skips};
 
 /// An error shows so many names of unread arguments, and so many characters of each: the caller chooses them.
 const SHOWN_NAMES: usize = 8;
@@ -42,7 +42,7 @@ impl Parameters<'_> {
         let missing = Vec::from_iter(self.names.iter().copied().filter(|name| !has(sent, name)));
         let unread = sent.iter().filter(|(name, _)| !self.knows(name)).take(SHOWN_NAMES);
         if missing.is_empty() {
-            unread.for_each(|(name, _)| skipped::note(name));
+            unread.for_each(|(name, _)| skips::note(name));
             return Ok(());
         }
         let unread =

@@ -21,10 +21,10 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     inside::{Items, Members, Variant},
     mismatch,
-    named::skipped,
     resolve::{self, Guess, SPOILED, bytes},
     roomy,
     scan::{Cursor, Number, is_base64, number_in, odd_number},
+    skips,
 };
 
 /// Reads one text.
@@ -453,7 +453,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.seen.unread = true;
         if self.form == Form::Sent {
-            skipped::note_member(&self.cursor.text[..self.cursor.at]);
+            skips::note_member(&self.cursor.text[..self.cursor.at]);
         }
         self.cursor.skip()?;
         visitor.visit_unit()

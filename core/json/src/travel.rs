@@ -18,12 +18,11 @@ use serde::{
 
 use crate::{
     Any, Copy, Error, Form, members, mismatch,
-    named::skipped,
     parameters::Parameters,
     parse,
     read::{Reader, Seen},
     resolve::{self, Guess},
-    write,
+    skips, write,
 };
 
 /// No argument of a Rust method has this name.
@@ -228,7 +227,7 @@ impl<'de> Deserializer<'de> for Argument<'de> {
         let read = visitor.visit_some(&mut reader);
         self.of.seen.set(reader.seen);
         if reader.seen.buffered {
-            skipped::note_buffered();
+            skips::note_buffered();
         }
         read
     }

@@ -7,8 +7,8 @@ use std::{borrow::Cow, collections::BTreeMap, io};
 
 use serde::Serialize;
 
-use super::{depth, skipped};
-use crate::travel;
+use super::depth;
+use crate::{skips, travel};
 
 /// So many names are tried, each with one more reading of the message. Further ones count as skipped.
 const TRIED: usize = 4;
@@ -58,7 +58,7 @@ fn note_unknown(sent: &[u8], known: &[u8], reads_the_same: &dyn Fn(&[u8]) -> boo
     compare(sent, known, COMPARED_LEVELS, &mut suspects);
     for (tried, (name, values)) in suspects.into_iter().enumerate() {
         if tried >= TRIED || reads_the_same(&spoiled(sent, &values)) {
-            skipped::note(name);
+            skips::note(name);
         }
     }
 }

@@ -3,11 +3,7 @@
 //! The codec reads through [`read`], and a node asks [`during`]. Generated code lies between the two, so the names pass
 //! through the thread. A read does not see into what serde buffers first, so [`check_buffered`] follows it.
 
-use std::{
-    cell::{Cell, RefCell},
-    collections::BTreeSet,
-    fmt,
-};
+use std::{cell::Cell, fmt};
 
 use serde::{
     Serialize,
@@ -15,16 +11,8 @@ use serde::{
 };
 
 use super::buffered;
-
-/// So many names of one message are noted, and so many characters of each: the sender chooses them.
-const NOTED_NAMES: usize = 8;
-const NOTED_CHARS: usize = 64;
-
-thread_local! {
-    static HAS_SKIPPED: Cell<bool> = const { Cell::new(false) };
-    static HAS_BUFFERED: Cell<bool> = const { Cell::new(false) };
-    static NAMES: RefCell<BTreeSet<String>> = const { RefCell::new(BTreeSet::new()) };
-}
+use crate::skips::{HAS_BUFFERED, HAS_SKIPPED, note_buffered};
+pub use crate::skips::{during, has_buffered, note};
 
 /// Reads MessagePack, and notes the fields that `seed` skips.
 ///
@@ -38,12 +26,6 @@ pub fn read<'de, S: DeserializeSeed<'de>>(
     seed.deserialize(Watched(&mut rmp_serde::Deserializer::from_read_ref(bytes), &Cell::new("")))
 }
 
-/// Whether a read since the last [`check_buffered`] has met a flattened struct, or an enum with `tag` or `untagged`.
-#[inline(always)]
-pub fn has_buffered() -> bool {
-    HAS_BUFFERED.get()
-}
-
 /// Notes the fields that such types have skipped. `value` was read from `sent`, and `read` reads another message likewise.
 #[inline(never)]
 pub fn check_buffered<T: Serialize>(sent: &[u8], value: &T, read: &dyn Fn(&[u8]) -> Option<T>) {
@@ -51,46 +33,6 @@ pub fn check_buffered<T: Serialize>(sent: &[u8], value: &T, read: &dyn Fn(&[u8])
         buffered::check(sent, value, read);
     }
     HAS_BUFFERED.set(false);
-}
-
-/// Runs `decode`. If a [`read`] in it has skipped fields, `report` gets their names.
-#[inline(always)]
-pub fn during<T>(decode: impl FnOnce() -> T, report: impl FnOnce(BTreeSet<String>)) -> T {
-    HAS_SKIPPED.set(false);
-    let decoded = decode();
-    if HAS_SKIPPED.get() {
-        report(take_names());
-    }
-    decoded
-}
-
-#[cold]
-fn take_names() -> BTreeSet<String> {
-    NAMES.take()
-}
-
-#[inline]
-pub(crate) fn note_buffered() {
-    HAS_BUFFERED.set(true);
-}
-
-/// Notes the member whose value follows this JSON.
-#[cold]
-pub(crate) fn note_member(before: &str) {
-    before.trim_end().strip_suffix(':').and_then(|head| head.rsplit('"').nth(1)).into_iter().for_each(note);
-}
-
-/// Notes a skipped field for [`during`].
-#[cold]
-pub fn note(name: &str) {
-    NAMES.with_borrow_mut(|names| {
-        if !HAS_SKIPPED.replace(true) {
-            names.clear();
-        }
-        if names.len() < NOTED_NAMES {
-            names.insert(name.escape_debug().take(NOTED_CHARS).collect());
-        }
-    });
 }
 
 /// One of serde's readers or visitors, and the name of the last field. It wraps only what may hold a struct.
