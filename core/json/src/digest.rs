@@ -6,7 +6,7 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
-use crate::{Error, roomy};
+use crate::{Error, roomy, scan::short_word};
 
 /// The number of a value.
 pub(crate) fn digest(value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
@@ -30,6 +30,7 @@ enum Kind {
 }
 
 impl Kind {
+    #[inline]
     fn tag(self) -> u64 {
         let (kind, width) = match self {
             Self::Bool => (1, 0),
@@ -49,21 +50,24 @@ impl Kind {
 }
 
 /// The halves of a product, one over the other: every bit of both counts.
+#[inline]
 fn mix(a: u64, b: u64) -> u64 {
     let (low, high) = (a ^ 0x9E37_79B9_7F4A_7C15).carrying_mul(b ^ 0xD1B5_4A32_D192_ED03, 0);
     low ^ high
 }
 
+#[inline]
 fn of(kind: Kind, bits: u64) -> u64 {
     mix(mix(kind.tag(), 0), bits)
 }
 
+/// Inlined with `serialize_field`, so that the compiler computes it for the names of fields. Debug builds would only
+/// get larger stack frames.
+#[cfg_attr(not(debug_assertions), inline(always))]
 fn text(text: &[u8]) -> u64 {
     let (words, rest) = text.as_chunks::<8>();
-    let mut last = [0; 8];
-    last[..rest.len()].copy_from_slice(rest);
     let all = words.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
-    of(Kind::Text, mix(all, u64::from_le_bytes(last)))
+    of(Kind::Text, mix(all, short_word(rest)))
 }
 
 fn wide(kind: Kind, n: u128) -> u64 {
@@ -77,10 +81,12 @@ pub(crate) struct Digest {
 }
 
 impl Digest {
+    #[inline]
     fn inner(self, value: &(impl Serialize + ?Sized)) -> Result<u64, Error> {
         let level = self.level + 1;
         roomy(level, || value.serialize(Digest { level }))
     }
+    #[inline]
     fn inside(self, kind: Kind, seed: u64) -> Inside {
         Inside { digest: self, kind, seed, sum: 0, next: 0, key: 0 }
     }
@@ -90,6 +96,7 @@ macro_rules! scalars {
     ($($function:ident $of:ty => $kind:expr;)*) => {$(
         #[expect(clippy::allow_attributes, reason = "not all casts are of the same kind")]
         #[allow(clippy::cast_sign_loss, clippy::cast_lossless, trivial_numeric_casts)]
+        #[inline]
         fn $function(self, v: $of) -> Result<u64, Error> {
             Ok(of($kind, v as u64))
         }
@@ -134,6 +141,7 @@ impl Serializer for Digest {
     fn serialize_char(self, v: char) -> Result<u64, Error> {
         self.serialize_str(v.encode_utf8(&mut [0; 4]))
     }
+    #[inline(never)]
     fn serialize_str(self, v: &str) -> Result<u64, Error> {
         Ok(text(v.as_bytes()))
     }
@@ -188,6 +196,7 @@ impl Serializer for Digest {
     fn serialize_map(self, _: Option<usize>) -> Result<Inside, Error> {
         Ok(self.inside(Kind::Object, 0))
     }
+    #[inline]
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Inside, Error> {
         Ok(self.inside(Kind::Object, 0))
     }
@@ -213,11 +222,13 @@ pub(crate) struct Inside {
 }
 
 impl Inside {
+    #[inline]
     fn add(&mut self, key: u64, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         self.next += 1;
         self.sum = self.sum.wrapping_add(mix(key, self.digest.inner(value)?));
         Ok(())
     }
+    #[inline]
     fn finish(self) -> Result<u64, Error> {
         Ok(mix(of(self.kind, self.sum), mix(self.seed, self.next)))
     }
@@ -226,9 +237,11 @@ impl Inside {
 impl SerializeSeq for Inside {
     type Ok = u64;
     type Error = Error;
+    #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.add(0, value)
     }
+    #[inline]
     fn end(self) -> Result<u64, Error> {
         self.finish()
     }
@@ -239,9 +252,11 @@ macro_rules! tuples {
         impl $of for Inside {
             type Ok = u64;
             type Error = Error;
+            #[inline]
             fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
                 self.add(self.next, value)
             }
+            #[inline]
             fn end(self) -> Result<u64, Error> {
                 self.finish()
             }
@@ -264,6 +279,7 @@ impl SerializeMap for Inside {
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.add(self.key, value)
     }
+    #[inline]
     fn end(self) -> Result<u64, Error> {
         self.finish()
     }
@@ -274,6 +290,7 @@ macro_rules! structs {
         impl $of for Inside {
             type Ok = u64;
             type Error = Error;
+            #[cfg_attr(not(debug_assertions), inline(always))]
             fn serialize_field<T: Serialize + ?Sized>(
                 &mut self,
                 name: &'static str,
@@ -281,6 +298,7 @@ macro_rules! structs {
             ) -> Result<(), Error> {
                 self.add(text(name.as_bytes()), value)
             }
+            #[inline]
             fn end(self) -> Result<u64, Error> {
                 self.finish()
             }

@@ -51,6 +51,11 @@ impl Error {
     }
 
     #[cold]
+    pub(crate) fn too_deep() -> Self {
+        Self::new(format!("lists and objects lie more than {} deep in one another", crate::LEVELS))
+    }
+
+    #[cold]
     pub(crate) fn in_member(mut self, name: &str) -> Self {
         self.0.path.push(Step::Member(name.chars().take(NAMED).collect()));
         self

@@ -1,7 +1,5 @@
 //! What lies in a list, an object or a variant, one after the other, as serde asks for it.
 
-use std::borrow::Cow;
-
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer as _, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
@@ -10,6 +8,7 @@ use crate::{
     Error,
     key::{Key, Unwanted},
     read::Reader,
+    scan::Cursor,
 };
 
 /// The items of a list.
@@ -26,6 +25,7 @@ impl<'a, 'de> Items<'a, 'de> {
 
 impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
     type Error = Error;
+    #[inline]
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         if self.reader.cursor.peek()? == b']' {
             return Ok(None);
@@ -45,17 +45,25 @@ impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
 pub(crate) struct Members<'a, 'de> {
     reader: &'a mut Reader<'de>,
     first: bool,
-    key: Cow<'de, str>,
+    /// Where the name of the current member stands. Only an error reads it again.
+    key_at: usize,
 }
 
 impl<'a, 'de> Members<'a, 'de> {
     pub fn new(reader: &'a mut Reader<'de>) -> Self {
-        Self { reader, first: true, key: Cow::Borrowed("") }
+        Self { reader, first: true, key_at: 0 }
     }
+}
+
+/// Adds the member whose name stands at `at` to the path of an error.
+#[cold]
+fn in_member(error: Error, reader: &Reader<'_>, at: usize) -> Error {
+    error.in_member(&Cursor { at, ..reader.cursor }.key().unwrap_or_default())
 }
 
 impl<'de> MapAccess<'de> for Members<'_, 'de> {
     type Error = Error;
+    #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
         if self.reader.cursor.peek()? == b'}' {
             return Ok(None);
@@ -63,17 +71,18 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
         if !std::mem::replace(&mut self.first, false) {
             self.reader.cursor.need(b',')?;
         }
-        self.key = self.reader.cursor.key()?;
-        let key = Key { text: self.key.clone(), reader: self.reader };
-        seed.deserialize(key).map(Some).map_err(|e| e.in_member(&self.key))
+        self.key_at = self.reader.cursor.at;
+        let key = Key { text: self.reader.cursor.key()?, reader: self.reader };
+        seed.deserialize(key).map(Some).map_err(|e| in_member(e, self.reader, self.key_at))
     }
 
+    #[inline]
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
         let reader = &mut *self.reader;
         if reader.is_unwanted()? {
-            return seed.deserialize(Unwanted(reader)).map_err(|e| e.in_member(&self.key));
+            return seed.deserialize(Unwanted(reader)).map_err(|e| in_member(e, self.reader, self.key_at));
         }
-        seed.deserialize(reader).map_err(|e| e.in_member(&self.key))
+        seed.deserialize(reader).map_err(|e| in_member(e, self.reader, self.key_at))
     }
 }
 

@@ -279,7 +279,18 @@ const LEVEL: usize = RED_ZONE / LOOK_EVERY;
 /// Runs what goes one level deeper.
 #[inline]
 fn roomy<T>(level: usize, deeper: impl FnOnce() -> T) -> T {
-    if level.is_multiple_of(LOOK_EVERY) { stacker::maybe_grow(RED_ZONE, MORE, deeper) } else { deeper() }
+    if level.is_multiple_of(LOOK_EVERY) && is_stack_low() { on_new_stack(deeper) } else { deeper() }
+}
+
+fn is_stack_low() -> bool {
+    stacker::remaining_stack().is_none_or(|left| left < RED_ZONE)
+}
+
+/// Out of line, so that [`roomy`] stays small enough to be inlined for every field.
+#[cold]
+#[inline(never)]
+fn on_new_stack<T>(deeper: impl FnOnce() -> T) -> T {
+    stacker::grow(MORE, deeper)
 }
 
 /// Runs what goes so many levels deeper without asking again.

@@ -84,24 +84,30 @@ impl<'de> Reader<'de> {
     }
 
     /// Whether the next value is one that nobody may read.
+    #[inline]
     pub fn is_unwanted(&mut self) -> Result<bool, Error> {
         self.cursor.peek()?;
+        Ok(!self.unwanted.is_empty() && self.take_unwanted())
+    }
+
+    #[cold]
+    fn take_unwanted(&mut self) -> bool {
         // What lay in a value that was passed over is behind.
         while let [next, later @ ..] = self.unwanted
             && *next <= self.cursor.at
         {
             self.unwanted = later;
             if *next == self.cursor.at {
-                return Ok(true);
+                return true;
             }
         }
-        Ok(false)
+        false
     }
 
     /// Passes over the opening bracket and reads what is in it.
     fn inside<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
         if self.level == LEVELS {
-            return Err(Error::new(format!("lists and objects lie more than {LEVELS} deep in one another")));
+            return Err(Error::too_deep());
         }
         self.cursor.at += 1;
         self.level += 1;
@@ -192,6 +198,7 @@ pub(crate) fn wide_in(text: &str) -> Option<[u8; 16]> {
     base64::prelude::BASE64_STANDARD.decode(text).ok()?.try_into().ok()
 }
 
+#[inline]
 pub(crate) fn visit_text<'de, V: Visitor<'de>>(text: Cow<'de, str>, visitor: V) -> Result<V::Value, Error> {
     match text {
         Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
@@ -325,12 +332,14 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         }
     }
 
+    #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.cursor.peek()? {
             b'"' => visit_text(self.cursor.string()?, visitor),
             _ => Err(self.other(&visitor)),
         }
     }
+    #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         self.deserialize_str(visitor)
     }

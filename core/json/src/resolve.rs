@@ -65,6 +65,7 @@ impl Guess<'_> {
         self == Self::Number || self.has_chosen(text)
     }
 
+    #[inline]
     pub fn has_chosen(self, text: &str) -> bool {
         match self {
             Self::Chosen(all) | Self::Spoiled(all, _) | Self::Listed(&Lists { numbers: all, .. }) => {
@@ -74,6 +75,7 @@ impl Guess<'_> {
         }
     }
 
+    #[inline]
     pub fn has_spoiled(self, text: &str) -> bool {
         matches!(self, Self::Spoiled(_, address) if address == text.as_ptr().addr())
     }

@@ -93,6 +93,15 @@ impl<'de> Cursor<'de> {
     /// The next byte that is not white space; the cursor stands on it.
     #[inline]
     pub fn peek(&mut self) -> Result<u8, Error> {
+        match self.bytes().get(self.at) {
+            Some(&byte) if byte > b' ' => Ok(byte),
+            _ => self.peek_behind_space(),
+        }
+    }
+
+    /// Stored JSON has no white space.
+    #[cold]
+    fn peek_behind_space(&mut self) -> Result<u8, Error> {
         self.next().ok_or_else(|| self.wrong("the text ends too early"))
     }
 
@@ -106,6 +115,15 @@ impl<'de> Cursor<'de> {
 
     #[inline]
     pub fn need(&mut self, byte: u8) -> Result<(), Error> {
+        if self.bytes().get(self.at) == Some(&byte) {
+            self.at += 1;
+            return Ok(());
+        }
+        self.need_behind_space(byte)
+    }
+
+    #[cold]
+    fn need_behind_space(&mut self, byte: u8) -> Result<(), Error> {
         match self.take(byte)? {
             true => Ok(()),
             false => Err(self.wrong(&format!("expected {:?}", char::from(byte)))),
@@ -130,6 +148,7 @@ impl<'de> Cursor<'de> {
         Error::new(format!("this is no JSON: {what}, at line {line} column {column}{near}"))
     }
 
+    #[inline]
     pub fn name(&mut self, name: &'static str) -> Result<(), Error> {
         match self.text.get(self.at..).is_some_and(|rest| rest.starts_with(name)) {
             true => {
@@ -140,6 +159,33 @@ impl<'de> Cursor<'de> {
         }
     }
 
+    /// Passes over the most common kind of number: up to 19 digits and nothing else. Otherwise the cursor stays.
+    #[inline]
+    pub fn natural(&mut self) -> Option<u64> {
+        let (value, end) = self.digits();
+        let is_natural = match end - self.at {
+            1 => true,
+            2..20 => self.bytes()[self.at] != b'0',
+            _ => false,
+        };
+        if !is_natural || matches!(self.bytes().get(end), Some(b'.' | b'e' | b'E')) {
+            return None;
+        }
+        self.at = end;
+        Some(value)
+    }
+
+    /// The value of the digits that begin here, wrapped to 64 bits, and where they end.
+    #[inline]
+    fn digits(&self) -> (u64, usize) {
+        let (mut wrapped, mut end) = (0u64, self.at);
+        while let Some(digit) = self.bytes().get(end).map(|b| b.wrapping_sub(b'0')).filter(|d| *d < 10) {
+            wrapped = wrapped.wrapping_mul(10).wrapping_add(digit.into());
+            end += 1;
+        }
+        (wrapped, end)
+    }
+
     /// The number that begins here.
     #[inline]
     pub fn number(&mut self) -> Result<Number<'de>, Error> {
@@ -147,11 +193,7 @@ impl<'de> Cursor<'de> {
         let negative = bytes.get(start) == Some(&b'-');
         self.at += usize::from(negative);
         let first = self.at;
-        let (mut wrapped, mut end) = (0u64, first);
-        while let Some(digit) = bytes.get(end).map(|b| b.wrapping_sub(b'0')).filter(|d| *d < 10) {
-            wrapped = wrapped.wrapping_mul(10).wrapping_add(digit.into());
-            end += 1;
-        }
+        let (wrapped, end) = self.digits();
         self.at = end;
         if self.at == first || self.at > first + 1 && bytes[first] == b'0' {
             self.at = start;
@@ -195,18 +237,27 @@ impl<'de> Cursor<'de> {
     /// The text that begins here with its quotation mark. Borrowed: it was written without an escape.
     #[inline]
     pub fn string(&mut self) -> Result<Cow<'de, str>, Error> {
-        self.at += 1;
-        let start = self.at;
-        self.at = plain_end(self.bytes(), start);
-        if self.bytes().get(self.at) == Some(&b'"') {
-            self.at += 1;
-            return Ok(Cow::Borrowed(&self.text[start..self.at - 1]));
+        match self.plain() {
+            Some(text) => Ok(Cow::Borrowed(text)),
+            None => self.escaped().map(Cow::Owned),
         }
-        self.escaped(start).map(Cow::Owned)
     }
 
-    /// The cursor stands on the first escape.
-    fn escaped(&mut self, start: usize) -> Result<String, Error> {
+    /// As [`Self::string`], for a text without an escape. Otherwise the cursor stays.
+    fn plain(&mut self) -> Option<&'de str> {
+        let rest = self.text.get(self.at + 1..)?;
+        let len = plain_len(rest.as_bytes());
+        if rest.as_bytes().get(len) != Some(&b'"') {
+            return None;
+        }
+        let text = rest.get(..len)?;
+        self.at += len + 2;
+        Some(text)
+    }
+
+    fn escaped(&mut self) -> Result<String, Error> {
+        let start = self.at + 1;
+        self.at = start + plain_len(&self.bytes()[start..]);
         let mut text = self.text[start..self.at].to_owned();
         loop {
             match self.bytes().get(self.at) {
@@ -219,7 +270,7 @@ impl<'de> Cursor<'de> {
                 None => return Err(self.wrong("a text does not end")),
             }
             let plain = self.at;
-            self.at = plain_end(self.bytes(), plain);
+            self.at += plain_len(&self.bytes()[plain..]);
             text.push_str(&self.text[plain..self.at]);
         }
     }
@@ -303,6 +354,7 @@ impl<'de> Cursor<'de> {
     }
 
     /// A member's name and its colon.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn key(&mut self) -> Result<Cow<'de, str>, Error> {
         if self.peek()? != b'"' {
             return Err(self.wrong("expected a name in quotation marks"));
@@ -339,22 +391,49 @@ impl<'de> Cursor<'de> {
 /// Where a text's next quotation mark, escape or control character stands. Eight bytes at a time: most of a
 /// state is text.
 #[inline]
-fn plain_end(bytes: &[u8], mut at: usize) -> usize {
-    const ONES: u64 = u64::from_ne_bytes([1; 8]);
-    const HIGH: u64 = ONES * 0x80;
-    let zero = |word: u64| word.wrapping_sub(ONES) & !word & HIGH;
-    while let Some(chunk) = bytes.get(at..at + 8) {
-        let word = u64::from_le_bytes(chunk.try_into().expect("eight bytes"));
-        let control = word.wrapping_sub(ONES * 0x20) & !word & HIGH;
-        let found = control | zero(word ^ (ONES * u64::from(b'"'))) | zero(word ^ (ONES * u64::from(b'\\')));
-        if found != 0 {
-            // A borrow may mark bytes behind the first one, never before it.
-            return at + found.trailing_zeros() as usize / 8;
+fn plain_len(bytes: &[u8]) -> usize {
+    let mut rest = bytes;
+    let found = loop {
+        // The zeros behind the last bytes count as control characters.
+        let Some((word, later)) = rest.split_first_chunk() else { break special_bytes(short_word(rest)) };
+        match special_bytes(u64::from_le_bytes(*word)) {
+            0 => rest = later,
+            found => break found,
         }
-        at += 8;
+    };
+    bytes.len() - rest.len() + found.trailing_zeros() as usize / 8
+}
+
+/// Whether a text is written without any escape.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(crate) fn is_plain(text: &str) -> bool {
+    let (words, rest) = text.as_bytes().as_chunks::<8>();
+    // The zeros behind `rest` count as control characters.
+    words.iter().all(|word| special_bytes(u64::from_le_bytes(*word)) == 0)
+        && special_bytes(short_word(rest)).trailing_zeros() as usize / 8 == rest.len()
+}
+
+/// Sets the high bit of the first quotation mark, backslash or control character among eight bytes. A borrow may
+/// mark bytes behind that one, never before it.
+#[inline]
+fn special_bytes(word: u64) -> u64 {
+    const ONES: u64 = u64::from_ne_bytes([1; 8]);
+    // With bit 1 flipped, the quotation mark (0x22) comes right behind the control characters.
+    let control_or_quote = (word ^ (ONES * 2)).wrapping_sub(ONES * 0x21);
+    let backslash = (word ^ (ONES * u64::from(b'\\'))).wrapping_sub(ONES);
+    (control_or_quote | backslash) & !word & (ONES * 0x80)
+}
+
+/// At most eight bytes as a little-endian number. Reads that overlap are cheaper than a copy of unknown length.
+#[inline]
+pub(crate) fn short_word(bytes: &[u8]) -> u64 {
+    let len = bytes.len();
+    if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        return u64::from(u32::from_le_bytes(*first))
+            | u64::from(u32::from_le_bytes(*last)) << (8 * (len - 4));
     }
-    let rest = bytes.get(at..).unwrap_or_default();
-    at + rest.iter().position(|b| matches!(b, 0..0x20 | b'"' | b'\\')).unwrap_or(rest.len())
+    let byte = |at: usize| u64::from(bytes[at]) << (8 * at);
+    if len == 0 { 0 } else { byte(0) | byte(len / 2) | byte(len - 1) }
 }
 
 /// The number that is all of a text.

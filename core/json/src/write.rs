@@ -1,5 +1,7 @@
 //! From a value to JSON. What JSON has no form for gets one that [`crate::read`] knows.
 
+use std::ops::Range;
+
 use base64::Engine as _;
 use serde::ser::{
     Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
@@ -10,7 +12,7 @@ use crate::{
     Error, Form, LEVELS, RAW, SOME,
     key::{KeyWriter, is_doubtful},
     roomy,
-    scan::{EXACT, odd_number},
+    scan::{EXACT, is_plain, odd_number},
     shape::Shapes,
 };
 
@@ -33,12 +35,18 @@ impl<'a> Writer<'a> {
         Self { out, form, marked: false, limit: usize::MAX, shapes: None, level: 0 }
     }
 
+    #[inline]
     pub fn put(&mut self, text: &str) -> Result<(), Error> {
         if self.out.len() + text.len() > self.limit {
-            return Err(Error::new(format!("its JSON is longer than {} bytes", self.limit)));
+            return Err(self.too_long());
         }
         self.out.extend_from_slice(text.as_bytes());
         Ok(())
+    }
+
+    #[cold]
+    fn too_long(&self) -> Error {
+        Error::new(format!("its JSON is longer than {} bytes", self.limit))
     }
 
     /// Numbers and texts are written as serde_json writes them.
@@ -47,7 +55,17 @@ impl<'a> Writer<'a> {
         self.put("")
     }
 
-    pub fn text(&mut self, text: &str, is_doubtful: impl FnOnce(&str) -> bool) -> Result<(), Error> {
+    pub fn text(&mut self, text: &str, is_doubtful: fn(&str) -> bool) -> Result<(), Error> {
+        if self.marked || !is_plain(text) {
+            return self.escaped(text, is_doubtful);
+        }
+        self.out.push(b'"');
+        self.out.extend_from_slice(text.as_bytes());
+        self.put("\"")
+    }
+
+    #[inline(never)]
+    fn escaped(&mut self, text: &str, is_doubtful: fn(&str) -> bool) -> Result<(), Error> {
         match text.as_bytes() {
             // The same text, written in a way that no number is.
             [first, ..] if self.marked && is_doubtful(text) => {
@@ -83,9 +101,10 @@ impl<'a> Writer<'a> {
         }
     }
 
+    #[inline]
     fn open(&mut self, bracket: &str) -> Result<(), Error> {
         if self.level == LEVELS {
-            return Err(Error::new(format!("lists and objects lie more than {LEVELS} deep in one another")));
+            return Err(Error::too_deep());
         }
         self.level += 1;
         if let Some(shapes) = &mut self.shapes {
@@ -94,6 +113,7 @@ impl<'a> Writer<'a> {
         self.put(bracket)
     }
 
+    #[inline]
     fn close(&mut self, bracket: &str) -> Result<(), Error> {
         self.level -= 1;
         if let Some(shapes) = &mut self.shapes {
@@ -102,6 +122,7 @@ impl<'a> Writer<'a> {
         self.put(bracket)
     }
 
+    #[inline]
     fn value(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         roomy(self.level, || value.serialize(&mut *self))
     }
@@ -176,6 +197,7 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
     fn serialize_char(self, v: char) -> Result<(), Error> {
         self.serialize_str(v.encode_utf8(&mut [0; 4]))
     }
+    #[inline]
     fn serialize_str(self, v: &str) -> Result<(), Error> {
         self.text(v, |v| odd_number(v).is_some())
     }
@@ -231,9 +253,10 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
         self.close("}")
     }
 
+    #[inline]
     fn serialize_seq(self, _: Option<usize>) -> Result<Inside<'w, 'a>, Error> {
         self.open("[")?;
-        Ok(Inside { writer: self, next: 0, key: String::new(), end: "]" })
+        Ok(Inside { writer: self, next: 0, key: 0..0, end: "]" })
     }
     fn serialize_tuple(self, _: usize) -> Result<Inside<'w, 'a>, Error> {
         self.serialize_seq(None)
@@ -250,16 +273,18 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
     ) -> Result<Inside<'w, 'a>, Error> {
         self.variant(variant)?;
         self.put("[")?;
-        Ok(Inside { writer: self, next: 0, key: String::new(), end: "]}" })
+        Ok(Inside { writer: self, next: 0, key: 0..0, end: "]}" })
     }
+    #[inline]
     fn serialize_map(self, _: Option<usize>) -> Result<Inside<'w, 'a>, Error> {
         self.open("{")?;
-        Ok(Inside { writer: self, next: 0, key: String::new(), end: "}" })
+        Ok(Inside { writer: self, next: 0, key: 0..0, end: "}" })
     }
+    #[inline]
     fn serialize_struct(self, name: &'static str, _: usize) -> Result<Inside<'w, 'a>, Error> {
         if name == RAW {
             self.open("")?;
-            return Ok(Inside { writer: self, next: 0, key: String::new(), end: "" });
+            return Ok(Inside { writer: self, next: 0, key: 0..0, end: "" });
         }
         self.serialize_map(None)
     }
@@ -272,7 +297,7 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
     ) -> Result<Inside<'w, 'a>, Error> {
         self.variant(variant)?;
         self.put("{")?;
-        Ok(Inside { writer: self, next: 0, key: String::new(), end: "}}" })
+        Ok(Inside { writer: self, next: 0, key: 0..0, end: "}}" })
     }
 }
 
@@ -280,12 +305,13 @@ impl<'w, 'a> Serializer for &'w mut Writer<'a> {
 pub(crate) struct Inside<'w, 'a> {
     writer: &'w mut Writer<'a>,
     next: usize,
-    /// The member of a map whose value comes next, for errors.
-    key: String,
+    /// Where the output has the key of a map whose value comes next.
+    key: Range<usize>,
     end: &'static str,
 }
 
 impl Inside<'_, '_> {
+    #[inline]
     fn comma(&mut self) -> Result<(), Error> {
         self.next += 1;
         if self.next > 1 { self.writer.put(",") } else { Ok(()) }
@@ -294,15 +320,40 @@ impl Inside<'_, '_> {
         self.comma()?;
         self.writer.value(value).map_err(|e| e.in_item(self.next - 1))
     }
+    /// Inlined with `serialize_field`, so that the compiler decides whether the name needs escapes.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn member(&mut self, name: &'static str, value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
         if name == RAW {
             return self.raw(value);
         }
-        self.comma()?;
-        self.writer.text(name, is_doubtful)?;
-        self.writer.put(":")?;
+        if is_plain(name) && !self.writer.marked {
+            self.plain_name(name)?;
+        } else {
+            self.escaped_name(name)?;
+        }
         self.field(name);
         self.value(value).map_err(|e| e.in_member(name))
+    }
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn plain_name(&mut self, name: &str) -> Result<(), Error> {
+        let out = &mut *self.writer.out;
+        match self.next {
+            0 => out.push(b'"'),
+            _ => out.extend_from_slice(b",\""),
+        }
+        self.next += 1;
+        out.extend_from_slice(name.as_bytes());
+        self.writer.put("\":")
+    }
+    #[cold]
+    fn escaped_name(&mut self, name: &str) -> Result<(), Error> {
+        self.comma()?;
+        self.writer.escaped(name, is_doubtful)?;
+        self.writer.put(":")
+    }
+    #[cold]
+    fn in_entry(&self, error: Error) -> Error {
+        error.in_member(String::from_utf8_lossy(&self.writer.out[self.key.clone()]).trim_matches('"'))
     }
     /// A text that is JSON itself.
     fn raw(&mut self, json: &(impl Serialize + ?Sized)) -> Result<(), Error> {
@@ -312,11 +363,13 @@ impl Inside<'_, '_> {
         self.writer.out.truncate(start);
         self.writer.put(&json)
     }
+    #[inline]
     fn field(&mut self, name: &str) {
         if let Some(shapes) = &mut self.writer.shapes {
             shapes.field(name);
         }
     }
+    #[inline]
     fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let start = self.writer.out.len();
         self.writer.value(value)?;
@@ -325,6 +378,7 @@ impl Inside<'_, '_> {
         }
         Ok(())
     }
+    #[inline]
     fn finish(self) -> Result<(), Error> {
         self.writer.close(self.end)
     }
@@ -338,6 +392,7 @@ macro_rules! lists {
             fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
                 self.item(value)
             }
+            #[inline]
             fn end(self) -> Result<(), Error> {
                 self.finish()
             }
@@ -356,6 +411,7 @@ macro_rules! structs {
         impl $of for Inside<'_, '_> {
             type Ok = ();
             type Error = Error;
+            #[cfg_attr(not(debug_assertions), inline(always))]
             fn serialize_field<T: Serialize + ?Sized>(
                 &mut self,
                 name: &'static str,
@@ -367,6 +423,7 @@ macro_rules! structs {
                 self.field(name);
                 Ok(())
             }
+            #[inline]
             fn end(self) -> Result<(), Error> {
                 self.finish()
             }
@@ -382,16 +439,16 @@ impl SerializeMap for Inside<'_, '_> {
         self.comma()?;
         let start = self.writer.out.len();
         key.serialize(KeyWriter(self.writer))?;
-        self.key.clear();
-        self.key.push_str(std::str::from_utf8(&self.writer.out[start..]).unwrap_or_default());
+        self.key = start..self.writer.out.len();
         if let Some(shapes) = &mut self.writer.shapes {
-            shapes.key::<T>(&self.key);
+            shapes.key::<T>(std::str::from_utf8(&self.writer.out[start..]).unwrap_or_default());
         }
         self.writer.put(":")
     }
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        self.value(value).map_err(|e| e.in_member(self.key.trim_matches('"')))
+        self.value(value).map_err(|e| self.in_entry(e))
     }
+    #[inline]
     fn end(self) -> Result<(), Error> {
         self.finish()
     }

@@ -89,6 +89,41 @@ fn numbers_texts_and_white_space_are_read_as_serde_json_does() {
     }
 }
 
+/// Texts are scanned eight bytes at a time, and their last bytes apart.
+#[test]
+fn every_character_counts_at_every_place_of_a_text() {
+    let mut digests = std::collections::HashSet::new();
+    for (before, behind) in (0..10).flat_map(|before| (0..10).map(move |behind| (before, behind))) {
+        for letter in ('\0'..='\u{a2}').chain(['\u{71c}']).filter(|letter| *letter != 'x') {
+            let text = format!("{}{letter}{}", "x".repeat(before), "x".repeat(behind));
+            let json = millet_json::save(&text, None).expect("plain").json;
+            assert_eq!(json, serde_json::to_string(&text).expect("plain"));
+            agrees(&format!("\"{text}\"")).unwrap_or_else(|e| panic!("{e}"));
+            assert!(digests.insert(millet_json::known::Known::of(&text).expect("plain").whole), "{text:?}");
+        }
+    }
+}
+
+#[test]
+fn typed_integers_are_read_as_serde_json_does() {
+    let long = ["9999999999999999999", "18446744073709551615", "18446744073709551616"];
+    for text in ["", "0", "00", "01", "10", " 7 ", "-1", "1.5", "1e", "1e-1"].into_iter().chain(long) {
+        assert_eq!(millet_json::parse::<u64>(text).ok(), serde_json::from_str(text).ok(), "{text}");
+    }
+}
+
+#[test]
+fn the_name_of_a_field_is_escaped() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Screen {
+        id: u8,
+        #[serde(rename = "size\"")]
+        inches: u8,
+    }
+    let saved = millet_json::save(&Screen { id: 1, inches: 27 }, None).expect("plain");
+    assert_eq!(saved.json, r#"{"id":1,"size\"":27}"#);
+}
+
 /// Pieces of JSON in any order: most of it is none.
 fn pieces() -> impl Strategy<Value = String> {
     let known = [

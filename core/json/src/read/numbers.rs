@@ -27,7 +27,16 @@ impl<'de> Reader<'de> {
         }
     }
 
+    #[inline]
     pub(super) fn integer<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
+        match self.cursor.natural() {
+            Some(n) => visitor.visit_u64(n),
+            None => self.other_integer(visitor),
+        }
+    }
+
+    #[inline(never)]
+    fn other_integer<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
         match self.number(&visitor)?.whole() {
             Number::Natural(n) => visitor.visit_u64(n),
             Number::Negative(n) => visitor.visit_i64(n),
