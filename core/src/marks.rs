@@ -8,6 +8,9 @@ pub struct Marks {
     pub transaction: Option<TransactionMark>,
     /// Whether a repeat gets the first answer (G11).
     pub once: Option<OnceMark>,
+    /// Whether transactions may share the grain in this method, which takes `&self`.
+    #[doc(hidden)]
+    pub is_shared: bool,
 }
 
 /// How a method comes into a transaction.
@@ -47,7 +50,14 @@ impl Fingerprint {
 impl Marks {
     /// For generated code.
     pub const fn new(transaction: Option<TransactionMark>, once: Option<OnceMark>) -> Self {
-        Self { transaction, once }
+        Self { transaction, once, is_shared: false }
+    }
+
+    /// For generated code.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn shared(self) -> Self {
+        Self { is_shared: true, ..self }
     }
 }
 

@@ -188,11 +188,41 @@ pub enum Rule {
     D6Floor,
     /// A shard is claimed only in the generation in which its number was computed.
     D6Claim,
+    /// A transaction answers only when all that it has seen is stored, also if it changes nothing.
+    Q1,
+    /// So does a request with an id, also with a stored answer.
+    Q1Once,
+    /// A plain turn of a grain that is not hot sees only what is stored.
+    Q1Plain,
+    /// An activation ends if a commit fails on which it was released.
+    Q2,
+    /// A failure spreads to the queued commits that share a grain with a failed one.
+    Q3,
+    /// Only parts of one activation are merged.
+    Q4,
+    /// The queue takes a commit only while its attempt holds the local grains.
+    Q5,
+    /// A hand-over without an answer is not called aborted.
+    Q6,
+    /// Commits that share a grain go in order, with one under way.
+    Q7,
+    /// A transaction waits for the changes that it has seen in another queue.
+    Q8,
+    /// After a refusal, a transaction is retried without early release.
+    Q9,
+    /// A waiting writer stops younger readers.
+    Q10,
+    /// Readers wait for a reader that calls other grains only if it is younger.
+    Q10Calls,
+    /// Staged rows stay in memory until they are stored.
+    Q11,
+    /// They also stay until every read that began earlier has returned.
+    Q11Reads,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 91] = [
+    pub const ALL: [Rule; 106] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -284,6 +314,21 @@ impl Rule {
         Rule::D6Revoke,
         Rule::D6Floor,
         Rule::D6Claim,
+        Rule::Q1,
+        Rule::Q1Once,
+        Rule::Q1Plain,
+        Rule::Q2,
+        Rule::Q3,
+        Rule::Q4,
+        Rule::Q5,
+        Rule::Q6,
+        Rule::Q7,
+        Rule::Q8,
+        Rule::Q9,
+        Rule::Q10,
+        Rule::Q10Calls,
+        Rule::Q11,
+        Rule::Q11Reads,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

@@ -150,6 +150,7 @@ pub trait Owners: Send + Sync + 'static {
     }
 
     /// Hands an envelope to this node's runtime at once, also if the grain is leaving. `None`: not handed over.
+    #[deprecated(note = "Millet no longer calls it")]
     fn dispatch_here(&self, _envelope: Envelope) -> Option<BoxFuture<'static, Outcome>> {
         None
     }

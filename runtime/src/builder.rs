@@ -272,6 +272,8 @@ impl RuntimeBuilder {
                 owners.clone(),
                 self.stores.get("default").cloned(),
             ),
+            commit_queue: Default::default(),
+            neighbours: OnceLock::new(),
             hooks: Hooks::new(self.hooks, clock.clone()),
             slow_turn: self.slow_turn,
             build_name: self.build_name,
@@ -326,6 +328,7 @@ impl RuntimeBuilder {
         let runtime =
             Arc::new(Runtime { deps, hosts, bindings, services, expected_loads: Default::default() });
         let weak = Arc::downgrade(&runtime);
+        runtime.deps.neighbours.get_or_init(|| weak.clone() as _);
         runtime
             .deps
             .declared_slots

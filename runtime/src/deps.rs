@@ -39,6 +39,8 @@ pub(crate) struct Deps {
     pub(crate) stores: HashMap<String, Arc<dyn StateStore>>,
     pub(crate) resources: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
     pub(crate) commits: Arc<millet_commit::Node>,
+    pub(crate) commit_queue: millet_commit::CommitQueue,
+    pub(crate) neighbours: OnceLock<Weak<dyn millet_commit::Neighbours>>,
     pub(crate) timers: Arc<Timers>,
     pub(crate) counters: Counters,
     pub(crate) hooks: Option<Arc<crate::hooks::run::Hooks>>,

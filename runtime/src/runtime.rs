@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::join};
+use millet_commit::{Active, Neighbours};
 use millet_core::{
     BootTime, BoxFuture, Call, CallError, Caller, Envelope, ErrorKind, GrainId, GrainType, Grant, Key,
     NodeId, Outcome, ServiceInfo, SessionId, ShardId, labels::Labels, limits, model::Ownership,
@@ -213,6 +214,16 @@ impl Caller for Runtime {
             one_way: false,
             context,
         })
+    }
+}
+
+impl Neighbours for Runtime {
+    fn find(&self, grain: &GrainId) -> Option<Active> {
+        self.hosts.by_name.get(&grain.ty)?.find_active(&grain.key)
+    }
+
+    fn admit(&self, request: &mut Envelope) -> Option<Active> {
+        self.hosts.by_name.get(&request.target.ty)?.admit_joined(request)
     }
 }
 

@@ -164,6 +164,13 @@ impl Part {
         Self { basis: self.basis, ..Self::new(self.write(), Change::Check) }
     }
 
+    /// The same part with another change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_change(self, change: Change) -> Self {
+        Self { change, ..self }
+    }
+
     /// Also changes these rows of the state, given in the order of their keys.
     #[must_use]
     pub fn with_rows(self, rows: Vec<RowChange>) -> Self {

@@ -17,6 +17,8 @@ impl Request {
                 active.decide(attempt, verdict);
                 Box::pin(async { Ok(Bytes::new()) })
             }
+            Kind::HandOver(hand_over) => active.answer_hand_over(hand_over),
+            Kind::Settle(attempt) => Box::pin(async move { Ok(encode(&active.settle(attempt).await)) }),
             Kind::View(request) => active.answer_view(request),
             Kind::Wake => Box::pin(async { active.wake().await.map(|()| Bytes::new()) }),
             Kind::Order(order) => {

@@ -102,7 +102,7 @@ impl Lent for NoGrain<'_> {
     }
 
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>> {
-        self.0.commits.stored()
+        Box::pin(async { Ok(()) })
     }
 
     fn is_broken(&self) -> bool {

@@ -7,8 +7,9 @@
 //! - `recording` adds an entry of the grain's `history` to each commit (G13).
 //! - `watch`: what the crate `millet-views` needs of an activation.
 //! - `loan`: the grain, which they borrow between two plain turns. `dormancy`: an activation that has no grain yet.
-//! - `pipeline`: an activation's commits, one after another, and the outputs that wait for them. `storing`: one commit.
-//! - `active`, `state`: one activation. `resident`: what the runtime implements. `node`: what activations share.
+//! - `pipeline`: an activation's staged commits, and the outputs that wait for them. `sending` takes them from the node's
+//!   queue to the store. `storing`: one commit.
+//! - `active`, `state`: one activation. `lent`: its grain. `node`: what activations share.
 //! - `fields`: states and tables, the encoder of their changes, and the loop that retries requests to a store.
 //! - `tries`: a turn that may run again.
 //! - `wire`, `message`: the forms between nodes and in inboxes. `rules`: the decisions. `errors`.
@@ -23,14 +24,15 @@ mod errors;
 pub mod fields;
 pub mod history;
 pub mod inbox;
+mod lent;
 mod loan;
 mod message;
 mod node;
 mod once;
 mod pipeline;
 mod recording;
-mod resident;
 pub mod rules;
+mod sending;
 mod state;
 mod storing;
 pub mod sweeps;
@@ -40,12 +42,16 @@ mod upgrade;
 pub mod watch;
 pub mod wire;
 
-pub use active::Active;
+pub use active::{
+    Active,
+    queue::CommitQueue,
+    resident::{Neighbours, Resident, Settings},
+};
 pub use dormancy::InboxUser;
+pub use lent::{Cause, Finished, Lent};
 pub use millet_directory::neighbours::Deaths;
 pub use node::{Node, counters::Counter};
 pub use recording::OperatorWrite;
-pub use resident::{Cause, Finished, Lent, Resident, Settings};
 pub use rules::retry::Retry;
 pub use state::Commits;
 pub use tries::{EnteredTry, Try};

@@ -100,11 +100,30 @@ impl<'a> Loan<'a> {
 
     /// Stores what earlier turns have left unsaved, and notes the states as they are then (T9).
     pub(crate) async fn begin(&mut self) -> Result<Undo, ErrorKind> {
+        self.settle().await?;
+        self.begin_ahead().await
+    }
+
+    /// Waits for the staged commits.
+    pub(crate) async fn settle(&mut self) -> Result<(), ErrorKind> {
+        if self.active.commits.is_ahead() {
+            self.active.commits.stored().await.map_err(|_| ErrorKind::Fenced)?;
+        }
+        Ok(())
+    }
+
+    /// As [`begin`](Self::begin), but staged commits may still be under way. Every output must wait for them (Q1).
+    pub(crate) async fn begin_ahead(&mut self) -> Result<Undo, ErrorKind> {
+        if self.active.commits.is_crowded() {
+            self.settle().await?;
+        }
         if self.lent.is_broken() || self.lent.flush().await.is_err() {
             return Err(ErrorKind::Fenced);
         }
         self.active.checkpoint_causes();
-        let undo = self.active.node().store().map(drop).and_then(|()| Undo::take(&mut self.fields()));
+        let active = self.active.clone();
+        let take = |_| Undo::take(&mut self.fields(), |field| active.encode_for_undo(field));
+        let undo = active.node().store().and_then(take);
         undo.map_err(|why| ErrorKind::Aborted { why })
     }
 

@@ -1,40 +1,41 @@
-//! An activation's commits, one after another. A turn *stages* its changes: memory counts them as stored, and the next
-//! turn may run. Turns that are staged while a commit is under way share the next one (`group`).
+//! An activation's commits, one after another. A turn *stages* its changes in the node's queue: memory counts them as
+//! stored, and the next turn may run. Turns that are staged while a commit is under way share the next one.
 //!
 //! No output leaves before all that was staged earlier is stored. A commit that fails ends the activation, and fails
 //! everything behind it.
 
-use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
 
 use millet_core::{
-    BoxFuture, ErrorKind, limits, sabotage,
+    BoxFuture, ErrorKind, sabotage,
     store::{Outgoing, StoreError},
 };
 use tokio::sync::oneshot;
 
 use crate::{
     Active, Commits,
+    active::queue::{Place, Released},
     errors::{reason, unanswered},
     fields::{
         field::Fields,
         staging::Due,
         writing::{TURN, failure},
     },
-    rules::group::Group,
-    state::{Output, Pipeline, Stage},
+    rules::queue::Ticket,
+    state::Output,
     storing::{Changes, InboxChange},
 };
 
 /// With more commits than these waiting or under way, the next turn waits.
 const COMMITS: usize = 2;
-/// With so many outputs behind one commit, the next turn waits.
-const OUTPUTS: usize = 4096;
+/// With so many outputs behind its commits, the next turn waits.
+const OUTPUTS: usize = 8192;
 
 impl Commits {
     /// Whether memory has changes that the store may lack.
     pub fn is_ahead(&self) -> bool {
         let pipeline = &self.state().pipeline;
-        !pipeline.stages.is_empty() || pipeline.failure.is_some()
+        pipeline.stored < pipeline.staged || pipeline.failure.is_some()
     }
 
     /// Whether an output of the grain has to wait for a commit.
@@ -43,21 +44,18 @@ impl Commits {
         self.is_ahead()
     }
 
-    /// How many outputs wait for the last commit.
-    fn held_count(&self) -> usize {
-        self.state().pipeline.stages.back().map_or(0, |stage| stage.outputs.len())
-    }
-
     /// Whether the next turn should wait for [`stored`](Self::stored).
     pub fn is_crowded(&self) -> bool {
-        self.held_count() >= OUTPUTS || self.state().pipeline.stages.len() > COMMITS
+        let pipeline = &self.state().pipeline;
+        pipeline.outputs.len() >= OUTPUTS || pipeline.stored < pipeline.crowded
     }
 
     /// Runs `output` once all that is staged now is stored, and after earlier outputs.
     pub fn when_stored(&self, output: Output) {
         let mut state = self.state();
-        if let Some(stage) = state.pipeline.stages.back_mut() {
-            return stage.outputs.push(output);
+        let pipeline = &mut state.pipeline;
+        if pipeline.stored < pipeline.staged && pipeline.failure.is_none() {
+            return pipeline.outputs.push_back((pipeline.staged, output));
         }
         let failure = state.pipeline.failure.as_deref().map(not_saved);
         drop(state);
@@ -71,6 +69,32 @@ impl Commits {
         let (done, stored) = oneshot::channel();
         self.when_stored(Box::new(|result| drop(done.send(result.map_err(Clone::clone)))));
         Box::pin(async { stored.await.unwrap_or_else(|_| Err(unanswered())) })
+    }
+
+    /// The queue has taken a commit. No other turn has seen its changes yet.
+    pub(crate) fn note_staged(&self, Place { ticket, depth }: Place) {
+        let pipeline = &mut self.state().pipeline;
+        pipeline.staged = pipeline.staged.max(ticket);
+        if depth > COMMITS {
+            pipeline.crowded = ticket;
+        }
+    }
+
+    /// Runs the outputs of the commits up to this one. They count as stored only then, so that no later output overtakes.
+    pub(crate) fn note_stored(&self, ticket: Ticket) {
+        loop {
+            let mut state = self.state();
+            let pipeline = &mut state.pipeline;
+            let count = pipeline.outputs.partition_point(|(awaited, _)| *awaited <= ticket);
+            if count == 0 {
+                pipeline.stored = ticket;
+                return;
+            }
+            let later = pipeline.outputs.split_off(count);
+            let due = std::mem::replace(&mut pipeline.outputs, later);
+            drop(state);
+            due.into_iter().for_each(|(_, output)| output(Ok(())));
+        }
     }
 }
 
@@ -111,76 +135,38 @@ impl Active {
     }
 
     pub(crate) fn stage(&self, fields: Fields<'_>, Changes { parts, needs_commit, recorded }: Changes) {
-        let mut state = self.state();
-        if state.pipeline.failure.is_some() || !needs_commit {
+        if !needs_commit {
             return;
         }
-        let stages = &mut state.pipeline.stages;
-        let needs_task = stages.is_empty();
-        if !stages
-            .back()
-            .and_then(|stage| stage.group.as_ref())
-            .is_some_and(|group| group.has_room_for(&parts))
-        {
-            stages.push_back(Stage { group: Some(Group::default()), outputs: Vec::new() });
+        let (released, mut queue) = ([Released(self.clone())], self.queue());
+        if self.commits.has_failed.load(Ordering::Relaxed) {
+            return;
         }
-        let group = stages.back_mut().and_then(|stage| stage.group.as_mut()).expect("the last stage is open");
-        let saved: Vec<_> = parts.iter().filter_map(|part| Some((part, group.add(part)?))).collect();
+        let added = queue.stages.add(&released, &parts, None);
+        let saved = Vec::from_iter(added.changes(&parts));
         if let Some(correction) = recorded.and_then(|recorded| recorded.accept(&saved)) {
-            group.add(&correction);
+            queue.stages.amend(&added, &correction);
         }
-        drop(state);
-        if needs_task {
-            self.node().spawner.spawn("commits", Box::pin(self.clone().send_stages()));
+        let depth = queue.stages.depth(&released[0]);
+        drop(queue);
+        self.commits.note_staged(Place { ticket: added.ticket, depth });
+        if added.is_due {
+            self.send_stage(added.stage);
         }
         saved.into_iter().for_each(|(part, version)| self.mark_saved(fields, part, version));
     }
 
-    async fn send_stages(self) {
-        loop {
-            let group = self.state().pipeline.stages.front_mut().and_then(|stage| stage.group.take());
-            let stored = match group.expect("the task runs while there are stages").into_commit() {
-                Ok(commit) => self.store(&commit, self.owner().now().after(limits::DEFAULT_DEADLINE)).await,
-                Err(error) => Err(error),
-            };
-            if let Err(error) = stored {
-                return self.fail_stages(error);
-            }
-            // Each output has its own exit check, which cannot wait for a frozen session.
-            self.may_leave().await;
-            if !self.finish_stage() {
-                return;
-            }
-        }
-    }
-
-    /// Runs the outputs of the first stage. It stays until then, so that no later output overtakes them. Returns whether
-    /// there is another.
-    fn finish_stage(&self) -> bool {
-        loop {
-            let mut state = self.state();
-            let stages = &mut state.pipeline.stages;
-            let outputs = std::mem::take(&mut stages[0].outputs);
-            if outputs.is_empty() {
-                stages.pop_front();
-                if stages.is_empty() {
-                    stages.shrink_to_fit();
-                }
-                return !stages.is_empty();
-            }
-            drop(state);
-            outputs.into_iter().for_each(|output| output(Ok(())));
-        }
-    }
-
-    fn fail_stages(&self, error: StoreError) {
-        let why = not_saved(&error);
+    /// A commit that memory counts as stored has failed, or is in doubt (Q2).
+    pub(crate) fn note_failed(&self, error: &StoreError) {
+        let why = not_saved(error);
         // Before the end can begin: the commit may still arrive (R3).
         self.owner().unsettle();
         self.resident.clone().end(&why);
-        let failed = Pipeline { stages: VecDeque::new(), failure: Some(Box::new(error)) };
-        let stages = std::mem::replace(&mut self.state().pipeline, failed).stages;
-        stages.into_iter().flat_map(|stage| stage.outputs).for_each(|output| output(Err(&why)));
+        let mut state = self.state();
+        state.pipeline.failure = Some(Box::new(error.clone()));
+        let outputs = std::mem::take(&mut state.pipeline.outputs);
+        drop(state);
+        outputs.into_iter().for_each(|(_, output)| output(Err(&why)));
     }
 }
 

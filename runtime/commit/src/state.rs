@@ -2,13 +2,13 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     task::Waker,
 };
 
 use crate::fields::{PagedTable, cargo::Cargo};
 use millet_core::{
-    BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, Outcome, RequestId, sabotage,
+    BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, RequestId, sabotage,
     store::{MessageId, Outgoing, StoreError, Version},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -18,14 +18,22 @@ use tokio::sync::{Notify, oneshot, watch};
 use crate::{
     Cause, Lent,
     history::journal::Journal,
-    rules::{Attempt, deaths::Counts, group::Group, lock::Lock, members::Members},
+    rules::{
+        Attempt,
+        deaths::Counts,
+        lock::{Access, Lock},
+        members::Members,
+        queue::Ticket,
+    },
 };
 
 /// Made when an activation first needs it.
 #[derive(Default)]
 pub struct Commits {
     state: Mutex<State>,
-    /// The transaction that holds the grain has another call, or an outcome.
+    /// One of its commits has failed, so the queue takes no further one. Read and written under the queue's lock.
+    pub(crate) has_failed: AtomicBool,
+    /// A transaction that holds the grain has another call, or an outcome.
     pub(crate) holder_has_news: Notify,
     /// Held from a read of the inbox until what was taken from it is stored.
     pub(crate) inbox: tokio::sync::Mutex<Reader>,
@@ -50,7 +58,8 @@ pub(crate) struct State {
     pub(crate) inbox_users: usize,
     /// While the activation has no grain.
     pub(crate) dormant: Option<Box<Dormant>>,
-    /// Of each state that a turn has set to its own value: its version, and a hash of its value that can stand for it.
+    /// Of each state that a turn has set to its own value, and of large ones in transactions: its version, and a hash of
+    /// its value that can stand for it, or 0.
     values: Vec<(&'static str, (Version, u128))>,
     /// What the transaction that holds the grain does to it if it commits.
     pub(crate) on_commit: Vec<Box<dyn FnOnce() + Send>>,
@@ -62,6 +71,8 @@ pub(crate) struct State {
     pub(crate) driver: Driver,
     pub(crate) pipeline: Pipeline,
     pub(crate) lock: Lock<Box<Joining>>,
+    /// Methods with `&self` that have sent or set a timer in a transaction. They no longer share the grain.
+    pub(crate) writing_readers: Vec<MethodId>,
 }
 
 pub(crate) type Job = Box<dyn for<'a> FnOnce(&'a mut dyn Lent) -> BoxFuture<'a, ()> + Send>;
@@ -119,15 +130,15 @@ pub(crate) type Output = Box<dyn FnOnce(Result<(), &ErrorKind>) + Send>;
 
 #[derive(Default)]
 pub(crate) struct Pipeline {
-    /// A task sends them for as long as there are any.
-    pub(crate) stages: VecDeque<Stage>,
+    /// The last commit that memory counts as stored.
+    pub(crate) staged: Ticket,
+    /// The last one that is stored, and whose outputs have left.
+    pub(crate) stored: Ticket,
+    /// The next turn should wait for this one.
+    pub(crate) crowded: Ticket,
+    /// Each with the commit that it waits for.
+    pub(crate) outputs: VecDeque<(Ticket, Output)>,
     pub(crate) failure: Option<Box<StoreError>>,
-}
-
-pub(crate) struct Stage {
-    /// `None` once it is under way.
-    pub(crate) group: Option<Group>,
-    pub(crate) outputs: Vec<Output>,
 }
 
 #[derive(Default)]
@@ -159,7 +170,10 @@ pub(crate) struct Dormant {
 /// What an attempt wants of a grain.
 pub(crate) struct LockRequest {
     pub(crate) attempt: Attempt,
+    pub(crate) access: Access,
     pub(crate) holds_others: bool,
+    /// The coordinator will hear if the call has seen staged changes. A build up to 0.1.1 does not pass that on.
+    pub(crate) knows_queues: bool,
     /// The grain waits for its verdict until then.
     pub(crate) until: BootTime,
     pub(crate) call: Option<(Envelope, Cause)>,

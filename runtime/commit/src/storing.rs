@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use millet_core::{
     BootTime, ErrorKind, limits,
     store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StateStore, StoreError, Version},
@@ -11,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::{
     Active, Counter,
     fields::{
-        field::{Digest, Fields},
+        field::{Digest, Field, Fields},
         loading, saving,
         slots::Slot,
         staging::{self, Due, Staged},
@@ -20,6 +21,9 @@ use crate::{
     history::journal::Recorded,
     rules::{Timestamp, deaths::Counts, is_change},
 };
+
+/// For a state of this size, a hash of its last commit is worth its memory.
+const LARGE_BYTES: usize = 1024;
 
 /// What a commit does with the inbox of its own grain.
 #[derive(Default)]
@@ -98,6 +102,23 @@ impl Active {
         if self.state().note_value(one.slot.name, value) == Some(value) {
             one.take_as_unchanged(fields);
         }
+    }
+
+    /// Checking that a value loads again is two thirds of encoding it. The bytes of its last commit need no second check.
+    pub(crate) fn encode_for_undo(&self, field: &mut dyn Field) -> Result<Bytes, String> {
+        let noted = self.state().noted_value(field.slot().name).copied();
+        if let Some((_, hash)) = noted.filter(|&(version, hash)| version == field.version() && hash != 0)
+            && !field.dirty()
+            && let Ok(json) = field.show(usize::MAX)
+            && xxh3_128(json.as_bytes()) == hash
+        {
+            return Ok(json.into());
+        }
+        let json = field.encode()?;
+        if noted.is_none() && json.len() >= LARGE_BYTES {
+            self.state().note_value(field.slot().name, (field.version(), 0));
+        }
+        Ok(json)
     }
 
     /// Fences earlier readers of the inbox. The caller has borrowed the activation.

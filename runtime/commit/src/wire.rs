@@ -1,18 +1,26 @@
 //! Requests between nodes. They are calls of a method that every grain has, so they find their grain as any call does.
 //!
 //! The form is MessagePack with structs as arrays, and readers refuse a longer array. So a later build adds a request, not a
-//! field. Readers ignore what follows a value: there a joined call and its answer have the transaction's removed rows.
+//! field. Readers ignore what follows a value: there a joined call and its answer have the transaction's removed rows, and
+//! then what only builds with a queue know.
 
 use bytes::Bytes;
 use millet_core::{
     AppError, BootTime, CallError, Chain, Envelope, ErrorKind, GrainId, MethodId, Outcome, Refusal,
-    RequestId, envelope::no_context, limits, store::MessageId,
+    RequestId,
+    envelope::no_context,
+    limits,
+    store::{MessageId, Part},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    fields::cargo::{Cargo, CarriedRows},
-    rules::{Attempt, Verdict},
+    fields::cargo::CarriedRows,
+    rules::{
+        Attempt, Verdict,
+        lock::Access,
+        members::{Members, Standing},
+    },
 };
 
 /// The method of these requests.
@@ -29,10 +37,23 @@ pub(crate) enum Kind {
     Wake,
     Order(Order),
     View(Bytes),
+    /// Its answer is a `Handed`.
+    HandOver(HandOver),
+    /// Its answer says whether the grain's staged commits were stored while the attempt held it.
+    Settle(Attempt),
 }
 
-/// A joined call on the wire. Its answer is `(Option<Returned>, Members)`.
+/// A transaction's commit, for the queue of the grain's node.
 #[derive(Serialize, Deserialize)]
+pub(crate) struct HandOver {
+    pub(crate) attempt: Attempt,
+    /// The numbers of the holds that the queue ends, and whether each grain keeps what it has done.
+    pub(crate) holds: Vec<(u64, bool)>,
+    pub(crate) parts: Vec<Part>,
+}
+
+/// A joined call on the wire. It gets an [`Answer`].
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Join {
     pub(crate) attempt: Attempt,
     pub(crate) holds_others: bool,
@@ -43,6 +64,16 @@ pub(crate) struct Join {
     /// What has followed the request. `None` from a build that carries no rows.
     #[serde(skip)]
     pub(crate) rows: Option<CarriedRows>,
+    /// What has followed the rows: how a grain is held without a call. `None` if a build without a queue has led here.
+    #[serde(skip)]
+    pub(crate) access: Option<Access>,
+}
+
+/// What a [`Join`] has done.
+pub(crate) struct Answer {
+    pub(crate) returned: Option<Returned>,
+    pub(crate) members: Members,
+    pub(crate) rows: CarriedRows,
 }
 
 /// What to do with the messages of an inbox whose ids are in a range.
@@ -72,9 +103,9 @@ pub enum Verb {
 impl Request {
     /// Reads the arguments of [`METHOD`].
     pub fn decode(args: &[u8]) -> Result<Self, ErrorKind> {
-        Ok(match decode_with_rows(args)? {
-            (Self(Kind::Join(join)), rows) => Self(Kind::Join(Join { rows, ..join })),
-            (request, _) => request,
+        Ok(match decode_with_rest(args)? {
+            (Self(Kind::Join(join)), rows, access) => Self(Kind::Join(Join { rows, access, ..join })),
+            (request, ..) => request,
         })
     }
 
@@ -85,7 +116,44 @@ impl Request {
 
     /// Whether a grain that is not active is activated for it. If not, such a grain has nothing to do.
     pub fn activates(&self) -> bool {
-        !matches!(self.0, Kind::Decide(..))
+        !matches!(self.0, Kind::Decide(..) | Kind::HandOver(_) | Kind::Settle(_))
+    }
+}
+
+impl Join {
+    /// What follows it is left out if that is too large for one message.
+    pub(crate) fn encode(mut self) -> Bytes {
+        let (rows, access, mut bytes) = (self.rows.take().unwrap_or_default(), self.access, buffer());
+        append(&mut bytes, &Kind::Join(self));
+        let alone = bytes.len();
+        append(&mut bytes, &rows);
+        access.inspect(|access| append(&mut bytes, access));
+        if bytes.len() > limits::MESSAGE_BYTES {
+            bytes.truncate(alone);
+        }
+        bytes.into()
+    }
+}
+
+impl Answer {
+    /// `None` if it is too large for one message.
+    pub(crate) fn encode(&self) -> Option<Bytes> {
+        let (Self { returned, members, rows }, mut bytes) = (self, buffer());
+        append(&mut bytes, &(returned, members));
+        append(&mut bytes, rows);
+        append(
+            &mut bytes,
+            &(Vec::from_iter(members.held.iter().map(|member| member.standing)), members.wanted),
+        );
+        (bytes.len() <= limits::MESSAGE_BYTES).then(|| bytes.into())
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ErrorKind> {
+        let ((returned, members), rows, rest) = decode_with_rest::<_, (Vec<Standing>, Access)>(bytes)?;
+        let (standings, wanted) = rest.unwrap_or_default();
+        let mut members = Members { wanted, ..members };
+        members.held.iter_mut().zip(standings).for_each(|(member, standing)| member.standing = standing);
+        Ok(Self { returned, members, rows: rows.unwrap_or_default() })
     }
 }
 
@@ -141,31 +209,29 @@ impl Returned {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
-    // Room for the answer of a joined call with a small change.
-    let mut bytes = Vec::with_capacity(384);
-    rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
+    let mut bytes = buffer();
+    append(&mut bytes, value);
     bytes.into()
 }
 
-/// A value and the rows of `cargo`. Without them, as `Err`, if they are too large for one message.
-pub(crate) fn encode_with_rows(value: &impl Serialize, cargo: &Cargo) -> Result<Bytes, Bytes> {
-    let mut bytes = Vec::with_capacity(384);
-    rmp_serde::encode::write(&mut bytes, value).expect("plain data always encodes");
-    let alone = bytes.len();
-    rmp_serde::encode::write(&mut bytes, &cargo.contents().rows).expect("plain data always encodes");
-    let bytes = Bytes::from(bytes);
-    if bytes.len() <= limits::MESSAGE_BYTES { Ok(bytes) } else { Err(bytes.slice(..alone)) }
+/// Has room for the answer of a joined call with a small change.
+fn buffer() -> Vec<u8> {
+    Vec::with_capacity(384)
 }
 
-pub(crate) fn decode_with_rows<T: DeserializeOwned>(
+fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
+    rmp_serde::encode::write(bytes, value).expect("plain data always encodes");
+}
+
+fn decode_with_rest<T: DeserializeOwned, R: DeserializeOwned>(
     bytes: &[u8],
-) -> Result<(T, Option<CarriedRows>), ErrorKind> {
+) -> Result<(T, Option<CarriedRows>, Option<R>), ErrorKind> {
     let mut reader = rmp_serde::Deserializer::from_read_ref(bytes);
     // Skipping an unknown field recurses, and a peer chooses how deep.
     reader.set_max_depth(32);
     let value = T::deserialize(&mut reader)
         .map_err(|e| ErrorKind::BadArgument { why: format!("a call to a node: {e}") })?;
-    Ok((value, CarriedRows::deserialize(&mut reader).ok()))
+    Ok((value, CarriedRows::deserialize(&mut reader).ok(), R::deserialize(&mut reader).ok()))
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ErrorKind> {

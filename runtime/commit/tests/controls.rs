@@ -14,6 +14,14 @@ fn without_its_rule_each_test_fails() {
     };
     let controls = [
         ("T1 T2 T6", "t1_t2_t6_"),
+        ("Q1 Q1Plain Q2 Q8", "q1_q2_nothing_"),
+        ("Q3", "q3_a_failure_"),
+        ("Q6", "q6_a_hand_over_"),
+        ("Q7", "q7_a_commit_"),
+        ("Q8", "q8_a_transaction_"),
+        ("Q9", "q9_a_refused_"),
+        ("Q10", "q10_a_writer_"),
+        ("Q10Calls", "q10_a_reader_that_calls_"),
         ("T3 T4", "t3_t4_"),
         ("T5 T5Refusal T8Output", "t5_t8_"),
         ("T7", "t7_"),

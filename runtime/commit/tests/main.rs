@@ -9,6 +9,8 @@ mod history;
 mod hooks;
 mod hot;
 mod kinds;
+mod queue;
+mod readers;
 mod requests;
 mod retries;
 mod sends;

@@ -24,10 +24,14 @@ pub const SECOND: Duration = Duration::from_secs(1);
 pub enum Step {
     /// Appends to the state and to both tables.
     Add(u32),
+    /// As `Add`, without a read of the store.
+    Put(u32),
     /// Sets the write-behind state and the manual one.
     Note(u32),
     SaveManual,
     Join(u64, Vec<Step>),
+    /// Joins with a method that takes `&self`. It knows `Read`, `Post`, `WaitMs` and `Need`.
+    Read(u64, Vec<Step>),
     /// As `Join`, with a second's time, and ignores any error.
     Try(u64, Vec<Step>),
     /// As `Join`, and drops the call.
@@ -187,6 +191,20 @@ impl Script {
         Err("no".into())
     }
 
+    #[transaction]
+    async fn read(&self, ctx: &Ctx<Self>, steps: Vec<Step>) -> Result<usize, CallError<String>> {
+        for step in steps {
+            match step {
+                Step::Read(key, steps) => _ = ctx.get::<ScriptService>(key).read(steps).await?,
+                Step::Post(key, steps) => ctx.send::<ScriptService>(key).plain(steps)?,
+                Step::WaitMs(ms) => pass(Duration::from_millis(ms)).await,
+                Step::Need(count) if self.log.len() >= count => {}
+                _ => return Err(CallError::App("no".into())),
+            }
+        }
+        Ok(self.log.len())
+    }
+
     #[transaction(join)]
     async fn only_joins(&mut self, _: &Ctx<Self>) {}
 
@@ -226,11 +244,10 @@ impl Script {
     async fn take(&mut self, ctx: &Ctx<Self>, step: Step) -> Result<(), CallError<String>> {
         let other = |key: u64| ctx.get::<ScriptService>(key);
         match step {
-            Step::Add(item) => {
+            Step::Add(item) | Step::Put(item) => {
                 self.log.push(item);
                 self.whole.insert(self.whole.len() as u64, item);
-                match ctx.grain_options().is_hot {
-                    // A read would wait for the commit that is under way.
+                match ctx.grain_options().is_hot || matches!(step, Step::Put(_)) {
                     true => self.paged.insert_unread(self.paged.len() as u64, item),
                     false => _ = self.paged.insert(self.paged.len() as u64, item).await?,
                 }
@@ -238,6 +255,7 @@ impl Script {
             Step::Note(note) => (*self.behind, *self.manual) = (note, note),
             Step::SaveManual => self.manual.save(ctx).await?,
             Step::Join(key, steps) => _ = other(key).atomic(steps).await?,
+            Step::Read(key, steps) => _ = other(key).read(steps).await?,
             Step::Try(key, steps) => {
                 _ = ctx.get_with_deadline::<ScriptService>(key, SECOND).atomic(steps).await
             }

@@ -4,10 +4,13 @@ use std::{sync::Arc, task::Waker};
 
 use bytes::Bytes;
 use millet_commit::fields::Owner as _;
-use millet_commit::{Active, Commits, Node, Resident, Settings, fields::slots::Slot, history::Terms};
+use millet_commit::{
+    Active, CommitQueue, Commits, Neighbours, Node, Resident, Settings, fields::slots::Slot, history::Terms,
+};
 use millet_core::{
-    ErrorKind, MethodId,
+    BoxFuture, ErrorKind, MethodId, Service as _,
     marks::{Fingerprint, Marks},
+    sabotage,
 };
 
 use super::{Activation, Runnable, cold::System, flags::Flag, phase::Phase};
@@ -32,6 +35,21 @@ impl<G: Runnable> Activation<G> {
         Active::new(self.clone(), inner.cold().commits.get_or_insert_default().clone())
     }
 
+    /// The commits of transactions that have released the grain early, if this turn must wait for them. Unless the grain
+    /// is hot, only further transactions see what is not stored: other turns may act outside of Millet.
+    #[inline]
+    pub(crate) fn commits_before(
+        &self,
+        method: Option<MethodId>,
+    ) -> Option<BoxFuture<'static, Result<(), ErrorKind>>> {
+        sabotage!(Q1Plain, return None);
+        let is_transaction = |method| Marks::of::<G::Service>(method).transaction.is_some();
+        if G::Service::MARKS.is_empty() || self.host.options.is_hot || method.is_some_and(is_transaction) {
+            return None;
+        }
+        self.staged_commits()
+    }
+
     #[inline]
     pub(crate) fn has_history(&self) -> bool {
         self.host.options.history.is_some()
@@ -53,9 +71,20 @@ impl<G: Runnable> Resident for Activation<G> {
     fn node(&self) -> &Arc<Node> {
         &self.host.deps.commits
     }
+    fn queue(&self) -> &CommitQueue {
+        &self.host.deps.commit_queue
+    }
+    fn neighbours(&self) -> Option<Arc<dyn Neighbours>> {
+        self.host.deps.neighbours.get()?.upgrade()
+    }
+    fn is_wanted(&self) -> bool {
+        self.flags.has_system_work()
+            || self.inner.lock().cold.as_ref().is_some_and(|cold| cold.has_messages())
+    }
     fn settings(&self) -> Settings {
         let options = &self.host.options;
         Settings {
+            is_hot: options.is_hot,
             waiting_calls: options.mailbox.saturating_mul(2),
             requests_kept: options.requests_kept,
             message_tries: options.message_tries,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millet_commit::Retry;
+use millet_commit::{Active, Retry};
 use millet_core::{
     BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, MethodId, MethodInfo, Outcome,
     PlatformError, Service, limits,
@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::{AnyHost, commits, data};
 use crate::{
-    Grain, Hosted, REPEATED_CALL,
+    Grain, Hosted, Placement, REPEATED_CALL,
     activation::{Activation, host::Host},
     backlog::{Charge, LIGHT_BYTES, Weight},
     calling::{
@@ -25,6 +25,7 @@ use crate::{
         wait::{Heard, hear, too_late},
         wire_reply::{WireReply, unanswered},
     },
+    checks::LeaseStatus,
     deps::Deps,
     metrics::meter::Waited,
     tasks::RunGroup,
@@ -162,6 +163,24 @@ fn accept<G: Grain>(
         }
         message.reject(kind.clone().into());
         (kind, WireReply::nobody())
+    })
+}
+
+/// The activation for a joined call of this node, if the directory would bring it there and [`accept`] would take it.
+pub(super) fn admit_joined<G: Grain>(host: &Host<G>, request: &mut Envelope) -> Option<Active> {
+    if G::Service::MARKS.is_empty() || matches!(host.options.placement, Placement::Pool(_)) {
+        return None;
+    }
+    let (act, now) = (host.catalog.find(&request.target.key)?, host.deps.clock.boottime());
+    let is_taken = now < request.deadline
+        && act.lease.get().is_some()
+        && act.lease_status_at(now) == LeaseStatus::Valid
+        && host.deps.owners.prefers_here_at(&request.target, now)
+        && host.may_activate(&request.target.key).is_ok()
+        && admissible(host, request).is_ok();
+    is_taken.then(|| {
+        keep_old_ids(&host.deps, request);
+        act.active()
     })
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod sweep;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use millet_commit::Active;
 use millet_core::{
     BootTime, BoxFuture, Envelope, ErrorKind, GrainId, Grant, Key, MethodId, Outcome, SessionId, ShardId,
     hash::{key_hash, shard_of},
@@ -61,6 +62,9 @@ pub(crate) trait AnyHost: Inspected + Ordered + Placed + Send + Sync {
     fn overdue(&self, grain: &GrainId, since: BootTime) -> ErrorKind;
     /// Whether a method could read these arguments. It does not run.
     fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind>;
+    /// See [`Neighbours`](millet_commit::Neighbours).
+    fn find_active(&self, key: &Key) -> Option<Active>;
+    fn admit_joined(&self, request: &mut Envelope) -> Option<Active>;
     /// Starts the idle sweep.
     fn start(&self);
     /// Drops the activations of a session. Returns their number, and the number of unsaved states dropped.
@@ -99,6 +103,14 @@ impl<G: Grain> AnyHost for Host<G> {
 
     fn check_arguments(&self, method: MethodId, args: Bytes) -> Result<(), ErrorKind> {
         dispatch::check_arguments::<G>(method, args)
+    }
+
+    fn find_active(&self, key: &Key) -> Option<Active> {
+        Some(self.catalog.find(key)?.active())
+    }
+
+    fn admit_joined(&self, request: &mut Envelope) -> Option<Active> {
+        dispatch::admit_joined(self, request)
     }
 
     fn start(&self) {

@@ -132,7 +132,7 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
         if saving::is_dirty(self.g) {
             Box::pin(saving::flush(self.act, self.g))
         } else {
-            Box::pin(saving::staged(&**self.act))
+            Box::pin(async { Ok(()) })
         }
     }
 

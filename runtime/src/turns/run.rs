@@ -353,6 +353,15 @@ async fn turns<G: Grain>(mut ctx: Ctx<G>, mut g: Box<G>, mut batch: Batch<G>, la
                 }
             },
             Step::Message => {
+                let method = batch.front().map(|message| G::Service::info(&message.msg).id);
+                if let Some(stored) = act.commits_before(method) {
+                    act.return_to_mailbox(&mut batch);
+                    if watching_mailbox(act, stored, || ()).await.is_err() {
+                        break EndReason::SaveFailed;
+                    }
+                    schedule.waited();
+                    continue;
+                }
                 let Some(mut message) = batch.pop_front() else { continue };
                 act.note_taken(batch.len());
                 let now = act.host.deps.clock.boottime();

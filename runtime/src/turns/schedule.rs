@@ -100,6 +100,11 @@ impl Schedule {
         step
     }
 
+    /// The next message has waited for commits, and is back in the mailbox. No system work may stage more before it.
+    pub(super) fn waited(&mut self) {
+        self.taken = Taken::System;
+    }
+
     /// The turn of a message starts. `wakes_lane`: its reply goes to a connection that other calls share.
     #[inline]
     pub(super) fn started(&mut self, method: &'static str, now: BootTime, is_tell: bool, wakes_lane: bool) {

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use millet_collections::slab::SlabKey;
 use millet_core::{BootTime, BoxFuture};
 
-use super::{lent::lend, turn::may_start};
+use super::{
+    lent::lend,
+    turn::{may_start, settled},
+};
 use crate::{
     Ctx, EndReason, Grain,
     activation::{
@@ -32,6 +35,10 @@ pub(crate) async fn system_queue<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) 
             // It goes last: it would drop the other items, and a timer may coincide with every sweep.
             items.push_back(item);
             continue;
+        }
+        if matches!(item, System::Lend) {
+            // Readers keep the grain for as long as they see nothing wait.
+            act.return_system(&mut items);
         }
         if let Err(end) = system_item(act, g, item).await {
             for item in items {
@@ -62,6 +69,7 @@ async fn system_item<G: Grain>(
             Err(EndReason::Migrated)
         }
         System::Look(look) => {
+            settled(act).await?;
             show::show(act, g, look);
             Ok(())
         }
@@ -86,6 +94,7 @@ async fn system_item<G: Grain>(
             Err(EndReason::Panicked)
         }
         System::Continue(work) => {
+            settled(act).await?;
             let now = may_start(act).await?;
             background_turn(act, g, now, work).await
         }
@@ -100,7 +109,8 @@ pub(super) async fn timer_turn<G: Grain>(
     g: &mut G,
     id: SlabKey,
 ) -> Result<(), EndReason> {
-    // The timer may be cancelled during this wait.
+    // The timer may be cancelled during these waits.
+    settled(act).await?;
     let now = may_start(act).await?;
     let Some(due) = act.timer_due(id) else { return Ok(()) };
     let turn = background_turn(act, g, now, |g, ctx| (due.fire)(g, ctx)).await;

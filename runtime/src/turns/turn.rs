@@ -127,6 +127,7 @@ pub(super) fn may_run<G: Grain>(act: &Activation<G>, message: &Message<G::Servic
     act.flags.is_empty()
         && act.host.hooks.is_none()
         && act.lease_status_at(now).admits(now, message.header.deadline).is_ok()
+        && act.commits_before(Some(G::Service::info(&message.msg).id)).is_none()
 }
 
 /// Answers a message that failed the entry check. Returns the message instead if the activation has ended.
@@ -151,6 +152,14 @@ pub(super) fn refuse<G: Grain>(
     };
     act.refuse(message, kind);
     None
+}
+
+/// Waits until work that is no call may see the grain.
+pub(super) async fn settled<G: Grain>(act: &Activation<G>) -> Result<(), EndReason> {
+    match act.commits_before(None) {
+        Some(stored) => stored.await.map_err(|_| EndReason::SaveFailed),
+        None => Ok(()),
+    }
 }
 
 /// No turn starts in a frozen session. Returns the time at which one may.

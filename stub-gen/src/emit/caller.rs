@@ -118,7 +118,10 @@ fn marks(i: &Whole<'_>) -> Option<TokenStream> {
             Some(Once::Request) => quote!(Some(#module::OnceMark::ByRequest)),
             Some(Once::Argument(_) | Once::Field(..)) => quote!(Some(#module::OnceMark::ByArgument)),
         };
-        quote!((#root::rt::MethodId::of(#name), #module::Marks::new(#option::#transaction, #option::#once)))
+        // `#[once]` stores its answer.
+        let only_reads = marks.once.is_none() && i.methods.iter().any(|m| m.name == *name && m.shared);
+        let shared = only_reads.then(|| quote!(.shared()));
+        quote!((#root::rt::MethodId::of(#name), #module::Marks::new(#option::#transaction, #option::#once)#shared))
     });
     (!i.details.marks.is_empty()).then(
         || quote!(const MARKS: &'static [(#root::rt::MethodId, #root::rt::marks::Marks)] = &[#(#marks),*];),

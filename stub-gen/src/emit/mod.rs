@@ -27,7 +27,7 @@ struct Whole<'a> {
 }
 
 impl Whole<'_> {
-    /// Whether the method's turns are shared ones. A marked method has the grain alone, even with `&self`.
+    /// Whether the method's turns are shared ones. Those of a marked method run one at a time, even with `&self`.
     fn overlaps(&self, method: &Method) -> bool {
         method.shared && self.details.marks_of(method).is_none()
     }

@@ -23,11 +23,14 @@ struct Before {
 
 impl Undo {
     /// Encodes every plain state. The error says which one cannot be.
-    pub(crate) fn take(fields: Fields<'_>) -> Result<Self, String> {
+    pub(crate) fn take(
+        fields: Fields<'_>,
+        encode: impl Fn(&mut dyn Field) -> Result<Bytes, String>,
+    ) -> Result<Self, String> {
         let mut states = Vec::new();
         try_each(fields, |field| {
             if field.table().is_none() {
-                let (json, slot) = (field.encode()?, field.slot().clone());
+                let (json, slot) = (encode(field)?, field.slot().clone());
                 states.push(Before { slot, json, digest: field.digest(), was_dirty: field.dirty() });
             }
             Ok(())

@@ -1,35 +1,65 @@
-//! Which transaction holds a grain, and which may wait for it (T7, T8). Pure.
+//! Which transactions hold a grain, and which may wait for it (T7, T8, Q10). Pure.
 //!
-//! Wait-die (Rosenkrantz, Stearns and Lewis, 1978): an attempt that holds other grains waits only for a younger one, so no
-//! ring can form. One that holds nothing is in nobody's way, and may always wait.
+//! Wait-die (Rosenkrantz, Stearns and Lewis, 1978): an attempt that holds other grains waits only for younger ones, so no
+//! ring can form. One that holds nothing is in nobody's way, and may always wait. Readers hold the grain together, but
+//! their calls run one at a time.
 
 use millet_core::sabotage;
+use serde::{Deserialize, Serialize};
 
 use super::{Attempt, Verdict};
+
+/// So many readers share a grain. Further ones wait.
+const READERS: usize = 1024;
 
 /// The lock of one grain, with the calls `C` that wait for it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Lock<C> {
-    holder: Option<Attempt>,
-    /// Of the holder.
-    verdict: Option<Verdict>,
-    /// In the order of their arrival, the holder's too.
+    /// One writer, or readers.
+    holders: Vec<Holder>,
+    /// The reader whose running call waits for another grain.
+    calling: Option<Attempt>,
+    /// No reader joins these holders.
+    is_draining: bool,
+    /// In the order of their arrival, the holders' too.
     waiting: Vec<Waiter<C>>,
+}
+
+/// What a call does with the grain.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
+pub enum Access {
+    /// It changes nothing.
+    Read,
+    /// It needs the grain alone.
+    #[default]
+    Write,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+struct Holder {
+    attempt: Attempt,
+    access: Access,
+    has_run: bool,
+    verdict: Option<Verdict>,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 struct Waiter<C> {
     attempt: Attempt,
+    access: Access,
     holds_others: bool,
+    is_holder: bool,
     call: C,
 }
 
 /// What becomes of a call.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Asked<C> {
-    /// Its attempt is the holder now.
+    /// The grain was free, and its attempt holds it now.
     Granted,
-    /// It waits, or its attempt is the holder already.
+    /// Its transaction is among the holders. The attempts of these calls must abort; it may be one of them.
+    Holds(Vec<C>),
+    /// It waits.
     Queued,
     /// Its attempt must abort.
     Dies(C),
@@ -38,34 +68,34 @@ pub enum Asked<C> {
 /// What the held grain does next.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Step<C> {
-    /// Runs a call of the holder.
+    /// Runs a call of a holder.
     Run(C),
-    /// Applies the verdict, and [releases](Lock::release) the lock.
-    End(Verdict),
+    /// Applies a holder's verdict, and [releases](Lock::release) it.
+    End(Attempt, Verdict),
     /// Waits for one of the two.
     Wait,
 }
 
 impl<C> Default for Lock<C> {
     fn default() -> Self {
-        Self { holder: None, verdict: None, waiting: Vec::new() }
-    }
-}
-
-impl<C> Waiter<C> {
-    fn may_wait_for(&self, holder: Attempt) -> bool {
-        sabotage!(T8, return true);
-        match self.attempt.timestamp == holder.timestamp {
-            true => self.attempt.count >= holder.count,
-            false => !self.holds_others || self.attempt.timestamp < holder.timestamp,
-        }
+        Self { holders: Vec::new(), calling: None, is_draining: false, waiting: Vec::new() }
     }
 }
 
 impl<C> Lock<C> {
-    /// The attempt that holds the grain.
-    pub fn holder(&self) -> Option<Attempt> {
-        self.holder
+    /// The attempts that hold the grain.
+    pub fn holders(&self) -> impl ExactSizeIterator<Item = Attempt> {
+        self.holders.iter().map(|holder| holder.attempt)
+    }
+
+    /// Whether this attempt holds the grain, and has no verdict.
+    pub fn is_held_by(&self, attempt: Attempt) -> bool {
+        self.holders.iter().any(|holder| holder.attempt == attempt && holder.verdict.is_none())
+    }
+
+    /// Whether readers hold the grain.
+    pub fn is_shared(&self) -> bool {
+        self.holders.first().is_some_and(|holder| holder.access == Access::Read)
     }
 
     /// How many calls wait.
@@ -79,65 +109,106 @@ impl<C> Lock<C> {
     }
 
     /// A call arrives.
-    pub fn ask(&mut self, attempt: Attempt, holds_others: bool, call: C) -> Asked<C> {
-        let waiter = Waiter { attempt, holds_others, call };
-        let Some(holder) = self.holder else {
+    pub fn ask(&mut self, attempt: Attempt, access: Access, holds_others: bool, call: C) -> Asked<C> {
+        let mut waiter = Waiter { attempt, access, holds_others, is_holder: false, call };
+        if self.holders.is_empty() {
             debug_assert!(self.waiting.is_empty(), "nobody waits for a free grain");
-            debug_assert!(self.verdict.is_none(), "only a holder has a verdict");
-            self.holder = Some(attempt);
             self.waiting.push(waiter);
+            self.grant(attempt, access);
             return Asked::Granted;
-        };
-        if holder.timestamp == attempt.timestamp && holder.count < attempt.count {
-            self.verdict.get_or_insert(Verdict::Aborted);
         }
-        // A holder with a verdict waits for nobody.
-        if self.verdict.is_none() && !waiter.may_wait_for(holder) {
-            return Asked::Dies(waiter.call);
+        if let Some(own) = self.holders.iter_mut().find(|own| own.attempt.timestamp == attempt.timestamp) {
+            if own.attempt.count < attempt.count {
+                own.verdict.get_or_insert(Verdict::Aborted);
+            }
+            waiter.is_holder = own.attempt == attempt;
+            let dead = self.queue(waiter);
+            return Asked::Holds(Vec::from_iter(dead));
         }
-        self.waiting.push(waiter);
-        Asked::Queued
+        if self.may_share(&waiter) {
+            self.waiting.push(waiter);
+            self.grant(attempt, access);
+            return Asked::Holds(self.judge());
+        }
+        self.queue(waiter).map_or(Asked::Queued, Asked::Dies)
     }
 
     /// An attempt has ended. Returns its calls that have not run.
     pub fn decide(&mut self, attempt: Attempt, verdict: Verdict) -> Vec<C> {
-        if self.holder == Some(attempt) {
-            self.verdict.get_or_insert(verdict);
+        if let Some(holder) = self.holders.iter_mut().find(|holder| holder.attempt == attempt) {
+            holder.verdict.get_or_insert(verdict);
         }
         self.remove(|waiter| waiter.attempt == attempt)
     }
 
-    /// The next step of the held grain.
+    /// The next step of the held grain. No call runs at this time.
     pub fn step(&mut self) -> Step<C> {
-        if let Some(verdict) = self.verdict {
-            return Step::End(verdict);
+        self.calling = None;
+        if let Some(end) =
+            self.holders.iter().find_map(|holder| Some(Step::End(holder.attempt, holder.verdict?)))
+        {
+            return end;
         }
-        let own = self.waiting.iter().position(|waiter| Some(waiter.attempt) == self.holder);
-        sabotage!(T7Pass, let own = own.filter(|at| *at == 0));
-        own.map_or(Step::Wait, |at| Step::Run(self.waiting.remove(at).call))
+        let is_alone = self.holders.len() == 1;
+        let may_run = |waiter: &Waiter<C>| waiter.is_holder && (is_alone || waiter.access == Access::Read);
+        let next = self.waiting.iter().position(may_run);
+        sabotage!(T7Pass, let next = next.filter(|at| *at == 0));
+        let Some(Waiter { attempt, access, call, .. }) = next.map(|at| self.waiting.remove(at)) else {
+            // No answer names the grain to a holder whose first call has left, so no verdict would come.
+            let has_call = |attempt| self.waiting.iter().any(|waiter| waiter.attempt == attempt);
+            let unused = self.holders.iter().find(|holder| !holder.has_run && !has_call(holder.attempt));
+            return unused.map_or(Step::Wait, |holder| Step::End(holder.attempt, Verdict::Aborted));
+        };
+        let holder =
+            self.holders.iter_mut().rfind(|holder| holder.attempt == attempt).expect("it is a holder");
+        holder.has_run = true;
+        if access == Access::Write {
+            holder.access = access;
+        }
+        Step::Run(call)
     }
 
-    /// Gives the lock to the oldest attempt that waits. Returns the calls whose attempts must abort now.
-    pub fn release(&mut self) -> Vec<C> {
-        let released = self.holder;
-        let mut dead = self.remove(|waiter| Some(waiter.attempt) == released);
-        // Of two attempts of one transaction, the earlier has ended.
-        let next =
-            self.waiting.iter().map(|waiter| waiter.attempt).min_by_key(|next| (next.timestamp, !next.count));
-        (self.holder, self.verdict) = (next, None);
-        sabotage!(T8Again, return dead);
-        match next {
-            Some(holder) => dead.extend(self.remove(|waiter| !waiter.may_wait_for(holder))),
-            None => self.waiting = Vec::new(),
+    /// The running call of this reader calls another grain. Returns the calls whose attempts must abort now.
+    pub fn note_call(&mut self, attempt: Attempt) -> Vec<C> {
+        sabotage!(Q10Calls, return Vec::new());
+        self.calling = Some(attempt);
+        self.judge()
+    }
+
+    /// Makes the only holder a writer. False if there are others.
+    pub fn upgrade(&mut self) -> bool {
+        let [only] = &mut self.holders[..] else { return false };
+        only.access = Access::Write;
+        true
+    }
+
+    /// Work outside of transactions waits for the grain, which overlapping readers could keep for ever.
+    pub fn drain(&mut self) {
+        self.is_draining = true;
+    }
+
+    /// Frees the grain of one holder. After the last, the oldest attempt that waits gets it, with the readers that may
+    /// share it. Returns the calls whose attempts must abort now.
+    pub fn release(&mut self, attempt: Attempt) -> Vec<C> {
+        self.holders.retain(|holder| holder.attempt != attempt);
+        let mut dead = self.remove(|waiter| waiter.attempt == attempt);
+        self.is_draining &= !self.holders.is_empty();
+        let staying_count = self.holders.len();
+        while let Some(&Waiter { attempt, access, .. }) = self.next_holder() {
+            self.grant(attempt, access);
         }
-        debug_assert!(
-            next.is_none() || self.waiting.iter().any(|waiter| Some(waiter.attempt) == next),
-            "the holder has a call"
-        );
+        if self.holders.is_empty() {
+            // An idle grain keeps no buffers.
+            *self = Self::default();
+        }
+        sabotage!(T8Again, return dead);
+        if self.holders.len() > staying_count {
+            dead.extend(self.judge());
+        }
         dead
     }
 
-    /// Takes a call back, unless it has begun.
+    /// Takes a call back, unless it has begun. The held grain may have a next step then.
     pub fn withdraw(&mut self, is_meant: impl Fn(&C) -> bool) -> Option<C> {
         self.remove(|waiter| is_meant(&waiter.call)).pop()
     }
@@ -147,7 +218,63 @@ impl<C> Lock<C> {
         std::mem::take(self).remove(|_| true)
     }
 
+    fn next_holder(&self) -> Option<&Waiter<C>> {
+        // Of two attempts of one transaction, the earlier has ended.
+        let others = self.waiting.iter().filter(|waiter| !waiter.is_holder);
+        let oldest = others.min_by_key(|waiter| (waiter.attempt.timestamp, !waiter.attempt.count))?;
+        (self.holders.is_empty() || self.may_share(oldest)).then_some(oldest)
+    }
+
+    fn may_share(&self, reader: &Waiter<C>) -> bool {
+        let is_older_writer = |waiter: &Waiter<C>| {
+            sabotage!(Q10, return false);
+            waiter.access == Access::Write && waiter.attempt <= reader.attempt
+        };
+        reader.access == Access::Read
+            && self.is_shared()
+            && !self.is_draining
+            && self.holders.len() < READERS
+            && self.holders.iter().all(|holder| holder.attempt.timestamp != reader.attempt.timestamp)
+            && !self.waiting.iter().any(is_older_writer)
+    }
+
+    fn grant(&mut self, attempt: Attempt, access: Access) {
+        self.holders.push(Holder { attempt, access, has_run: false, verdict: None });
+        self.waiting.iter_mut().for_each(|waiter| waiter.is_holder |= waiter.attempt == attempt);
+    }
+
+    /// Returns the call if it may not wait.
+    fn queue(&mut self, waiter: Waiter<C>) -> Option<C> {
+        if !waiter.may_wait(&self.holders, self.calling) {
+            return Some(waiter.call);
+        }
+        self.waiting.push(waiter);
+        None
+    }
+
+    fn judge(&mut self) -> Vec<C> {
+        let dead = self.waiting.extract_if(.., |waiter| !waiter.may_wait(&self.holders, self.calling));
+        dead.map(|waiter| waiter.call).collect()
+    }
+
     fn remove(&mut self, goes: impl Fn(&Waiter<C>) -> bool) -> Vec<C> {
         self.waiting.extract_if(.., |waiter| goes(waiter)).map(|waiter| waiter.call).collect()
+    }
+}
+
+impl<C> Waiter<C> {
+    fn may_wait(&self, holders: &[Holder], calling: Option<Attempt>) -> bool {
+        let shares = self.is_holder && self.access == Access::Read;
+        // A holder with a verdict waits for nobody.
+        let undecided = holders.iter().take_while(|_| !shares).filter(|holder| holder.verdict.is_none());
+        undecided.map(|holder| holder.attempt).chain(calling).all(|holder| self.may_wait_for(holder))
+    }
+
+    fn may_wait_for(&self, holder: Attempt) -> bool {
+        sabotage!(T8, return true);
+        match self.attempt.timestamp == holder.timestamp {
+            true => self.attempt.count >= holder.count,
+            false => !self.holds_others || self.attempt.timestamp < holder.timestamp,
+        }
     }
 }

@@ -3,7 +3,7 @@
 use millet_core::{Epoch, ErrorKind, GrainId, PlatformError, Ran, SessionId, limits, sabotage, store::Part};
 use serde::{Deserialize, Serialize};
 
-use super::{fault::Fault, is_change};
+use super::{fault::Fault, is_change, lock::Access};
 use crate::errors::reason;
 
 /// What a joined call and all calls below it have done. Its answer carries this.
@@ -17,6 +17,9 @@ pub struct Members {
     pub abort: Option<Abort>,
     /// Whether one of these calls has changed or sent anything.
     pub has_changed: bool,
+    /// What the call wanted that has met a conflict. On the wire it follows the answer.
+    #[serde(skip)]
+    pub wanted: Access,
 }
 
 /// A held grain.
@@ -32,6 +35,20 @@ pub struct Member {
     pub call_count: u32,
     /// Its states after the last of them.
     pub parts: Vec<Part>,
+    /// On the wire it follows the answer.
+    #[serde(skip)]
+    pub standing: Standing,
+}
+
+/// How a grain is held. The default is that of a build without a queue.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug, Serialize, Deserialize)]
+pub struct Standing {
+    /// The attempt has seen changes that wait in the queue of the grain's node.
+    pub is_ahead: bool,
+    /// That queue may free the grain. A reader of stored data stays held, so that it joins no line.
+    pub is_offered: bool,
+    /// How much waits for the grain, if the attempt has it alone.
+    pub contention: u32,
 }
 
 /// Why an attempt must abort.
@@ -110,6 +127,9 @@ impl Members {
 
     /// Adds what an answer has carried.
     pub fn merge(&mut self, other: Self) {
+        if self.abort.is_none() {
+            self.wanted = other.wanted;
+        }
         other.abort.into_iter().for_each(|abort| self.abort(abort));
         other.held.into_iter().for_each(|member| self.add(member));
         self.unanswered.extend(other.unanswered);
@@ -145,7 +165,7 @@ impl Members {
     }
 
     /// Takes the parts of the commit. With `only`, other grains are checked and not changed. There are none if one grain
-    /// was only read: its lease covers that, as it does for any turn.
+    /// has only shown stored data: its lease covers that, as it does for any turn.
     pub fn take_parts(&mut self, only: Option<&GrainId>) -> Vec<Part> {
         let mut parts = Vec::new();
         for member in &mut self.held {
@@ -154,6 +174,13 @@ impl Members {
             parts.extend(member.parts.drain(..).map(kept));
         }
         sabotage!(T3, parts.retain(is_change));
-        if self.held.len() == 1 && !parts.iter().any(is_change) { Vec::new() } else { parts }
+        sabotage!(
+            Q1,
+            if let ([one], false) = (&mut self.held[..], parts.iter().any(is_change)) {
+                one.standing = Standing::default();
+            }
+        );
+        let is_covered = matches!(&self.held[..], [one] if !one.standing.is_ahead);
+        if is_covered && !parts.iter().any(is_change) { Vec::new() } else { parts }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! - Transactions: `attempt`, `lock` (who waits, who gives way), `members` (what an attempt has met), `ending`.
 //! - Inboxes: `plan` (what runs, waits or is parked), `fault`, `deaths`.
-//! - Turns that run again: `ids`, `retry`, `allowance`. Shared commits: `group`.
+//! - Turns that run again: `ids`, `retry`, `allowance`.
+//! - Staged commits: `queue` (their order, and what a failure takes along), `group` (merging), `route` (which queue).
 
 pub mod allowance;
 mod attempt;
@@ -14,7 +15,9 @@ pub mod ids;
 pub mod lock;
 pub mod members;
 pub mod plan;
+pub mod queue;
 pub mod retry;
+pub mod route;
 #[cfg(test)]
 mod tests;
 

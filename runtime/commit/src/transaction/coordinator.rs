@@ -3,46 +3,42 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use millet_core::{
-    BootTime, BoxFuture, CallError, Envelope, ErrorKind, GrainId, Outcome, Ran, Sender, SessionId,
-    marks::TransactionMark,
-    store::{Commit, MessageId, StoreError},
-    wait::Backoff,
+    BootTime, BoxFuture, CallError, Envelope, ErrorKind, Outcome, Ran, Sender, marks::TransactionMark,
+    store::MessageId, wait::Backoff,
 };
 
-use super::scope::record_answer;
+use super::joining::record_answer;
 use crate::{
     Active, Cause, Counter, Retry,
     errors::{fail, reason},
-    history::entry::name_partners,
     rules::{
-        Attempt, Timestamp, Verdict, ending,
+        Attempt, Timestamp,
         fault::Fault,
-        is_change,
+        lock::Access,
         members::{Abort, Members},
         millis,
     },
     state::{Joined, LockRequest},
-    wire::{Join, Kind},
+    wire::{self, Join},
 };
 
 /// Between attempts that have met a fault. After a conflict the next one waits in a lock's queue instead.
-const BACKOFF: Backoff = Backoff::from_millis(5, 250);
+pub(super) const BACKOFF: Backoff = Backoff::from_millis(5, 250);
 /// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller hears a certain answer.
 const RESERVE: Duration = Duration::from_millis(500);
-/// The time for one try to tell a verdict.
-const TELL_WITHIN: Duration = Duration::from_secs(1);
 /// An overload that lasts longer is not retried, as for a player at the bound of stored answers.
 const LONG_OVERLOAD: Duration = Duration::from_secs(60);
 
-struct Coordinator {
-    root: Active,
+pub(super) struct Coordinator {
+    pub(super) root: Active,
     /// With the deadline of the attempts.
-    call: Envelope,
+    pub(super) call: Envelope,
     /// The caller's deadline.
-    until: BootTime,
+    pub(super) until: BootTime,
     taken: Option<MessageId>,
-    attempt: Attempt,
+    pub(super) attempt: Attempt,
 }
 
 impl Active {
@@ -75,12 +71,13 @@ impl Active {
 }
 
 impl Coordinator {
-    async fn run(mut self, first: BoxFuture<'static, Joined>) -> Outcome {
+    async fn run(mut self, first: impl Future<Output = Joined>) -> Outcome {
         // Stored work counts the deaths that it may cause (T17). So only its first try gets over a lost call, and only one.
         let work = Retry::of(&self.call.context).filter(|retry| retry.work.is_some());
         let mut has_lost_a_call = false;
         let (mut joined, mut backoff) = (settled(first.await, Members::default()), BACKOFF);
         let outcome = loop {
+            let wanted = joined.1.wanted;
             let abort = match self.finish(joined.0, joined.1).await {
                 Ok(outcome) => break outcome,
                 Err(abort) => abort,
@@ -104,7 +101,7 @@ impl Coordinator {
             }
             self.root.node().count(Counter::Repeated, 1);
             self.attempt = self.attempt.next(self.root.node().clock.wall_ms());
-            joined = Box::pin(self.try_again(abort)).await;
+            joined = Box::pin(self.try_again(abort, wanted)).await;
         };
         let counter = match &outcome {
             Ok(_) => Counter::Committed,
@@ -116,23 +113,25 @@ impl Coordinator {
     }
 
     /// After a conflict, it first waits for that grain while it holds nothing.
-    async fn try_again(&self, last: Abort) -> (Outcome, Members) {
+    async fn try_again(&self, last: Abort, wanted: Access) -> (Outcome, Members) {
         let mut members = Members::default();
         if let Abort::Conflict(grain) = last
             && grain != self.call.target
         {
             let longer_ms = millis(self.until.since(self.call.deadline));
-            let join = Kind::Join(Join {
+            let join = Join {
                 attempt: self.attempt,
                 holds_others: false,
                 longer_ms,
                 call: None,
                 rows: None,
-            });
+                access: Some(wanted),
+            };
             let sender = Some(Sender { session: self.attempt.timestamp.session, epoch: None });
             let (request, chain) = (self.call.request, self.call.chain.clone());
-            let envelope = Envelope { sender, request, chain, ..join.to(&grain, self.call.deadline) };
-            record_answer(&mut members, &grain, self.root.node().owners.call(envelope).await, None);
+            let plain = wire::envelope(&grain, wire::METHOD, Bytes::new(), self.call.deadline);
+            let answer = self.root.send_join(join, Envelope { sender, request, chain, ..plain }).await;
+            record_answer(&mut members, &grain, answer, None);
         }
         match &members.abort {
             Some(abort) => (fail(abort.error()), members),
@@ -140,13 +139,25 @@ impl Coordinator {
         }
     }
 
-    fn call_root(&self, holds_others: bool) -> BoxFuture<'static, Joined> {
+    fn call_root(&self, holds_others: bool) -> impl Future<Output = Joined> + use<> {
         let &Self { attempt, until, taken, .. } = self;
         let call = Some((self.call.clone(), if taken.is_some() { Cause::Message } else { Cause::Call }));
         let callers =
             (attempt.count > 0 && !holds_others).then(|| self.root.callers_of(&self.call)).flatten();
+        let access =
+            self.root.access_of(self.call.method).ok().filter(|_| taken.is_none()).unwrap_or_default();
         self.root.join(
-            LockRequest { attempt, holds_others, until, call, taken, callers, cargo: None },
+            LockRequest {
+                attempt,
+                access,
+                holds_others,
+                knows_queues: true,
+                until,
+                call,
+                taken,
+                callers,
+                cargo: None,
+            },
             self.call.deadline,
         )
     }
@@ -168,83 +179,7 @@ impl Coordinator {
             }
             (outcome, _) => return self.commit(outcome, members).await,
         };
-        self.tell_others(&members, Verdict::Aborted);
-        self.root.decide(self.attempt, Verdict::Aborted);
-        ended
-    }
-
-    /// A method's own error rests on reads too, so these are checked. The first grain has taken its changes back then, and
-    /// may have added the stored answer of a request with an id.
-    async fn commit(&self, outcome: Outcome, mut members: Members) -> Result<Outcome, Abort> {
-        let mut parts = members.take_parts(outcome.is_err().then_some(&self.call.target));
-        name_partners(&mut parts);
-        let has_changes = parts.iter().any(is_change);
-        let stored = match Commit::new(parts) {
-            Ok(commit) if commit.parts().is_empty() => Ok(()),
-            Ok(commit) => self.root.store(&commit, self.call.deadline).await,
-            Err(error) => Err(error),
-        };
-        let verdict = ending::verdict(&stored, has_changes);
-        self.tell_others(
-            &members,
-            if outcome.is_ok() || verdict == Verdict::Stale { verdict } else { Verdict::Aborted },
-        );
-        let blocked = |error: StoreError| Fault::Blocked.named_in(error.to_string());
-        let ended = match stored {
-            Ok(()) => Ok(self.root.checked(outcome).await),
-            Err(StoreError::Unknown(why)) if verdict == Verdict::Unknown => Ok(fail(ErrorKind::Unknown {
-                why: format!("the transaction's commit may be stored or not: {why}"),
-            })),
-            Err(error @ (StoreError::Unknown(_) | StoreError::Unavailable(_))) => {
-                Err(Abort::Retryable(blocked(error)))
-            }
-            Err(error) if verdict == Verdict::Stale => Err(Abort::Retryable(blocked(error))),
-            Err(error @ StoreError::Full(_)) => Ok(fail(ErrorKind::Aborted { why: blocked(error) })),
-            Err(error) => Ok(fail(ErrorKind::Aborted { why: error.to_string() })),
-        };
-        self.root.decide(self.attempt, verdict);
-        ended
-    }
-
-    fn tell_others(&self, members: &Members, verdict: Verdict) {
-        let held = members.held.iter().map(|member| (&member.grain, Some(member.session)));
-        for (grain, session) in held.chain(members.unanswered.iter().map(|grain| (grain, None))) {
-            if *grain != self.call.target {
-                self.tell(grain, session, verdict);
-            }
-        }
-    }
-
-    /// A grain that does not hear it waits until the deadline, and may end then (T1).
-    fn tell(&self, grain: &GrainId, session: Option<SessionId>, verdict: Verdict) {
-        let (node, until) = (self.root.node().clone(), self.until);
-        let mut envelope =
-            Kind::Decide(self.attempt, verdict).to(grain, node.clock.boottime().after(TELL_WITHIN));
-        let peer = session.filter(|session| *session != self.attempt.timestamp.session);
-        // A call would wait for a shard that is being handed over, and the shard waits for this verdict.
-        if peer.is_none() && node.owners.dispatch_here(envelope.clone()).is_some() && session.is_some() {
-            return;
-        }
-        let sent = peer.and_then(|peer| node.owners.send_to(peer, &mut envelope));
-        let told = async move {
-            if let Some(sent) = sent
-                && sent.await.is_ok()
-            {
-                return;
-            }
-            let mut backoff = BACKOFF;
-            loop {
-                envelope.deadline = node.clock.boottime().after(TELL_WITHIN);
-                let Err(CallError::Platform(error)) = node.owners.call(envelope.clone()).await else {
-                    return;
-                };
-                if matches!(Abort::of(&error), Abort::Final(_)) || node.clock.boottime() >= until {
-                    return;
-                }
-                tokio::time::sleep(backoff.pause()).await;
-            }
-        };
-        self.root.node().spawner.spawn("verdict", Box::pin(told));
+        self.abort(ended, &members).await
     }
 }
 

@@ -4,16 +4,15 @@
 use std::{
     pin::Pin,
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 
 use futures::future::join_all;
 use millet_core::{
-    BootTime, BoxFuture, CallError, Chain, Envelope, ErrorKind, GrainId, Outcome, PlatformError, RequestId,
-    sabotage,
+    BootTime, BoxFuture, Chain, Envelope, ErrorKind, GrainId, Outcome, PlatformError, RequestId, sabotage,
 };
 use parking_lot::Mutex;
 
+use super::joining::{Answered, record_answer};
 use crate::{
     Active, Commits, Try,
     errors::{fail, unanswered},
@@ -21,15 +20,13 @@ use crate::{
     rules::{
         Attempt,
         fault::Fault,
+        lock::Access,
         members::{Abort, Members},
         millis,
     },
-    wire::{self, Join, Kind, Returned},
+    state::LockRequest,
+    wire::{self, Join},
 };
-
-/// So long an attempt waits for a grain that is between two owners. Its shard may be waiting for a grain that the attempt
-/// holds, and a failover should not stop the grains of other nodes.
-const OWNER_PATIENCE: Duration = Duration::from_millis(2);
 
 tokio::task_local! {
     static SCOPE: Arc<Scope>;
@@ -39,6 +36,7 @@ tokio::task_local! {
 pub struct Scope {
     active: Active,
     attempt: Attempt,
+    knows_queues: bool,
     /// The transaction's deadline.
     until: BootTime,
     /// Ends with this turn's grain.
@@ -48,7 +46,7 @@ pub struct Scope {
     members: Mutex<Members>,
     cargo: Arc<Cargo>,
     /// Calls that the method no longer waits for. Their answers name the grains that need a verdict.
-    dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Outcome>)>>,
+    dropped: Mutex<Vec<(GrainId, BoxFuture<'static, Answered>)>>,
 }
 
 impl Commits {
@@ -61,14 +59,24 @@ impl Commits {
 impl Scope {
     pub(super) fn new(
         active: Active,
-        attempt: Attempt,
-        until: BootTime,
+        &LockRequest { attempt, until, knows_queues, .. }: &LockRequest,
         chain: Chain,
         request: RequestId,
         cargo: Arc<Cargo>,
     ) -> Arc<Self> {
         let (detached, members, dropped) = Default::default();
-        Arc::new(Self { active, attempt, until, chain, request, detached, members, cargo, dropped })
+        Arc::new(Self {
+            active,
+            attempt,
+            knows_queues,
+            until,
+            chain,
+            request,
+            detached,
+            members,
+            cargo,
+            dropped,
+        })
     }
 
     /// Gives calls through detached references the same ids in every attempt, apart from those of the turn's other calls.
@@ -146,17 +154,17 @@ impl Scope {
                 holds_others: true,
                 longer_ms: millis(self.until.since(deadline)),
                 call: Some((call.method.0, call.args.clone())),
-                rows: None,
+                rows: Some(self.cargo.contents().rows.clone()),
+                access: self.knows_queues.then(Access::default),
             };
-            let (Ok(args) | Err(args)) = wire::encode_with_rows(&Kind::Join(join), &self.cargo);
+            self.active.note_call(self.attempt);
             let (method, chain) = (wire::METHOD, self.chain.clone());
-            let envelope = Envelope { method, args, deadline, chain, ..call };
-            let sent = self.active.node().owners.call_within(envelope, OWNER_PATIENCE);
+            let sent = self.active.send_join(join, Envelope { method, deadline, chain, ..call });
             let mut flight = Flight { scope: &self, grain: &grain, answer: None };
             let answer = flight.answer.insert(sent).await;
             flight.answer = None;
             let mut members = self.members.lock();
-            if let Err(CallError::Platform(error)) = &answer
+            if let Err(error) = &answer
                 && matches!(error.kind(), ErrorKind::Unavailable { .. })
             {
                 members.abort(Abort::Conflict(grain.clone()));
@@ -179,7 +187,7 @@ impl Scope {
 struct Flight<'a> {
     scope: &'a Scope,
     grain: &'a GrainId,
-    answer: Option<BoxFuture<'static, Outcome>>,
+    answer: Option<BoxFuture<'static, Answered>>,
 }
 
 impl Drop for Flight<'_> {
@@ -188,30 +196,4 @@ impl Drop for Flight<'_> {
             self.scope.dropped.lock().push((self.grain.clone(), answer));
         }
     }
-}
-
-/// Adds the answer to a [`Join`]. Returns what the method has returned, if it has.
-pub(super) fn record_answer(
-    members: &mut Members,
-    grain: &GrainId,
-    answer: Outcome,
-    cargo: Option<&Cargo>,
-) -> Option<Returned> {
-    let answer = match answer {
-        Ok(bytes) => wire::decode_with_rows(&bytes).map_err(PlatformError::new),
-        Err(CallError::Platform(error)) if matches!(error.kind(), ErrorKind::NoSuchMethod { .. }) => {
-            Err(ErrorKind::Aborted {
-                why: "its node has a build without transactions; finish the upgrade".into(),
-            }
-            .into())
-        }
-        Err(CallError::Platform(error)) => Err(error),
-        Err(CallError::App(_)) => Err(unanswered().into()),
-    };
-    let ((returned, below), rows) = answer.inspect_err(|error| members.note_failure(grain, error)).ok()?;
-    members.merge(below);
-    if let (Some(cargo), Some(rows)) = (cargo, rows) {
-        cargo.receive(rows, if let Some(Returned::Value(value)) = &returned { Some(value) } else { None });
-    }
-    returned
 }

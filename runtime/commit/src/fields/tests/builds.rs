@@ -291,8 +291,11 @@ fn a_table_takes_176_bytes() {
 fn a_build_that_carries_no_rows_reads_the_value_before_them() {
     let cargo = Cargo::default();
     cargo.add(Carried { ty: 5, stored: "{}".into(), unknown: None, is_taken: false });
-    let bytes = wire::encode_with_rows(&7, &cargo).unwrap();
-    assert_eq!(bytes, b"\x07\x81\x92\x93\0\0\0\0\x94\x05\xc4\x02{}\xc0\xc2"[..]);
-    assert_eq!(wire::decode(&bytes), Ok(7_u8));
-    assert!(matches!(wire::decode_with_rows(&bytes[..1]), Ok((7_u8, None))));
+    let rows = cargo.contents().rows.clone();
+    let bytes = wire::Answer { returned: None, members: Default::default(), rows }.encode().unwrap();
+    let (alone, rest) = bytes.split_at(7);
+    assert_eq!(alone, b"\x92\xc0\x94\x90\x90\xc0\xc2", "as 0.1.1 has it");
+    assert_eq!(rest, b"\x81\x92\x93\0\0\0\0\x94\x05\xc4\x02{}\xc0\xc2\x92\x90\xa5Write");
+    assert_eq!(wire::decode(&bytes), Ok(((), crate::rules::members::Members::default())));
+    assert_eq!([alone, &bytes].map(|bytes| wire::Answer::decode(bytes).unwrap().rows.len()), [0, 1]);
 }

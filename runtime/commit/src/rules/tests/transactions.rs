@@ -11,7 +11,7 @@ use crate::rules::{
     ending::{self, Ending},
     fault::Fault,
     group::Group,
-    lock::{Asked, Lock, Step},
+    lock::{Access, Asked, Lock, Step},
     members::{Abort, Member, Members},
 };
 
@@ -33,6 +33,7 @@ fn member(key: u64, hold: u64, call_count: u32, change: Change) -> Member {
         hold: (EPOCH, hold),
         call_count,
         parts: vec![part(key, "s", change)],
+        standing: Default::default(),
     }
 }
 
@@ -50,31 +51,37 @@ fn t8_who_holds_others_waits_only_for_a_younger_holder() {
         (5, 1, true),
     ];
     let asked = calls.map(|(ms, count, holds_others)| {
-        lock.ask(attempt(ms, count), holds_others, 10 * ms + u64::from(count))
+        lock.ask(attempt(ms, count), Access::Write, holds_others, 10 * ms + u64::from(count))
     });
-    assert_eq!(asked[..3], [Asked::Granted, Asked::Dies(50), Asked::Dies(60)]);
+    assert_eq!(asked[..3], [Asked::Granted, Asked::Holds(vec![50]), Asked::Dies(60)]);
     assert_eq!([lock.step(), lock.step(), lock.step()], [Step::Run(51), Step::Run(51), Step::Wait]);
-    assert_eq!((lock.waiting_count(), lock.release(), lock.holder()), (4, vec![40, 30], Some(attempt(3, 1))));
+    assert_eq!(
+        (lock.waiting_count(), lock.release(attempt(5, 1)), lock.holders().next()),
+        (4, vec![40, 30], Some(attempt(3, 1)))
+    );
     assert!(lock.waiting().eq(&[61, 31]));
-    assert_eq!((lock.withdraw(|call| *call == 61), lock.close(), lock.holder()), (Some(61), vec![31], None));
+    assert_eq!(
+        (lock.withdraw(|call| *call == 61), lock.close(), lock.holders().next()),
+        (Some(61), vec![31], None)
+    );
 }
 
 #[test]
 fn t7_only_its_verdict_or_its_next_attempt_ends_a_hold() {
     let mut lock = Lock::default();
-    lock.ask(attempt(5, 0), false, 'a');
-    lock.ask(attempt(4, 1), false, 'b');
+    lock.ask(attempt(5, 0), Access::Write, false, 'a');
+    lock.ask(attempt(4, 1), Access::Write, false, 'b');
     assert_eq!((lock.decide(attempt(4, 1), Verdict::Committed), lock.step()), (vec!['b'], Step::Run('a')));
     let mut decided = lock.clone();
     decided.decide(attempt(5, 0), Verdict::Committed);
     assert_eq!(
-        (decided.ask(attempt(6, 0), true, 'c'), decided.step()),
-        (Asked::Queued, Step::End(Verdict::Committed))
+        (decided.ask(attempt(6, 0), Access::Write, true, 'c'), decided.step()),
+        (Asked::Queued, Step::End(attempt(5, 0), Verdict::Committed))
     );
-    lock.ask(attempt(5, 0).next(9), false, 'c');
+    lock.ask(attempt(5, 0).next(9), Access::Write, false, 'c');
     assert_eq!(
-        (lock.step(), lock.release(), lock.holder()),
-        (Step::End(Verdict::Aborted), vec![], Some(attempt(5, 1)))
+        (lock.step(), lock.release(attempt(5, 0)), lock.holders().next()),
+        (Step::End(attempt(5, 0), Verdict::Aborted), vec![], Some(attempt(5, 1)))
     );
 }
 
@@ -168,6 +175,7 @@ fn merged_turns_have_the_first_version_the_last_value_and_a_fence() {
         assert_eq!(group.add(&part(1, "read", Change::Check)), None);
         assert_eq!(group.add(&part(1, slot, Change::Clear).with_sent(vec![sent(1)])), Some(Version(5)));
         assert_eq!(group.add(&last.clone().with_sent(vec![sent(2)])), Some(Version(5)));
+        group.drop_needless_checks();
         let parts = group.into_commit().unwrap().into_parts();
         assert_eq!((parts.len(), parts.last()), (part_count, Some(&last.with_sent(vec![sent(1), sent(2)]))));
     }
@@ -189,7 +197,10 @@ fn a_group_takes_turns_up_to_each_limit_of_a_commit() {
     ];
     for (with, limit) in kinds {
         let mut group = Group::default();
-        group.add(&with(10));
+        let earlier = with(10);
+        let before = Part::new(Write { version: Version(3), ..earlier.write() }, Change::Check);
+        group.add(&before);
+        group.add(&earlier);
         assert_eq!([10, 9].map(|left| group.has_room_for(&[with(limit - left)])), [true, false]);
     }
 }

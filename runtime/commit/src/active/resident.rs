@@ -1,20 +1,30 @@
-//! What this crate needs of an activation and of its grain. The runtime implements both.
+//! What this crate needs of an activation. The runtime implements it.
 
 use std::{sync::Arc, time::Duration};
 
-use crate::fields::{Owner, field::Visitor, slots::Slot};
 use bytes::Bytes;
 use millet_core::{
-    BoxFuture, Envelope, ErrorKind, MethodId, Outcome,
+    Envelope, ErrorKind, GrainId, MethodId,
     marks::{Fingerprint, Marks},
 };
 
-use crate::{Node, Try, history::Terms};
+use super::{Active, queue::CommitQueue};
+use crate::{
+    Node,
+    fields::{Owner, slots::Slot},
+    history::Terms,
+};
 
 /// An activation. Until it has lent its grain once, it may have no lease and no token.
 pub trait Resident: Owner {
     /// Its node.
     fn node(&self) -> &Arc<Node>;
+    /// The queue of its node.
+    fn queue(&self) -> &CommitQueue;
+    /// `None` once its node has stopped.
+    fn neighbours(&self) -> Option<Arc<dyn Neighbours>>;
+    /// Whether a call, a timer or other work waits for its grain, which is lent.
+    fn is_wanted(&self) -> bool;
     /// The options of its type.
     fn settings(&self) -> Settings;
     /// `None` unless its type has history.
@@ -33,50 +43,19 @@ pub trait Resident: Owner {
     fn end(self: Arc<Self>, why: &ErrorKind);
 }
 
-/// A grain between two plain turns. Nothing else runs on it.
-pub trait Lent: Send {
-    /// Shows its states and tables.
-    fn visit(&mut self, see: Visitor<'_>);
-    /// Runs a method after the entry check. It saves nothing, and the outcome has not passed the exit check.
-    fn run(&mut self, call: Envelope, cause: Cause, running: Option<Arc<Try>>) -> BoxFuture<'_, Finished>;
-    /// Shows the node's hooks a request that has this stored answer. They may refuse it.
-    fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome;
-    /// Waits for commits that are under way, and saves write-behind states.
-    fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>>;
-    /// Whether a turn has panicked or a save has failed, so that the activation ends after this loan.
-    fn is_broken(&self) -> bool;
-}
-
-/// How the method of a lent grain has ended.
-pub struct Finished {
-    /// What its caller gets.
-    pub outcome: Outcome,
-    /// Whether that is an error, also if it has the form of a value.
-    pub has_failed: bool,
-    /// Whether one of its sends was refused.
-    pub has_failed_send: bool,
-}
-
-impl From<Outcome> for Finished {
-    fn from(outcome: Outcome) -> Self {
-        Self { has_failed: outcome.is_err(), outcome, has_failed_send: false }
-    }
-}
-
-/// Why a method of a lent grain runs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Cause {
-    /// A call of a marked method has come through the mailbox.
-    Call,
-    /// Another grain has called it in a transaction.
-    Joined,
-    /// A message of the inbox.
-    Message,
+/// The activations of a node. A transaction reaches them without encoding its requests.
+pub trait Neighbours: Send + Sync {
+    /// The grain's activation, also if it is ending.
+    fn find(&self, grain: &GrainId) -> Option<Active>;
+    /// The activation that takes this request of a transaction now. With `None` it goes through the directory.
+    fn admit(&self, request: &mut Envelope) -> Option<Active>;
 }
 
 /// The options of a grain type that concern its commits.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
+    /// Whether every turn may run on changes that are not stored yet.
+    pub is_hot: bool,
     /// How many calls may wait for the grain.
     pub waiting_calls: usize,
     /// How long the answer to a request with an id is kept.

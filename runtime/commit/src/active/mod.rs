@@ -1,12 +1,16 @@
 //! The handle through which the runtime and every feature reach an activation.
 
+pub(crate) mod queue;
+pub(crate) mod resident;
+
 use std::{sync::Arc, time::Duration};
 
 use crate::fields::Owner;
 use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, marks::Marks};
 use parking_lot::MutexGuard;
 
-use crate::{Commits, Lent, Node, Resident, errors::fail, state::State};
+use crate::{Commits, Lent, Node, errors::fail, state::State};
+use resident::Resident;
 
 /// An activation with its [`Commits`].
 #[derive(Clone)]
@@ -90,6 +94,10 @@ impl Active {
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.commits.state()
+    }
+
+    pub(crate) fn queue(&self) -> MutexGuard<'_, queue::Contents> {
+        self.resident.queue().lock()
     }
 
     pub(crate) fn owner(&self) -> &dyn Owner {

@@ -1,0 +1,101 @@
+//! What a node's queue of commits holds, behind one mutex. `pipeline` and `transaction` fill it, and `sending` empties it.
+
+use std::{
+    cmp::Ordering,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use millet_core::store::Version;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::oneshot;
+
+use super::Active;
+use crate::{
+    history::journal::Recorded,
+    rules::{
+        Attempt,
+        queue::{Queue, Ticket},
+        route::Handed,
+    },
+};
+
+/// The commits that the activations of one node count as stored, until they are.
+#[derive(Default)]
+pub struct CommitQueue(Mutex<Contents>);
+
+#[derive(Default)]
+pub(crate) struct Contents {
+    pub(crate) stages: Queue<Released, oneshot::Sender<Ended>>,
+    /// By the number of their hold. A hold takes its offer back before it ends, so both sides agree on the outcome (Q5).
+    pub(crate) offers: BTreeMap<u64, Offer>,
+    /// The requests that are retried without a queue (Q9). They outlive the activation at which they began.
+    pub(crate) refused: BTreeSet<u128>,
+}
+
+/// An activation in the queue, compared by identity.
+#[derive(Clone)]
+pub(crate) struct Released(pub(crate) Active);
+
+/// A held grain that the queue may free.
+pub(crate) struct Offer {
+    pub(crate) active: Active,
+    pub(crate) attempt: Attempt,
+    pub(crate) recorded: Option<Box<Recorded>>,
+    pub(crate) taken: Option<(Place, Taken)>,
+}
+
+/// What the queue has taken of a held grain.
+pub(crate) enum Taken {
+    /// Its changes, which get these versions in their order.
+    Kept(Vec<Version>),
+    /// Only checks, because the transaction answers with its own error.
+    Checked,
+}
+
+/// Where an activation's last commit is.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Place {
+    pub(crate) ticket: Ticket,
+    /// How many stages the activation was in with it.
+    pub(crate) depth: usize,
+}
+
+/// The end of a transaction's commit.
+pub(crate) struct Ended {
+    pub(crate) handed: Handed,
+    /// The released activations have passed the exit check (R12). They may end in order at any time after it.
+    pub(crate) is_checked: bool,
+}
+
+impl CommitQueue {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Contents> {
+        self.0.lock()
+    }
+}
+
+impl From<Handed> for Ended {
+    fn from(handed: Handed) -> Self {
+        Self { handed, is_checked: false }
+    }
+}
+
+impl Ord for Released {
+    fn cmp(&self, other: &Self) -> Ordering {
+        Arc::as_ptr(&self.0.commits).cmp(&Arc::as_ptr(&other.0.commits))
+    }
+}
+
+impl PartialOrd for Released {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Released {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Released {}

@@ -1,0 +1,130 @@
+//! Takes the stages of a node's queue to the store, and gives each activation and transaction its outcome.
+//!
+//! One task sends a stage, and then those that were behind it.
+
+use std::sync::atomic::Ordering;
+
+use millet_core::{limits, sabotage, store::StoreError};
+use tokio::sync::oneshot;
+
+use crate::{
+    Active,
+    active::queue::{Ended, Released},
+    rules::{
+        group::Group,
+        queue::{Stage, Ticket},
+        route::Handed,
+    },
+};
+
+type Transaction = oneshot::Sender<Ended>;
+
+struct Sending {
+    /// Any activation of the node.
+    active: Active,
+    due: Option<Ticket>,
+}
+
+impl Active {
+    /// Sends a stage that has become due.
+    pub(crate) fn send_stage(&self, stage: Ticket) {
+        let sending = Sending { active: self.clone(), due: Some(stage) };
+        self.node().spawner.spawn("commits", Box::pin(sending.run()));
+    }
+}
+
+impl Sending {
+    async fn run(mut self) {
+        while let Some((id, Stage { group, released, transactions })) = self.start() {
+            if let Err(error) = store(group, &released).await {
+                return self.fail(id, released, transactions, &error);
+            }
+            // Each output has its own exit check, which cannot wait for a frozen session.
+            let is_checked = may_leave(&released).await;
+            for transaction in transactions {
+                drop(transaction.send(Ended { handed: Handed::Stored, is_checked }));
+            }
+            released.iter().for_each(|(Released(active), last)| active.commits.note_stored(*last));
+            let mut next = self.active.queue().stages.finish(id);
+            self.due = next.pop();
+            next.into_iter().for_each(|stage| self.active.send_stage(stage));
+        }
+    }
+
+    fn start(&mut self) -> Option<(Ticket, Stage<Released, Transaction>)> {
+        let id = self.due.take()?;
+        let stage = self.active.queue().stages.start(id)?;
+        self.due = Some(id);
+        Some((id, stage))
+    }
+
+    fn fail(
+        &mut self,
+        id: Ticket,
+        released: Vec<(Released, Ticket)>,
+        sent: Vec<Transaction>,
+        error: &StoreError,
+    ) {
+        sabotage!(Q2, let released = {
+            released.iter().for_each(|(Released(active), last)| active.commits.note_stored(*last));
+            Vec::new()
+        });
+        let (failed, behind) = self.remove(id, &released);
+        // An activation of a later stage may be in another one, too, which is still under way.
+        let stood_on = StoreError::Unknown(format!("a commit that it stood on has failed: {error}"));
+        for active in failed {
+            let was_sent = released.iter().any(|(own, _)| *own == active);
+            active.0.note_failed(if was_sent { error } else { &stood_on });
+        }
+        let handed = match error {
+            StoreError::Unknown(why) => Handed::Unknown(why.clone()),
+            error => Handed::Refused(error.to_string()),
+        };
+        sent.into_iter().for_each(|transaction| drop(transaction.send(handed.clone().into())));
+        for transaction in behind.into_iter().flat_map(|stage| stage.transactions) {
+            let why = format!("an earlier commit of its grains has failed: {error}");
+            drop(transaction.send(Handed::Dropped(why).into()));
+        }
+    }
+
+    /// Takes a stage out of the queue, with those that stand on it. Returns the activations that fail now, and these stages.
+    fn remove(
+        &mut self,
+        id: Ticket,
+        released: &[(Released, Ticket)],
+    ) -> (Vec<Released>, Vec<Stage<Released, Transaction>>) {
+        self.due = None;
+        let mut queue = self.active.queue();
+        let behind = queue.stages.fail(id);
+        let all = released.iter().chain(behind.iter().flat_map(|stage| &stage.released));
+        let failed =
+            all.filter(|(Released(active), _)| !active.commits.has_failed.swap(true, Ordering::Relaxed));
+        (failed.map(|(active, _)| active.clone()).collect(), behind)
+    }
+}
+
+/// The node has stopped. Its queue and its activations must not keep each other in memory.
+impl Drop for Sending {
+    fn drop(&mut self) {
+        if let Some((id, stage)) = self.start() {
+            self.remove(id, &stage.released);
+        }
+    }
+}
+
+async fn store(group: Group, released: &[(Released, Ticket)]) -> Result<(), StoreError> {
+    let ((Released(first), _), others) = released.split_first().expect("a stage has an activation");
+    let commit = group.into_commit()?;
+    if !may_leave(others).await {
+        return Err(StoreError::SessionEnded(first.owner().token().session));
+    }
+    first.store(&commit, first.owner().now().after(limits::DEFAULT_DEADLINE)).await
+}
+
+async fn may_leave(released: &[(Released, Ticket)]) -> bool {
+    let mut are_valid = true;
+    for (Released(active), _) in released {
+        are_valid &= active.may_leave().await;
+    }
+    are_valid
+}

@@ -1,0 +1,133 @@
+//! The queue's side of a transaction: takes its commit, and frees the grains of this node before it is stored.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use millet_core::{BoxFuture, ErrorKind, sabotage, store::Commit};
+use tokio::sync::oneshot;
+
+use crate::{
+    Active,
+    active::queue::{Contents, Ended, Offer, Place, Released, Taken},
+    history::journal::Recorded,
+    rules::{Attempt, Verdict, queue::Added, route::Handed},
+    wire::{HandOver, encode},
+};
+
+/// A hold's offer to the queue. Dropping this withdraws it.
+pub(super) struct Offered {
+    /// `None` once it is withdrawn.
+    active: Option<Active>,
+    number: u64,
+}
+
+impl Offered {
+    pub(super) fn new(
+        active: &Active,
+        number: u64,
+        attempt: Attempt,
+        recorded: Option<Box<Recorded>>,
+    ) -> Self {
+        let offer = Offer { active: active.clone(), attempt, recorded, taken: None };
+        active.queue().offers.insert(number, offer);
+        Self { active: Some(active.clone()), number }
+    }
+
+    /// Gives the history's entry back, or says what the queue has taken.
+    pub(super) fn withdraw(mut self) -> Result<Option<Box<Recorded>>, Taken> {
+        let offer = self.remove().expect("only its hold removes an offer");
+        offer.taken.map_or(Ok(offer.recorded), |(_, taken)| Err(taken))
+    }
+
+    fn remove(&mut self) -> Option<Offer> {
+        let active = self.active.take()?;
+        let offer = active.queue().offers.remove(&self.number)?;
+        offer.taken.iter().for_each(|(place, _)| active.commits.note_staged(*place));
+        sabotage!(Q5, {
+            let stale = Offer { active: active.clone(), attempt: offer.attempt, recorded: None, taken: None };
+            active.queue().offers.insert(self.number, stale)
+        });
+        Some(offer)
+    }
+}
+
+impl Drop for Offered {
+    fn drop(&mut self) {
+        self.remove();
+    }
+}
+
+impl Active {
+    pub(crate) fn answer_hand_over(
+        self,
+        HandOver { attempt, holds, parts }: HandOver,
+    ) -> BoxFuture<'static, Result<Bytes, ErrorKind>> {
+        Box::pin(async move {
+            Ok(encode(&match Commit::new(parts) {
+                Ok(commit) => self.hand_in(attempt, &holds, &commit).await.handed,
+                Err(_) => Handed::Declined,
+            }))
+        })
+    }
+
+    /// Gives a commit to this node's queue, ends these holds, and waits for the store.
+    pub(super) async fn hand_in(&self, attempt: Attempt, holds: &[(u64, bool)], commit: &Commit) -> Ended {
+        // A refusal that can be foreseen must end no activation (Q9).
+        let has_room = |(to, budget)| self.node().check_room(to, budget).is_ok();
+        let may_pass = commit.growing_budgets().into_iter().all(has_room);
+        sabotage!(Q9, let may_pass = true);
+        let (done, ended) = oneshot::channel();
+        let taken = may_pass.then(|| self.queue().take(attempt, holds, commit, done)).flatten();
+        let Some((added, released)) = taken else { return Handed::Declined.into() };
+        if added.is_due {
+            self.send_stage(added.stage);
+        }
+        released.into_iter().for_each(|Released(active)| active.decide(attempt, Verdict::Committed));
+        ended.await.unwrap_or_else(|_| Handed::Unknown("its node has stopped".into()).into())
+    }
+
+    /// Whether all that the attempt has seen here is stored. Only a grain that it still holds can say so: a version does
+    /// not name its changes while later turns can share their commit.
+    pub(crate) async fn settle(&self, attempt: Attempt) -> bool {
+        self.commits.stored().await.is_ok() && self.state().lock.is_held_by(attempt)
+    }
+}
+
+impl Contents {
+    /// `None` unless the attempt has all these holds (Q5).
+    fn take(
+        &mut self,
+        attempt: Attempt,
+        holds: &[(u64, bool)],
+        commit: &Commit,
+        done: oneshot::Sender<Ended>,
+    ) -> Option<(Added, Vec<Released>)> {
+        let is_open = |offer: &&Offer| {
+            let has_failed = offer.active.commits.has_failed.load(Ordering::Relaxed);
+            offer.attempt == attempt && offer.taken.is_none() && !has_failed
+        };
+        let offers = holds.iter().map(|(number, _)| self.offers.get(number).filter(is_open));
+        let released: Vec<_> =
+            offers.map(|offer| Some(Released(offer?.active.clone()))).collect::<Option<_>>()?;
+        if released.is_empty() || commit.parts().is_empty() {
+            return None;
+        }
+        let added = self.stages.add(&released, commit.parts(), Some(done));
+        for (&(number, is_kept), active) in holds.iter().zip(&released) {
+            let (offer, grain) =
+                (self.offers.get_mut(&number).expect("it was found"), active.0.owner().grain());
+            let own = || added.changes(commit.parts()).filter(|(part, _)| *part.write().grain == grain);
+            let recorded = offer.recorded.take().filter(|_| is_kept);
+            if let Some(correction) = recorded.and_then(|recorded| recorded.accept(&Vec::from_iter(own()))) {
+                self.stages.amend(&added, &correction);
+            }
+            let taken = if is_kept {
+                Taken::Kept(own().map(|(_, version)| version).collect())
+            } else {
+                Taken::Checked
+            };
+            offer.taken = Some((Place { ticket: added.ticket, depth: self.stages.depth(active) }, taken));
+        }
+        Some((added, released))
+    }
+}
