@@ -154,7 +154,7 @@ impl Scenario for Transactions {
         }
         for (key, grain) in s.grains.iter().enumerate().filter(|(_, grain)| grain.memory.is_some()) {
             actions.extend(those([
-                (grain.lock.holder().is_some(), Action::Crash(key)),
+                (grain.lock.holders().len() > 0, Action::Crash(key)),
                 (grain.held.is_some(), Action::GiveUp(key)),
                 (grain.has_call(), Action::LoseAnswer(key)),
             ]));
@@ -191,7 +191,8 @@ impl Scenario for Transactions {
             Property::always(STUCK, |m: &Search<Self>, s: &State| {
                 let has_ended =
                     s.transactions.iter().all(|transaction| matches!(transaction.phase, Phase::Answered(_)));
-                (has_ended && s.grains.iter().all(|grain| grain.lock.holder().is_none())) || !m.is_at_rest(s)
+                (has_ended && s.grains.iter().all(|grain| grain.lock.holders().len() == 0))
+                    || !m.is_at_rest(s)
             }),
             Property::sometimes("a repeated transaction commits", |_, s: &State| {
                 s.transactions

@@ -3,8 +3,8 @@
 use millet_commit::rules::{
     Attempt, Verdict,
     ending::{self, Ending},
-    lock::{Asked, Step},
-    members::{Abort, Member, Members},
+    lock::{Access, Asked, Step},
+    members::{Abort, Member, Members, Standing},
 };
 use millet_core::{
     ErrorKind, sabotage,
@@ -30,7 +30,8 @@ impl Transactions {
             }
             Action::GiveUp(key) => {
                 s.grains[key].give_ups += 1;
-                s.decide(key, s.grains[key].lock.holder().expect("it is held"), Verdict::Unknown);
+                let holder = s.grains[key].lock.holders().next().expect("it is held");
+                s.decide(key, holder, Verdict::Unknown);
             }
             Action::Crash(key) => s.deactivate(key, true),
             Action::TimeOut(number) => {
@@ -63,7 +64,7 @@ impl Transactions {
             (_, None, Some(key)) => {
                 own.phase = Phase::Waiting;
                 if let Asked::Dies(_) =
-                    s.grains[key].lock.ask(own.attempt, !own.members.held.is_empty(), number)
+                    s.grains[key].lock.ask(own.attempt, Access::Write, !own.members.held.is_empty(), number)
                 {
                     s.violated = s.violated.or((number == 0).then_some(STARVES));
                     s.turn_away(key, vec![number]);
@@ -102,7 +103,7 @@ impl Transactions {
         }
         match own.lock.step() {
             Step::Wait => {}
-            Step::End(verdict) => s.apply(key, verdict),
+            Step::End(_, verdict) => s.apply(key, verdict),
             Step::Run(number) => {
                 let caller = &mut s.transactions[number];
                 let op = caller.contested.take().is_none().then(|| self.programs[number][caller.next_call].1);
@@ -156,7 +157,8 @@ impl State {
 
     fn release(&mut self, key: usize) {
         self.grains[key].held = None;
-        let dead = self.grains[key].lock.release();
+        let holder = self.grains[key].lock.holders().next().expect("it is held");
+        let dead = self.grains[key].lock.release(holder);
         self.turn_away(key, dead);
     }
 
@@ -202,6 +204,7 @@ impl Grain {
             hold,
             call_count: *call_count,
             parts,
+            standing: Standing::default(),
         });
         answer
     }
