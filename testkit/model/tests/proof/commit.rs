@@ -5,19 +5,29 @@ use millet_model::{
     check::prove,
     commit::{
         inbox::{DISORDER, Inbox, LOST},
-        transactions::{DIFFERS, Op::*, PARTLY, STALE_READ, STARVES, STUCK, Transactions, UNTRUE},
+        transactions::{DIFFERS, Goal, Op::*, PARTLY, STALE_READ, STARVES, STUCK, Transactions, UNTRUE},
     },
     control,
     scenario::{RESTLESS, Search},
 };
 
-const TRADE: Transactions =
-    Transactions { programs: &[&[(0, Write), (1, Write)], &[(1, Write), (0, Write)]], faults: 2 };
+const TRADE: Transactions = Transactions {
+    programs: &[&[(0, Write), (1, Write)], &[(1, Write), (0, Write)]],
+    turns: &[],
+    nodes: &[0, 1],
+    has_offers: false,
+    wanted: &[],
+    is_nested: false,
+    is_prompt: false,
+    faults: 2,
+    goals: &[Goal::Retry],
+};
 const AUDIT: Transactions =
-    Transactions { programs: &[&[(0, Read), (1, Read)], &[(0, Write), (1, Read), (0, Write)]], faults: 2 };
+    Transactions { programs: &[&[(0, Read), (1, Read)], &[(0, Write), (1, Read), (0, Write)]], ..TRADE };
 const THREE: Transactions = Transactions {
     programs: &[&[(1, Write), (0, Write)], &[(0, Write), (1, Write)], &[(1, Refuse)]],
     faults: 0,
+    ..TRADE
 };
 const PAGED: Inbox = Inbox { page: 1, faults: 2 };
 const BATCHED: Inbox = Inbox { page: 3, faults: 2 };

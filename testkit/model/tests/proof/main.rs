@@ -2,6 +2,7 @@
 
 mod commit;
 mod grain;
+mod queue;
 mod resharding;
 mod session;
 mod shard;
