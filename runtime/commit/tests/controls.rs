@@ -14,7 +14,8 @@ fn without_its_rule_each_test_fails() {
     };
     let controls = [
         ("T1 T2 T6", "t1_t2_t6_"),
-        ("Q1 Q1Plain Q2 Q8", "q1_q2_nothing_"),
+        ("Q1 Q1Plain", "q1_nothing_is_heard_"),
+        ("Q2", "q2_a_grain_"),
         ("Q3", "q3_a_failure_"),
         ("Q6", "q6_a_hand_over_"),
         ("Q7", "q7_a_commit_"),

@@ -65,7 +65,7 @@ async fn purchases_from_all_nodes_share_the_commits_of_their_shop() {
 
 /// Shows G10.
 #[tokio::test(start_paused = true)]
-async fn q1_q2_nothing_is_heard_of_a_change_that_is_then_lost() {
+async fn q1_nothing_is_heard_of_a_change_that_is_then_lost() {
     for case in 0..5 {
         let stage = Stage::start().await;
         let (one, far) = (stage.get(1), stage.far().await);
@@ -87,6 +87,15 @@ async fn q1_q2_nothing_is_heard_of_a_change_that_is_then_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn q2_a_grain_that_was_released_on_a_commit_in_doubt_ends_and_fences_it() {
+    let stage = Stage::start().await;
+    let trap = stage.cluster.inject(of(1), StoreFault::TimeOut);
+    let (heard, log) = join!(stage.lead(1), after(50, stage.log(1)));
+    assert_eq!((heard.unwrap_err().ran(), log), (Ran::Unknown, vec![]));
+    assert!(matches!(trap.release().await[..], [Err(StoreError::Fenced { .. })]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn q3_a_failure_takes_along_what_stood_on_it_which_is_retried_and_nothing_else() {
     let stage = Stage::start().await;
     let near = stage.near().await;
@@ -96,10 +105,10 @@ async fn q3_a_failure_takes_along_what_stood_on_it_which_is_retried_and_nothing_
     let (first, second, third) = join!(
         stage.lead(1),
         stage.atomic_after(50, near, vec![copy, Put(2)]),
-        stage.atomic_after(300, near, vec![Need(1), Note(1)]),
+        after(300, async { stage.get(near).plain(vec![]).await }),
     );
     assert_eq!((first.unwrap_err().ran(), second), (Ran::Unknown, Ok(2)));
-    assert!(third == Ok(2) || third == refused(), "{third:?}");
+    assert!(matches!(third, Ok(0 | 2)), "{third:?}");
     assert_eq!([stage.log(1).await, stage.log(near).await], [vec![], vec![7, 2]]);
 
     let _trap = stage.cluster.inject(of(1), StoreFault::LoseRequest);
@@ -174,7 +183,7 @@ async fn a_node_leaves_with_a_full_queue_and_no_call_fails() {
             let grain = stage.get(key.into());
             after(10 * item, async move { grain.atomic(vec![step]).await })
         }));
-        let (heard, ()) = join!(join_all(calls), after(800, stage.cluster.leave(host)));
+        let (heard, _) = join!(join_all(calls), after(800, stage.cluster.leave(host)));
         assert_eq!((heard.into_iter().find(Result::is_err), stage.log(1).await.len()), (None, 200));
     }
 }
