@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millet_core::{
-    BootTime, ErrorKind, limits,
+    BootTime, ErrorKind, limits, sabotage,
     store::{Change, Commit, INBOX_SLOT, MessageId, Outgoing, Part, StateStore, StoreError, Version},
 };
 use xxhash_rust::xxh3::xxh3_128;
@@ -153,6 +153,11 @@ impl Active {
         } else if let Ok(store) = self.node().store() {
             fields(&mut |field| {
                 if field.slot().name == name && Arc::ptr_eq(&field.slot().store, store) {
+                    let table = field.table().filter(|_| self.commits.is_ahead());
+                    sabotage!(Q11, let table = None);
+                    if let Some(layer) = table.and_then(|table| table.mark_staged(version, part.rows())) {
+                        self.commits.when_stored(Box::new(move |_| drop(layer)));
+                    }
                     field.saved(version, part.value().map(|json| Digest::of(json)));
                     if let Some(noted) = self.state().noted_value(name) {
                         *noted = (version, part.value().map_or(0, |json| xxh3_128(json)));

@@ -36,6 +36,8 @@ fn without_its_rule_each_test_fails() {
         ("T17", "t17_an_activation_"),
         ("G11", "g11_a_repeat_"),
         ("Gate", "nothing_leaves_"),
+        ("Q11 Q11Reads", "q11_reads_"),
+        ("Q1Once", "q1_a_request_"),
     ];
     let mut unseen: Vec<_> =
         controls.iter().flat_map(|(rules, test)| rules.split(' ').map(move |rule| (rule, test))).collect();

@@ -9,6 +9,7 @@ mod history;
 mod hooks;
 mod hot;
 mod kinds;
+mod paged;
 mod queue;
 mod readers;
 mod requests;

@@ -1,8 +1,19 @@
 //! Requests with an id.
 
-use millet::testing::{CrashAt, StoreFault, Writes, pass};
+use std::{ops::Range, time::Duration};
 
-use crate::stage::{SECOND, ScriptRef, Stage, Step::*, assert_error, outside, refused};
+use futures::{StreamExt as _, future::join_all, stream};
+use millet::{
+    CallError,
+    prelude::GrainOptions,
+    testing::{CrashAt, StoreFault, Writes, pass},
+};
+use tokio::time::Instant;
+
+use crate::{
+    queue::after,
+    stage::{SECOND, ScriptRef, Stage, Step::*, assert_error, leased, outside, refused},
+};
 
 /// Shows G11.
 #[tokio::test(start_paused = true)]
@@ -106,4 +117,77 @@ async fn t12_a_stored_err_behind_an_alias_fails_a_message_too() {
     stage.run(1, vec![PostRefuse(2)]).await;
     pass(SECOND).await;
     assert_eq!(stage.parked(2).await, [r#"refused: {"Err":"no"}"#]);
+}
+
+/// The simulated time in which 64 callers make the calls with these numbers.
+async fn time_of(
+    numbers: Range<u32>,
+    call: impl AsyncFn(u32) -> Result<usize, CallError<String>>,
+) -> Duration {
+    let start = Instant::now();
+    let heard: Vec<_> = stream::iter(numbers).map(|number| call(number)).buffer_unordered(64).collect().await;
+    assert_eq!(heard.into_iter().find(Result::is_err), None);
+    start.elapsed()
+}
+
+/// Shows G11.
+#[tokio::test(start_paused = true)]
+async fn g11_requests_of_a_busy_grain_share_rounds_of_the_store_and_their_retries_run_nothing() {
+    for is_hot in [true, false] {
+        let mut stage = if is_hot { Stage::with(GrainOptions::hot).await } else { Stage::start().await };
+        let one = stage.get(1);
+        let request = async |id: u32| {
+            let player =
+                ScriptRef::from((*one).clone().with_context("millet.user", format!("p{}", id % 300)));
+            let steps = vec![Charge];
+            if is_hot { player.once(id, steps).await } else { player.both(id, steps).await }
+        };
+        let round = SECOND / 200;
+        stage.cluster.slow_store(round);
+        // The second activation finds more answers than a page has, and players who have some.
+        for ids in [0..1280, 1280..2560] {
+            let host = stage.host_of(1).await;
+            stage.cluster.leave(host).await;
+            stage.log(1).await;
+            let time = time_of(ids, &request).await;
+            // Without ids, 64 calls take two rounds.
+            assert!(time <= 1280 / 64 * 4 * round, "{time:?}");
+        }
+        assert_eq!(outside(|outside| std::mem::take(&mut outside.charges).len()), 2560);
+        stage.cluster.slow_store(Duration::ZERO);
+        time_of(0..2560, &request).await;
+        assert_eq!(outside(|outside| outside.charges.len()), 0);
+        assert_eq!(
+            stage.stored::<serde_json::Value>(1, "millet.requests").await["millet.rows"],
+            2560 + 300 + 1
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn q1_a_request_hears_nothing_of_an_answer_that_is_then_lost() {
+    let stage = Stage::with(GrainOptions::hot).await;
+    let one = stage.get(1);
+    one.once(0, vec![]).await.unwrap();
+    stage.cluster.slow_store(SECOND);
+    let _trap = stage.cluster.inject(Writes::any(), StoreFault::LoseRequest);
+    // The request, its retry, and its id with other arguments.
+    for heard in join_all([1, 1, 2].map(|item| one.once(1, vec![Add(item)]))).await {
+        assert_error(heard, "Unknown", "");
+    }
+    stage.cluster.slow_store(SECOND / 10);
+    assert_eq!(join_all([2, 2].map(|item| one.once(1, vec![Add(item)]))).await, [Ok(1), Ok(1)]);
+    assert_eq!(stage.log(1).await, [2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hot_grain_moves_while_answers_wait_for_their_commit_and_no_request_fails() {
+    for options in [GrainOptions::hot, |options| leased(options).hot()] {
+        let mut stage = Stage::with(options).await;
+        let (one, host) = (stage.get(1), stage.host_of(1).await);
+        stage.cluster.slow_store(SECOND / 20);
+        let requests = time_of(0..400, async |id| one.once(id, vec![WaitMs(3), Add(id)]).await);
+        tokio::join!(requests, after(800, stage.cluster.leave(host)));
+        assert_eq!(stage.log(1).await.len(), 400);
+    }
 }

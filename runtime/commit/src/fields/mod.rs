@@ -1,6 +1,7 @@
 //! A grain's tables, and how its tables and states are loaded and saved. It knows an activation only as an [`Owner`].
 //!
-//! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s. A paged one has a `cache`.
+//! - `whole`, `paged`: the two tables that users see. Both are typed views of `rows`, with `key`s.
+//! - `paging`: what a paged one knows without a read: its `cache`, its `unstored` rows, and a `filter` that `scanning` fills.
 //! - `loading`: all of a grain's stored fields, at its activation.
 //! - `staging`: encodes a turn's changes, for every kind of turn. `undo` rolls them back. `saving` stores them at once;
 //!   the `pipeline` and transactions store them later.
@@ -15,22 +16,26 @@ pub(crate) mod cargo;
 mod departures;
 pub mod drops;
 pub mod field;
+mod filter;
 mod key;
 pub mod loading;
 mod moves;
 mod owner;
 mod paged;
+mod paging;
 mod pairing;
 pub mod purging;
 mod reading;
 mod rows;
 pub mod saving;
+mod scanning;
 pub mod slots;
 pub mod staging;
 pub mod stored;
 #[cfg(test)]
 mod tests;
 pub(crate) mod undo;
+mod unstored;
 mod versions;
 mod whole;
 pub mod writing;

@@ -2,14 +2,13 @@
 
 use std::{borrow::Borrow, fmt, ops::RangeBounds, sync::Arc};
 
-use millet_core::{PlatformError, store::Page};
+use millet_core::{BoxFuture, PlatformError, store::Page};
 
 use crate::fields::{
     cache::Cache,
     field::{Field, StateOrTable},
     key::{RowKey, Span, encode},
     reading::Found,
-    rows::Paging,
     slots::Slot,
     stored::RowValue,
     whole::Table,
@@ -41,8 +40,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     /// Keeps so many bytes of rows that were read by key or written, instead of 1 MiB. Ranges always ask the store.
     #[must_use]
     pub fn cache_bytes(mut self, bytes: usize) -> Self {
-        let owner = self.touched.rows.paging.take().and_then(|paging| paging.owner);
-        self.touched.rows.paging = Some(Box::new(Paging { owner, cache: Cache::new(bytes).into() }));
+        self.touched.rows.paging.get_or_insert_default().cache = Cache::new(bytes).into();
         self
     }
 
@@ -157,7 +155,7 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
         Ok(())
     }
 
-    /// Adds a row without a read, so that a hot grain does not wait for its commits. The caller knows that no row has this
+    /// Adds a row without a read, so that a hot grain does not wait for the store. The caller knows that no row has this
     /// key; otherwise the stored number of rows becomes wrong.
     #[doc(hidden)]
     pub fn insert_unread(&mut self, key: K, value: V) {
@@ -195,6 +193,11 @@ impl<K: RowKey + Clone, V: RowValue + Clone> PagedTable<K, V> {
     pub(crate) async fn stored_page(&self, start: K, limit: usize) -> Result<Page<(K, V)>, String> {
         let Page { items, has_more } = self.touched.rows.stored_page(Span::of(&(start..)), limit).await?;
         Ok(Page { items: items.into_iter().map(|pair| pair.into_typed()).collect(), has_more })
+    }
+
+    /// Asks for a filter of its keys, which keeps the rows below `kept_below` whole. The caller spawns the scan.
+    pub(crate) fn ask_for_filter(&mut self, kept_below: &K) -> Option<BoxFuture<'static, ()>> {
+        self.touched.rows.ask_for_filter(|| encode(kept_below))
     }
 
     fn owned(found: Found<'_>) -> (K, V) {

@@ -1,6 +1,6 @@
-//! Reads a table's rows from its store, and lays the turn's changes over them.
+//! Reads a table's rows from its store, and lays the staged rows and the turn's changes over them.
 //!
-//! Such reads carry no token. A page counts only if it has the version that the activation last loaded or saved.
+//! Such reads carry no token. A page counts only if the activation has loaded, saved or staged its version (Q11).
 //! The futures are boxed, so that they are compiled once and keep the futures of turns small.
 
 use std::{
@@ -12,15 +12,17 @@ use std::{
 use bytes::Bytes;
 use futures::future::join_all;
 use millet_core::{
-    BoxFuture, ErrorKind, PlatformError, limits,
-    store::{Page, RowRange, Version},
+    BoxFuture, ErrorKind, PlatformError, limits, sabotage,
+    store::{Page, RowPage, RowRange, Version},
 };
 
 use crate::fields::{
     key::Span,
     owner::Owner,
-    rows::{CLEARED_ROWS, HELD_BYTES, Paging, Pair, Rows},
+    paging::Paging,
+    rows::{CLEARED_ROWS, HELD_BYTES, Pair, Rows},
     slots::Slot,
+    unstored::Unstored,
     writing::{is_outage, retry},
 };
 
@@ -39,7 +41,9 @@ pub(crate) enum Found<'a> {
 pub(crate) struct Cursor {
     owner: Arc<dyn Owner>,
     pub(crate) slot: Arc<Slot>,
+    /// With all staged commits. No turn can stage another while a read borrows the table.
     version: Version,
+    unstored: Unstored,
     range: RowRange,
     pub(crate) has_more: bool,
 }
@@ -48,39 +52,44 @@ impl Cursor {
     pub(crate) fn new(owner: Arc<dyn Owner>, table: &Rows, span: &Span, is_reverse: bool) -> Self {
         let (start, end) = span.for_store();
         let has_more = table.stored_len() > 0 && end.as_ref() != Some(&start);
-        let range = RowRange {
-            start,
-            end,
-            is_reverse,
-            known: Some(table.version),
-            ..RowRange::all(&owner.grain(), table.slot.name)
-        };
-        Self { owner, slot: table.slot.clone(), version: table.version, range, has_more }
+        let range = RowRange { start, end, is_reverse, ..RowRange::all(&owner.grain(), table.slot.name) };
+        let unstored = table.paging.as_ref().map(|paging| paging.unstored.clone()).unwrap_or_default();
+        Self { owner, slot: table.slot.clone(), version: table.version, unstored, range, has_more }
     }
 
-    /// Up to `limit` further rows.
+    /// Up to `limit` further rows. None only at the end.
     pub(crate) async fn next(&mut self, limit: usize) -> Result<Vec<(Bytes, Bytes)>, String> {
-        if !self.has_more {
-            return Ok(Vec::new());
+        while self.has_more {
+            let pinned = self.unstored.pin();
+            self.range.limit =
+                limit.saturating_add(pinned.removed_count(&self.range)).min(limits::PAGE_ITEMS);
+            let page = self.page(pinned.base().unwrap_or(self.version)).await?;
+            sabotage!(Q11Reads, let pinned = {
+                drop(pinned);
+                self.unstored.pin()
+            });
+            let mut reached = page.items.last().filter(|_| page.has_more).map(|(key, _)| key.clone());
+            let mut rows = pinned.lay_over(page, &self.range);
+            if rows.len() > limit {
+                rows.truncate(limit);
+                reached = rows.last().map(|(key, _)| key.clone());
+            }
+            self.has_more = reached.is_some();
+            reached.iter().for_each(|key| self.range.skip_past(key));
+            if !rows.is_empty() {
+                return Ok(rows);
+            }
         }
-        self.range.limit = limit.min(limits::PAGE_ITEMS);
-        let Page { items, has_more } = self.page().await?;
-        self.has_more = has_more && !items.is_empty();
-        if let Some((last, _)) = items.last() {
-            self.range.skip_past(last);
-        }
-        Ok(items)
+        Ok(Vec::new())
     }
 
-    async fn page(&self) -> Result<Page<(Bytes, Bytes)>, String> {
+    /// The store has confirmed `base`, so a replica at that version may answer by itself. If another writer has taken a
+    /// staged version, that commit fails, and with it every output that has seen the page (Q1).
+    async fn page(&mut self, base: Version) -> Result<Page<(Bytes, Bytes)>, String> {
+        self.range.known = Some(base);
         let (owner, name) = (&self.owner, self.slot.name);
-        if let Some(stored) = owner.staged_commits() {
-            stored.await.map_err(|error| format!("table {name:?} cannot be read: {error}"))?;
-        }
-        let ask = || async { self.slot.store.rows(self.range.clone()).await };
-        let page = retry(&**owner, owner.now().after(limits::DEFAULT_DEADLINE), ask, is_outage).await;
-        let page = page.map_err(|error| format!("table {name:?} cannot be read: {error}"))?;
-        if page.version == self.version {
+        let page = read_page(&**owner, &self.slot, &self.range).await?;
+        if (base..=self.version).contains(&page.version) {
             return Ok(page.rows);
         }
         let (stored, own) = (page.version.0, self.version.0);
@@ -89,6 +98,13 @@ impl Cursor {
         owner.clone().end_stale(&why);
         Err(why)
     }
+}
+
+/// One read, which outlasts a short outage.
+pub(super) async fn read_page(owner: &dyn Owner, slot: &Slot, range: &RowRange) -> Result<RowPage, String> {
+    let ask = || async { slot.store.rows(range.clone()).await };
+    let page = retry(owner, owner.now().after(limits::DEFAULT_DEADLINE), ask, is_outage).await;
+    page.map_err(|error| format!("table {:?} cannot be read: {error}", slot.name))
 }
 
 impl Rows {
@@ -209,12 +225,12 @@ impl Rows {
         Ok(())
     }
 
-    /// What the store has under a key.
+    /// What the store has under a key, or will have with the staged commits.
     async fn stored(&self, key: &Bytes) -> Result<Option<Bytes>, String> {
         if self.stored_len() == 0 {
             return Ok(None);
         }
-        if let Some(json) = self.paged().cache.lock().get(key) {
+        if let Some(json) = self.paged().get(key) {
             return Ok(json);
         }
         let json = self.cursor(&between(key, key), false)?.next(1).await?.pop().map(|(_, json)| json);

@@ -3,11 +3,7 @@
 //! `before` has the stored JSON of every row that the turn has touched. So a commit costs what was touched, and leaves
 //! out what is the same.
 
-use std::{
-    any::Any,
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-};
+use std::{any::Any, collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::{
@@ -19,16 +15,15 @@ use millet_json::{
     Kept,
     known::{Known, has_id},
 };
-use parking_lot::Mutex;
 
 use crate::fields::{
-    cache::Cache,
     cargo::{Cargo, Carried, RowId, Unknown},
     departures::{Departure, Departures, type_hash, without_version},
     key::{self, RowKey},
-    owner::Owner,
+    paging::Paging,
     slots::Slot,
     stored::{RowValue, panic_as_error},
+    unstored::Layer,
 };
 
 /// The rows of a table that is loaded whole. Its activation must end within a caller's deadline.
@@ -65,13 +60,6 @@ pub struct Rows {
     /// The key from which the rows of a table that this activation has made void are still stored.
     pub(crate) purge_from: Option<Bytes>,
     pub(crate) paging: Option<Box<Paging>>,
-}
-
-/// What only a paged table has.
-pub(crate) struct Paging {
-    /// `None` until the table is loaded.
-    pub(crate) owner: Option<Weak<dyn Owner>>,
-    pub(crate) cache: Mutex<Cache>,
 }
 
 pub(crate) struct Row {
@@ -378,11 +366,18 @@ impl Rows {
         (self.version, self.held_bytes, self.is_cleared) = (version, self.bytes_when_saved(), false);
         let touched = std::mem::take(&mut self.before);
         let Some(paging) = &mut self.paging else { return };
-        let (cache, held) = (paging.cache.get_mut(), std::mem::take(&mut self.held));
-        match self.len {
-            0 => cache.clear(),
-            _ => touched.keys().for_each(|key| cache.put(key, held.get(key).map(|row| &row.json[..]))),
+        let held = std::mem::take(&mut self.held);
+        if self.len == 0 {
+            return paging.clear();
         }
+        for (key, was) in &touched {
+            paging.put(key, held.get(key).map(|row| &row.json[..]), was.is_some());
+        }
+    }
+
+    /// Precedes [`mark_saved`](Self::mark_saved) if the store may lack these rows. Reads see them while the layer lives.
+    pub(crate) fn mark_staged(&mut self, version: Version, rows: &[RowChange]) -> Option<Arc<Layer>> {
+        self.paging.as_mut()?.unstored.add(self.version, version, rows)
     }
 
     /// [`changes`](Self::changes) has found none.

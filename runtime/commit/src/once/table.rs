@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millet_core::{ErrorKind, limits};
 
 use crate::{
-    Active,
+    Active, Cause,
     fields::{
         Owner,
         field::{StateOrTable as _, Visitor},
@@ -14,12 +14,14 @@ use crate::{
     },
     loan::Loan,
     rules::millis,
-    state::Requests,
+    state::{RequestKey, Requests},
 };
 
 pub(crate) const SLOT: &str = "millet.requests";
 /// Retries are rare, and come soon.
 const CACHE_BYTES: usize = 4096;
+/// Millet's own rows are below this key. Every new request reads some of them.
+const FIRST_ANSWER: RequestKey = (1, String::new());
 
 impl Loan<'_> {
     /// The table. Its first use opens it, also for a sharded grain, which fences every earlier writer.
@@ -29,6 +31,17 @@ impl Loan<'_> {
             None => Box::pin(open(&self.active)).await.inspect_err(|why| self.active.end_if_fenced(why))?,
         };
         Ok(self.requests.insert(table))
+    }
+
+    /// A grain that runs ahead of its commits must not wait for a read in each turn instead. So its table gets a filter.
+    pub(super) fn filter_if_busy(&mut self, cause: Cause) {
+        // Every grain is ahead within a batch of messages.
+        if self.active.commits.is_ahead()
+            && (cause != Cause::Message || self.active.resident.settings().is_hot)
+            && let Some(scan) = self.requests.as_mut().and_then(|table| table.ask_for_filter(&FIRST_ANSWER))
+        {
+            self.active.node().spawner.spawn("request-ids", scan);
+        }
     }
 
     pub(super) fn now_ms(&self) -> u64 {

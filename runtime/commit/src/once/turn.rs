@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD as BASE64};
 use millet_core::{BoxFuture, CallError, Envelope, ErrorKind, Outcome, PlatformError, RequestId, sabotage};
+use tokio::sync::oneshot;
 
 use super::players::Player;
 use crate::{
     Active, Cause, Counter, Finished, Retry,
-    errors::{fail, reason},
+    errors::{fail, reason, unanswered},
     fields::{
         staging::{self, Due, Staged},
         stored::panic_as_error,
@@ -50,14 +51,46 @@ struct Request {
 impl Active {
     /// Runs a `#[once]` method outside of any transaction.
     pub(crate) fn call_once(&self, call: Envelope) -> BoxFuture<'static, Outcome> {
-        let outcome = self.borrow(Needs::Grain, |loan| Box::pin(loan.call_once(call)));
-        Box::pin(async { outcome.await.unwrap_or_else(fail) })
+        let answer = self.borrow(Needs::Grain, |loan| Box::pin(loan.call_once(call)));
+        Box::pin(async { answer.await.map_err(PlatformError::new)?.await })
+    }
+
+    /// The outcome, once all that is staged now is stored (Q1).
+    fn answer_when_stored(self, outcome: Outcome) -> BoxFuture<'static, Outcome> {
+        let (resident, (done, stored)) = (self.resident.clone(), oneshot::channel());
+        // The activation may end in order right after its outputs, so the exit check is one of them (R12).
+        self.commits.when_stored(Box::new(move |stored| {
+            drop(done.send(stored.map(|()| resident.may_write_now()).map_err(Clone::clone)));
+        }));
+        Box::pin(async move {
+            sabotage!(Q1Once, return outcome);
+            match (stored.await.unwrap_or_else(|_| Err(unanswered())), &outcome) {
+                // No method has run, and the call goes to the next activation.
+                (_, Err(CallError::Platform(error))) if error.kind().is_followed() => outcome,
+                (Err(why), _) => fail(why),
+                (Ok(true), _) | (_, Err(CallError::Platform(_))) => outcome,
+                (Ok(false), _) => self.checked(outcome).await,
+            }
+        })
     }
 }
 
 impl Loan<'_> {
-    async fn call_once(mut self, call: Envelope) -> Outcome {
-        let mut undo = self.begin().await.map_err(PlatformError::new)?;
+    /// Returns the answer, for which a hot grain does not wait.
+    async fn call_once(mut self, call: Envelope) -> BoxFuture<'static, Outcome> {
+        let settings = self.active.resident.settings();
+        let outcome = self.stage_once(call, settings.is_hot).await;
+        let answer = self.active.clone().answer_when_stored(outcome);
+        // Near the limit of open calls, further ones wait in the mailbox instead of being refused.
+        if settings.is_hot && self.active.state().open_calls < settings.waiting_calls / 2 {
+            return answer;
+        }
+        Box::pin(std::future::ready(answer.await))
+    }
+
+    async fn stage_once(&mut self, call: Envelope, is_hot: bool) -> Outcome {
+        let undo = if is_hot { self.begin_ahead().await } else { self.begin().await };
+        let mut undo = undo.map_err(PlatformError::new)?;
         // A reminder that is repeated after an error takes effect once only if the failed tries leave nothing.
         let is_repeated = |retry: Retry| retry.reruns_refusals && retry.work == Some(call.request);
         let refusal =
@@ -68,8 +101,7 @@ impl Loan<'_> {
             return outcome;
         }
         self.stage(&mut undo, Default::default()).await.map_err(not_saved)?;
-        self.active.commits.stored().await.map_err(PlatformError::new)?;
-        self.active.checked(outcome).await
+        outcome
     }
 
     /// Runs a method, unless its request has a stored answer. The changes of a failed turn stay for the caller. If stored
@@ -160,6 +192,7 @@ impl Loan<'_> {
     /// Finds the stored answer of a request.
     async fn look_up(&mut self, request: &Request, cause: Cause) -> Result<Option<Outcome>, PlatformError> {
         let (Request { name, key, retry, .. }, now_ms, kept_ms) = (request, self.now_ms(), self.kept_ms());
+        self.filter_if_busy(cause);
         let found = self.requests().await?.get(key).await?;
         sabotage!(G11, let found = None);
         let is_own =
