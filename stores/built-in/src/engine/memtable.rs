@@ -14,6 +14,7 @@ use std::{
 use bytes::Bytes;
 use millet_core::map::HashMap;
 use parking_lot::{Mutex, RwLock};
+use smallvec::SmallVec;
 
 use super::{Engine, Put, successor};
 
@@ -23,7 +24,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// A change of this many bytes bypasses an empty buffer, as the millions of rows of a snapshot do.
 const LARGE: usize = 1 << 20;
 /// The approximate memory overhead of a row.
-const ROW_BYTES: usize = 224;
+const ROW_BYTES: usize = 256;
 /// A scan that passes this many removed keys writes them out. A queue leaves such keys before its first row.
 const PASSED_ROWS: usize = 32;
 
@@ -36,12 +37,15 @@ pub struct Memtable {
     order: Mutex<()>,
 }
 
+/// Most keys lie within the map and the set, so that comparing them misses no cache.
+type Key = SmallVec<[u8; 64]>;
+
 #[derive(Default)]
 struct Rows {
     /// The new value of each changed key; `None` if it was removed.
-    changed: HashMap<Bytes, Option<Bytes>>,
+    changed: HashMap<Key, Option<Vec<u8>>>,
     /// The keys of `changed`. Reading or overwriting a row does not pay for their order.
-    keys: BTreeSet<Bytes>,
+    keys: BTreeSet<Key>,
     bytes: usize,
     mark: Option<Bytes>,
     /// The last key that was written out; the next ones follow it.
@@ -54,46 +58,57 @@ enum Direction {
     Down,
 }
 
-fn size(key: &Bytes, value: Option<&Bytes>) -> usize {
-    ROW_BYTES + key.len() + value.map_or(0, Bytes::len)
+fn size(key: &[u8], value: Option<&[u8]>) -> usize {
+    ROW_BYTES + key.len() + value.map_or(0, <[u8]>::len)
 }
 
 impl Rows {
+    /// Copies the value. It may be a part of a log entry, all of which would stay in memory with it.
     fn put(&mut self, (key, value): &Put) {
-        // The value may be a part of a log entry, all of which would stay in memory with it.
-        let value = value.as_deref().map(Bytes::copy_from_slice);
-        self.bytes += size(key, value.as_ref());
-        if let Some(held) = self.changed.get_mut(key) {
-            self.bytes -= size(key, std::mem::replace(held, value).as_ref());
-        } else {
-            self.changed.insert(key.clone(), value);
-            self.keys.insert(key.clone());
+        let value = value.as_deref();
+        self.bytes += size(key, value);
+        let Some(held) = self.changed.get_mut(&key[..]) else {
+            self.changed.insert(Key::from_slice(key), value.map(Vec::from));
+            self.keys.insert(Key::from_slice(key));
+            return;
+        };
+        self.bytes -= size(key, held.as_deref());
+        match (held, value) {
+            (Some(old), Some(new)) if (new.len()..=new.len() + new.len() / 8).contains(&old.capacity()) => {
+                new.clone_into(old);
+            }
+            (held, _) => *held = value.map(Vec::from),
         }
     }
 
-    fn row<'a>(&'a self, key: &'a Bytes) -> (&'a Bytes, &'a Option<Bytes>) {
-        (key, &self.changed[key])
+    fn get(&self, key: &[u8]) -> Option<Option<Bytes>> {
+        Some(self.changed.get(key)?.as_deref().map(Bytes::copy_from_slice))
+    }
+
+    fn row(&self, key: &[u8]) -> Put {
+        (Bytes::copy_from_slice(key), self.get(key).expect("every key has a change"))
     }
 
     /// The next rows to write out, in key order, wrapping around at the end.
     fn next(&self) -> Vec<Put> {
         let behind = self.keys.range::<[u8], _>((Excluded(&*self.written), Unbounded));
         let (mut next, mut bytes) = (Vec::with_capacity(STEP_ROWS), 0);
-        for (key, value) in behind.chain(&self.keys).map(|key| self.row(key)) {
+        for key in behind.chain(&self.keys) {
             if next.len() >= STEP_ROWS.min(self.changed.len()) || bytes >= STEP_BYTES {
                 break;
             }
-            bytes += size(key, value.as_ref());
-            next.push((key.clone(), value.clone()));
+            let (key, value) = self.row(key);
+            bytes += size(&key, value.as_deref());
+            next.push((key, value));
         }
         next
     }
 
     fn forget(&mut self, written: &[Put]) {
         for (key, value) in written {
-            if self.changed.remove(key).is_some() {
-                self.keys.remove(key);
-                self.bytes -= size(key, value.as_ref());
+            if self.changed.remove(&key[..]).is_some() {
+                self.keys.remove(&key[..]);
+                self.bytes -= size(key, value.as_deref());
             }
         }
     }
@@ -137,12 +152,12 @@ impl Memtable {
             };
             // The engine may have more rows beyond this key, so the merge stops there.
             let last = below.last().map(|(key, _)| key.clone());
-            let (rows, end) = (self.rows.read(), last.clone().map_or(Unbounded, Included));
+            let (rows, end) = (self.rows.read(), last.as_deref().map_or(Unbounded, Included));
             let keys: &mut dyn Iterator<Item = _> = match direction {
-                Direction::Up => &mut rows.keys.range((Included(start), end)),
-                Direction::Down => &mut rows.keys.range((end, Excluded(start))).rev(),
+                Direction::Up => &mut rows.keys.range::<[u8], _>((Included(&*start), end)),
+                Direction::Down => &mut rows.keys.range::<[u8], _>((end, Excluded(&*start))).rev(),
             };
-            for (key, value) in merged(direction, below, keys.map(|key| rows.row(key))) {
+            for (key, value) in merged(direction, below, (&rows, keys)) {
                 let Some(value) = value else {
                     removed.push((key, None));
                     continue;
@@ -153,7 +168,7 @@ impl Memtable {
                     break 'pages;
                 }
             }
-            next = last.map(|last| if direction == Direction::Up { successor(&last) } else { last });
+            next = last.clone().map(|last| if direction == Direction::Up { successor(&last) } else { last });
         }
         if removed.len() >= PASSED_ROWS {
             self.below.apply(&removed, None)?;
@@ -180,14 +195,14 @@ impl Engine for Memtable {
     }
 
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        let changed = self.rows.read().changed.get(key).cloned();
+        let changed = self.rows.read().get(key);
         changed.map_or_else(|| self.below.get(key), Ok)
     }
 
     fn apply(&self, puts: &[Put], mark: Option<&[u8]>) -> io::Result<()> {
         let _order = self.order.lock();
         self.write_out(self.limit)?;
-        let is_large = puts.iter().map(|(key, value)| size(key, value.as_ref())).sum::<usize>() >= LARGE;
+        let is_large = puts.iter().map(|(key, value)| size(key, value.as_deref())).sum::<usize>() >= LARGE;
         // With older rows here, a reader would find one part of the change and not the other.
         let goes_past = is_large && self.rows.read().changed.is_empty();
         if goes_past {
@@ -239,18 +254,18 @@ impl Engine for Memtable {
 fn merged<'a>(
     direction: Direction,
     below: Vec<(Bytes, Bytes)>,
-    changed: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
+    (rows, changed): (&Rows, impl Iterator<Item = &'a Key>),
 ) -> impl Iterator<Item = Put> {
     let (mut below, mut changed) = (below.into_iter().peekable(), changed.peekable());
     std::iter::from_fn(move || {
-        let Some((key, _)) = changed.peek() else {
+        let Some(key) = changed.peek().map(|key| &key[..]) else {
             return below.next().map(|(key, value)| (key, Some(value)));
         };
-        let is_first = |below: &Bytes| if direction == Direction::Up { below < *key } else { below > *key };
+        let is_first = |below: &[u8]| if direction == Direction::Up { below < key } else { below > key };
         if let Some((key, value)) = below.next_if(|(below, _)| is_first(below)) {
             return Some((key, Some(value)));
         }
-        below.next_if(|(below, _)| below == *key);
-        changed.next().map(|(key, value)| (key.clone(), value.clone()))
+        below.next_if(|(below, _)| below == key);
+        changed.next().map(|key| rows.row(key))
     })
 }
