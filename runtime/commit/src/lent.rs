@@ -16,6 +16,10 @@ pub trait Lent: Send {
     fn replay(&mut self, call: &Envelope, cause: Cause, stored: Outcome) -> Outcome;
     /// Saves the changes of write-behind states, if there are any.
     fn flush(&mut self) -> BoxFuture<'_, Result<(), ErrorKind>>;
+    /// Whether a call, a timer or other work waits for the grain.
+    fn is_wanted(&self) -> bool {
+        false
+    }
     /// Whether a turn has panicked or a save has failed, so that the activation ends after this loan.
     fn is_broken(&self) -> bool;
 }

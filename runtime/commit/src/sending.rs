@@ -103,10 +103,16 @@ impl Sending {
     }
 }
 
-/// The node has stopped. Its queue and its activations must not keep each other in memory.
+/// The node has stopped, or an output has panicked. No later turn may count as stored, and the queue and its activations
+/// must not keep each other in memory.
 impl Drop for Sending {
     fn drop(&mut self) {
         if let Some((id, stage)) = self.start() {
+            let error = StoreError::Unknown("the task that stores it has ended".into());
+            if std::thread::panicking() {
+                return self.fail(id, stage.released, stage.transactions, &error);
+            }
+            // A node that has stopped answers nobody.
             self.remove(id, &stage.released);
         }
     }

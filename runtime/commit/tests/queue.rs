@@ -170,7 +170,6 @@ async fn q9_a_refused_transaction_ends_a_busy_grain_once_and_fails_no_other() {
     assert_eq!(outside(|outside| outside.created_count), 2);
 }
 
-/// Shows G3.
 #[tokio::test(start_paused = true)]
 async fn a_node_leaves_with_a_full_queue_and_no_call_fails() {
     for options in [|options| options, leased] {

@@ -55,6 +55,12 @@ impl<G: Runnable> Activation<G> {
         self.host.options.history.is_some()
     }
 
+    /// Whether anything waits in its two queues.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.flags.has_system_work()
+            || self.inner.lock().cold.as_ref().is_some_and(|cold| cold.has_messages())
+    }
+
     /// For a dormant activation: true if its grain is needed, false if it is to end. Else the waker is kept.
     pub(crate) fn needs_grain(&self, waker: &Waker) -> Option<bool> {
         let (has_ended, mut inner) = (self.has_ended(), self.inner.lock());
@@ -76,10 +82,6 @@ impl<G: Runnable> Resident for Activation<G> {
     }
     fn neighbours(&self) -> Option<Arc<dyn Neighbours>> {
         self.host.deps.neighbours.get()?.upgrade()
-    }
-    fn is_wanted(&self) -> bool {
-        self.flags.has_system_work()
-            || self.inner.lock().cold.as_ref().is_some_and(|cold| cold.has_messages())
     }
     fn settings(&self) -> Settings {
         let options = &self.host.options;

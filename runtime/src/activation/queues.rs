@@ -169,15 +169,6 @@ impl<G: Runnable> Activation<G> {
         inner.cold.as_mut().map(|c| std::mem::take(&mut c.system)).unwrap_or_default()
     }
 
-    /// Puts items that were taken back at the front of the system queue.
-    pub(crate) fn return_system(&self, items: &mut VecDeque<System<G>>) {
-        if !items.is_empty() {
-            let mut inner = self.inner.lock();
-            items.drain(..).rev().for_each(|item| inner.cold().system.push_front(item));
-            self.flags.set(Flag::System);
-        }
-    }
-
     /// After a run's first turn: puts the grain back, or returns it if there is more to do.
     #[inline]
     pub(crate) fn rest(&self, grain: Box<G>) -> Option<Box<G>> {

@@ -26,14 +26,16 @@ use crate::{
     unwind::{caught, caught_now},
 };
 
-/// Runs the oldest work that waits for the grain. An error ends the activation.
+/// Runs the oldest work that waits for the grain. `has_more`: the run has taken further system work. An error ends the
+/// activation.
 pub(super) fn lend<'a, G: Grain>(
     act: &'a Arc<Activation<G>>,
     g: &'a mut G,
+    has_more: bool,
 ) -> BoxFuture<'a, Result<(), EndReason>> {
     Box::pin(async move {
         may_start(act).await?;
-        let mut lent = LentGrain { act, g, has_panicked: false };
+        let mut lent = LentGrain { act, g, has_more, has_panicked: false };
         let served = caught(async {
             act.active().serve(&mut lent).await;
             saving::arm_purge(act, lent.g);
@@ -51,6 +53,7 @@ pub(super) fn lend<'a, G: Grain>(
 struct LentGrain<'a, G: Grain> {
     act: &'a Arc<Activation<G>>,
     g: &'a mut G,
+    has_more: bool,
     has_panicked: bool,
 }
 
@@ -134,6 +137,10 @@ impl<G: Grain> Lent for LentGrain<'_, G> {
         } else {
             Box::pin(async { Ok(()) })
         }
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.has_more || self.act.is_wanted()
     }
 
     fn is_broken(&self) -> bool {

@@ -36,11 +36,7 @@ pub(crate) async fn system_queue<G: Grain>(act: &Arc<Activation<G>>, g: &mut G) 
             items.push_back(item);
             continue;
         }
-        if matches!(item, System::Lend) {
-            // Readers keep the grain for as long as they see nothing wait.
-            act.return_system(&mut items);
-        }
-        if let Err(end) = system_item(act, g, item).await {
+        if let Err(end) = system_item(act, g, item, !items.is_empty()).await {
             for item in items {
                 match item {
                     System::End(_, guard) => act.keep_guard(guard),
@@ -57,6 +53,7 @@ async fn system_item<G: Grain>(
     act: &Arc<Activation<G>>,
     g: &mut G,
     item: System<G>,
+    has_more: bool,
 ) -> Result<(), EndReason> {
     match item {
         System::End(reason, guard) => {
@@ -98,7 +95,7 @@ async fn system_item<G: Grain>(
             let now = may_start(act).await?;
             background_turn(act, g, now, work).await
         }
-        System::Lend => lend(act, g).await,
+        System::Lend => lend(act, g, has_more).await,
         System::Tick(id) => timer_turn(act, g, id).await,
     }
 }

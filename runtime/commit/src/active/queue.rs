@@ -29,8 +29,8 @@ pub(crate) struct Contents {
     pub(crate) stages: Queue<Released, oneshot::Sender<Ended>>,
     /// By the number of their hold. A hold takes its offer back before it ends, so both sides agree on the outcome (Q5).
     pub(crate) offers: BTreeMap<u64, Offer>,
-    /// The requests that are retried without a queue (Q9). They outlive the activation at which they began.
-    pub(crate) refused: BTreeSet<u128>,
+    /// The requests that are retried without a queue (Q9), the newer ones first. They outlive their first activation.
+    pub(crate) refused: [BTreeSet<u128>; 2],
 }
 
 /// An activation in the queue, compared by identity.

@@ -23,8 +23,6 @@ pub trait Resident: Owner {
     fn queue(&self) -> &CommitQueue;
     /// `None` once its node has stopped.
     fn neighbours(&self) -> Option<Arc<dyn Neighbours>>;
-    /// Whether a call, a timer or other work waits for its grain, which is lent.
-    fn is_wanted(&self) -> bool;
     /// The options of its type.
     fn settings(&self) -> Settings;
     /// `None` unless its type has history.

@@ -17,7 +17,7 @@ const READERS: usize = 1024;
 pub struct Lock<C> {
     /// One writer, or readers.
     holders: Vec<Holder>,
-    /// The reader whose running call waits for another grain.
+    /// The holder whose running call waits for another grain.
     calling: Option<Attempt>,
     /// No reader joins these holders.
     is_draining: bool,
@@ -117,13 +117,14 @@ impl<C> Lock<C> {
             self.grant(attempt, access);
             return Asked::Granted;
         }
-        if let Some(own) = self.holders.iter_mut().find(|own| own.attempt.timestamp == attempt.timestamp) {
+        if let Some(own) = self.holders.iter_mut().rfind(|own| own.attempt.timestamp == attempt.timestamp) {
             if own.attempt.count < attempt.count {
                 own.verdict.get_or_insert(Verdict::Aborted);
             }
             waiter.is_holder = own.attempt == attempt;
-            let dead = self.queue(waiter);
-            return Asked::Holds(Vec::from_iter(dead));
+            if !self.may_share(&waiter) {
+                return Asked::Holds(Vec::from_iter(self.queue(waiter)));
+            }
         }
         if self.may_share(&waiter) {
             self.waiting.push(waiter);
@@ -168,7 +169,7 @@ impl<C> Lock<C> {
         Step::Run(call)
     }
 
-    /// The running call of this reader calls another grain. Returns the calls whose attempts must abort now.
+    /// The running call of this holder calls another grain. Returns the calls whose attempts must abort now.
     pub fn note_call(&mut self, attempt: Attempt) -> Vec<C> {
         sabotage!(Q10Calls, return Vec::new());
         self.calling = Some(attempt);
@@ -230,11 +231,15 @@ impl<C> Lock<C> {
             sabotage!(Q10, return false);
             waiter.access == Access::Write && waiter.attempt <= reader.attempt
         };
+        let is_other = |holder: &Holder| {
+            let has_ended = holder.attempt.count < reader.attempt.count && holder.verdict.is_some();
+            holder.attempt.timestamp != reader.attempt.timestamp || has_ended
+        };
         reader.access == Access::Read
             && self.is_shared()
             && !self.is_draining
             && self.holders.len() < READERS
-            && self.holders.iter().all(|holder| holder.attempt.timestamp != reader.attempt.timestamp)
+            && self.holders.iter().all(is_other)
             && !self.waiting.iter().any(is_older_writer)
     }
 
@@ -265,7 +270,7 @@ impl<C> Lock<C> {
 impl<C> Waiter<C> {
     fn may_wait(&self, holders: &[Holder], calling: Option<Attempt>) -> bool {
         let shares = self.is_holder && self.access == Access::Read;
-        // A holder with a verdict waits for nobody.
+        // A holder with a verdict waits for nobody, unless its call still runs.
         let undecided = holders.iter().take_while(|_| !shares).filter(|holder| holder.verdict.is_none());
         undecided.map(|holder| holder.attempt).chain(calling).all(|holder| self.may_wait_for(holder))
     }

@@ -7,6 +7,7 @@ use millet_core::{
     CallError, Envelope, ErrorKind, GrainId, Outcome, Ran, Sender, SessionId, limits, sabotage,
     store::{Commit, StoreError},
 };
+use tokio::time::timeout;
 
 use super::coordinator::{BACKOFF, Coordinator};
 use crate::{
@@ -27,7 +28,7 @@ use crate::{
 const TELL_WITHIN: Duration = Duration::from_secs(1);
 /// With less time left, a commit goes to no queue. A held grain ends at the deadline, and its stage would fail with it.
 const QUEUE_TIME: Duration = Duration::from_millis(100);
-/// So many transactions that a queue's commit has failed for are remembered.
+/// At least so many of the last refused transactions are remembered.
 const REFUSED: usize = 4096;
 
 impl Coordinator {
@@ -90,7 +91,7 @@ impl Coordinator {
 
     fn queue_of(&self, members: &Members) -> Option<SessionId> {
         let queue = route::queue_of(&members.held, self.attempt.timestamp.session)?;
-        let was_refused = self.root.queue().refused.contains(&self.call.request.0);
+        let was_refused = self.root.queue().refused.iter().any(|set| set.contains(&self.call.request.0));
         sabotage!(Q9, let was_refused = false);
         (!was_refused && self.root.owner().now().after(QUEUE_TIME) < self.until).then_some(queue)
     }
@@ -111,7 +112,7 @@ impl Coordinator {
         if *session == self.attempt.timestamp.session {
             let Some(here) = self.find_here(grain) else { return false };
             let left = self.call.deadline.since(self.root.owner().now());
-            return tokio::time::timeout(left, here.settle(self.attempt)).await == Ok(true);
+            return timeout(left, here.settle(self.attempt)).await == Ok(true);
         }
         let mut envelope = Kind::Settle(self.attempt).to(grain, self.call.deadline);
         let Some(sent) = self.root.node().owners.send_to(*session, &mut envelope) else { return false };
@@ -128,7 +129,13 @@ impl Coordinator {
         if !self.root.may_leave().await {
             return Handed::Declined.into();
         } else if queue == own {
-            return self.root.hand_in(attempt, &holds, commit).await;
+            let ended = timeout(
+                self.until.since(self.root.owner().now()),
+                self.root.hand_in(attempt, &holds, commit),
+            );
+            return ended
+                .await
+                .unwrap_or_else(|_| Handed::Unknown("no answer by the deadline".into()).into());
         }
         let grain = &released().next().expect("the queue is that of a member").grain;
         let request = Kind::HandOver(HandOver { attempt, holds, parts: commit.parts().to_vec() });
@@ -178,11 +185,11 @@ impl Coordinator {
 
     /// The store does not say which transaction of a stage it has refused, so each is retried without a queue (Q9).
     fn note_refused(&self) {
-        let refused = &mut self.root.queue().refused;
-        if refused.len() >= REFUSED {
-            refused.clear();
+        let [newer, older] = &mut self.root.queue().refused;
+        if newer.len() >= REFUSED {
+            *older = std::mem::take(newer);
         }
-        refused.insert(self.call.request.0);
+        newer.insert(self.call.request.0);
     }
 
     fn find_here(&self, grain: &GrainId) -> Option<Active> {

@@ -186,7 +186,8 @@ impl Hold {
         let (grain, token) = (active.owner().grain(), active.owner().token());
         let store = active.node().store().expect("a grain is held only with a store");
         let parts = self.parts.iter().map(|part| part.clone().handed_over(&**store)).collect();
-        let (hold, call_count, standing) = ((token.epoch, self.number), self.call_count, self.offer(&active));
+        let (hold, call_count, standing) =
+            ((token.epoch, self.number), self.call_count, self.offer(&active, loan.lent.is_wanted()));
         members.add(Member { grain, session: token.session, hold, call_count, parts, standing });
         (active.checked(outcome).await, members)
     }
@@ -270,8 +271,8 @@ impl Hold {
     }
 
     /// Lets the node's queue end this hold, and says who would gain by that.
-    fn offer(&mut self, active: &Active) -> Standing {
-        let (is_ahead, is_wanted) = (active.commits.is_ahead(), active.resident.is_wanted());
+    fn offer(&mut self, active: &Active, is_wanted: bool) -> Standing {
+        let is_ahead = active.commits.is_ahead();
         let mut state = active.state();
         if is_wanted {
             state.lock.drain();

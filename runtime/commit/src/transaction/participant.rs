@@ -93,9 +93,7 @@ impl Active {
 
     /// The running call of this attempt calls another grain.
     pub(super) fn note_call(&self, attempt: Attempt) {
-        let mut state = self.state();
-        let dead = if state.lock.is_shared() { state.lock.note_call(attempt) } else { Vec::new() };
-        drop(state);
+        let dead = self.state().lock.note_call(attempt);
         self.turn_away(dead);
     }
 
