@@ -132,6 +132,14 @@ fn g10_readers_that_call_each_other_1_fault() {
 }
 
 #[test]
+fn t8_a_readers_retry_shares_the_grain_with_its_last_attempt() {
+    prove(
+        "queues, retried reader",
+        Search::of(Transactions { is_prompt: false, faults: 0, turns: &[], ..READERS }),
+    );
+}
+
+#[test]
 fn g10_2_queues_with_races_within_grains() {
     for (name, case) in [
         ("hot", HOT),

@@ -135,7 +135,7 @@ impl State {
 
     pub(super) fn note_call(&mut self, key: usize, number: usize) {
         let own = &mut self.grains[key];
-        if own.running == Some(number) && own.lock.is_shared() {
+        if own.running == Some(number) {
             let dead = own.lock.note_call(self.transactions[number].attempt);
             self.give_way(key, dead);
         }
