@@ -1,6 +1,7 @@
 //! The grains behind players' connections, written on the public API, and what a user's grains do with them.
 //!
 //! - `user`: `millet.User`, the sessions and the stream of one user. `user::jobs`, `hooks`: its work off the turn.
+//! - `watches`: tells users that their gateway has ended.
 //! - `room`: `millet.Room`, the stream of one room. `orphans`: its gateways after a failure.
 //! - `outlet`: what both do with their stream.
 //! - `bans`: `millet.Bans`, the banned addresses. `missed`: counts confirmed pushes that no client will get.
@@ -18,10 +19,11 @@ mod orphans;
 mod outlet;
 mod room;
 mod user;
+mod watches;
 
 use std::{sync::Arc, time::Duration};
 
-use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context};
+use millet_core::{GrainId, PlatformError, SessionId, envelope::no_context, world::Spawner};
 use millet_edge::{budget::Budget, protocol::Request};
 use millet_runtime::{Detached, RuntimeBuilder};
 
@@ -39,8 +41,13 @@ const SHARDS: u32 = 64;
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Makes a node host users and rooms, which need reminders too. The arguments are those of [`Shared::new`].
-pub fn install(builder: RuntimeBuilder, grace: Duration, streams: Arc<Budget>) -> RuntimeBuilder {
-    builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams))
+pub fn install(
+    builder: RuntimeBuilder,
+    grace: Duration,
+    streams: Arc<Budget>,
+    spawner: Arc<dyn Spawner>,
+) -> RuntimeBuilder {
+    builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams, spawner))
 }
 
 /// The resource that [`User`] and [`Room`] need.
@@ -48,12 +55,14 @@ pub struct Shared {
     grace: Duration,
     streams: Arc<Budget>,
     orphans: orphans::Orphans,
+    watches: Arc<watches::Watches>,
 }
 
 impl Shared {
-    /// A session outlives its connection by `grace`. The tails of streams share `streams`.
-    pub fn new(grace: Duration, streams: Arc<Budget>) -> Self {
-        Self { grace, streams, orphans: orphans::Orphans::default() }
+    /// A session outlives its connection by `grace`. The tails of streams share `streams`. `spawner` runs the tasks that
+    /// watch gateways.
+    pub fn new(grace: Duration, streams: Arc<Budget>, spawner: Arc<dyn Spawner>) -> Self {
+        Self { grace, streams, orphans: orphans::Orphans::default(), watches: watches::Watches::new(spawner) }
     }
 }
 

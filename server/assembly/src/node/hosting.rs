@@ -14,7 +14,7 @@ use millet_core::{
     AppError, ClientMark, ErrorKind, GrainType, MethodId, Service, ServiceInfo, labels, limits,
     marks::{Audience, Marks},
     service::Aliases,
-    world::Threads,
+    world::{Spawner, Threads},
 };
 use millet_directory::Known;
 use millet_edge::{
@@ -188,6 +188,7 @@ impl Hosting {
         builder: RuntimeBuilder,
         node: &NodeSettings,
         threads: &Arc<dyn Threads>,
+        spawner: Arc<dyn Spawner>,
         streams: &Arc<Budget>,
     ) -> RuntimeBuilder {
         let has_clients = self.has_clients() || node.is_gateway();
@@ -220,6 +221,7 @@ impl Hosting {
                 builder,
                 Duration::from_millis(node.client_grace_ms),
                 streams.clone(),
+                spawner,
             );
             self.system_grains.insert("reminders", millet_reminders::install);
         }

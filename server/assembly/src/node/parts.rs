@@ -95,7 +95,7 @@ impl Parts {
         let routes = config.node.is_gateway().then(|| hosting.routes(&interfaces)).transpose()?;
         let (called, views) = (hosting.known(), hosting.views(&interfaces)?);
         let terms = hosting.terms();
-        let builder = hosting.install(builder, &config.node, &world.threads, &streams);
+        let builder = hosting.install(builder, &config.node, &world.threads, world.spawner.clone(), &streams);
         #[cfg(feature = "cluster")]
         let builder = if builder.types().is_empty() { builder } else { millet_jobs::install(builder) };
         let (builder, named) = NamedStores::wrap(builder, stores)?;

@@ -14,21 +14,29 @@ use millet_edge::{
 use millet_runtime::Ctx;
 
 use super::{User, jobs};
-use crate::{hooks::News, outlet::now};
+use crate::{hooks::News, outlet::now, watches::Watch};
 
 /// What is under way for one session.
 #[derive(Default)]
 pub(super) struct Work {
-    running: Vec<(Job, AbortHandle)>,
+    running: Vec<(Job, Running)>,
     /// A JOINED or LEFT whose job has ended in silence.
     news: Option<Box<News>>,
     /// When the grace period ends, while its job runs.
     grace_until: BootTime,
 }
 
+enum Running {
+    Task(AbortHandle),
+    Watch(Watch),
+}
+
 impl Work {
     pub(super) fn stop(&mut self, is_over: impl Fn(&Job) -> bool) {
-        self.running.extract_if(.., |(job, _)| is_over(job)).for_each(|(_, handle)| handle.abort());
+        self.running.extract_if(.., |(job, _)| is_over(job)).for_each(|(_, running)| match running {
+            Running::Task(handle) => handle.abort(),
+            Running::Watch(watch) => drop(watch),
+        });
     }
 
     pub(super) fn grace_left(&self, now: BootTime) -> Option<Duration> {
@@ -67,6 +75,10 @@ impl User {
     }
 
     fn start(&mut self, ctx: &Ctx<Self>, index: usize, job: Job) {
+        if let Job::Watch(of) = job {
+            let watch = self.shared.watches.watch(&ctx.detached(), self.outlet.name.clone(), of);
+            return self.work[index].running.push((job, Running::Watch(watch)));
+        }
         let record = self.devices.session(index).record();
         let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
         if matches!(job, Job::Grace(_)) {
@@ -78,7 +90,7 @@ impl User {
             Some(news) => news.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed(),
             None => jobs::work(ctx, &job, self, index, grace).map(|done| (done, None)).boxed(),
         });
-        let started = (job.clone(), handle.clone());
+        let started = (job.clone(), Running::Task(handle.clone()));
         let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
             Ok((done, news)) if !handle.is_aborted() => {
                 let kept = &mut user.work[index].news;

@@ -1,5 +1,5 @@
-//! What `millet.User` does off its turns: one future for each [`Job`] but those of `hooks`. One that fails takes a while, since it is
-//! started again at once.
+//! What `millet.User` does off its turns: one future for each [`Job`] but those of `hooks` and `watches`. One that fails
+//! takes a while, since it is started again at once.
 
 use std::time::Duration;
 
@@ -51,7 +51,6 @@ pub(crate) fn work(
             admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
             tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
-        Job::Watch(of) => out.session_ended(of.gateway).map(|()| Done::Stage(Stage::Ended)).boxed(),
         Job::Patience(_) => wait(PATIENCE),
         Job::Grace(_) => wait(grace),
         Job::Settle => wait(limits::CALL_SETTLED),
@@ -68,6 +67,7 @@ pub(crate) fn work(
                 }
             })
         }
+        Job::Watch(_) => unreachable!("`Watches` does this"),
         Job::Joined(_) | Job::Left(_) => unreachable!("these are `News`"),
     }
 }

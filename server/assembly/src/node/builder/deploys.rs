@@ -90,7 +90,10 @@ impl NodeBuilder {
             .resource(JsonCaller(json));
         let (terms, threads): (_, Arc<dyn Threads>) =
             (Terms { may_create: true, ..hosting.terms() }, Arc::new(OsThreads));
-        Ok(Build::new(terms, &hosting.install(builder, &node, &threads, &clients::budget(&node))))
+        Ok(Build::new(
+            terms,
+            &hosting.install(builder, &node, &threads, Arc::new(NoNode), &clients::budget(&node)),
+        ))
     }
 }
 
