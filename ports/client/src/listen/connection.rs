@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
     pin::{Pin, pin},
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -67,8 +67,13 @@ pub(super) struct Connection {
     holds_since: Option<BootTime>,
     /// Its bytes are needed: the socket has one round to take the farewell.
     is_shed: bool,
+    /// Its task waits, and has left nothing to do but to write the next messages.
+    is_idle: bool,
     _seat: OwnedSemaphorePermit,
 }
+
+/// Drops the connection with its task. The connection and its inbox refer to each other.
+struct TaskGuard(Arc<Inbox>);
 
 /// Telling the user's grain of the connection's end.
 enum Report {
@@ -106,24 +111,52 @@ impl Connection {
             armed: BootTime::NEVER,
             holds_since: None,
             is_shed: false,
+            is_idle: false,
             _seat: seat,
         }
     }
 
-    pub(super) async fn run(mut self: Box<Self>) {
+    pub(super) async fn run(self: Box<Self>) {
+        let guard = TaskGuard(self.inbox.clone());
+        *guard.0.connection.lock() = Some(self);
         let mut timer = pin!(sleep(Duration::MAX));
-        poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+        poll_fn(|cx| {
+            guard.0.connection.lock().as_mut().map_or(Poll::Ready(()), |it| it.poll(cx, timer.as_mut()))
+        })
+        .await;
+    }
+
+    /// Writes the streams' new messages while the task waits. False if the caller must wake the task.
+    pub(super) fn deliver(&mut self, now: Now) -> bool {
+        if !self.is_idle || now.boot >= self.armed || self.hub.is_over() {
+            return false;
+        }
+        let has_all = self.read_copies(false, now);
+        // If the socket is full, the task tries again with its own waker.
+        self.port.write(&mut Context::from_waker(Waker::noop()), &mut self.link, &self.hub, now);
+        self.is_idle =
+            has_all && self.is_quiet() && !self.port.is_closed() && !self.link.has_finished_rooms();
+        if !self.is_idle {
+            self.count_memory(now);
+        }
+        self.is_idle
+    }
+
+    /// Whether it only listens, and has no output.
+    fn is_quiet(&self) -> bool {
+        !self.port.is_writing() && self.link.output_while_listening() == Some(0)
     }
 
     fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
         self.inbox.waker.register(cx.waker());
+        self.is_idle = false;
         for _ in 0..ROUNDS {
             if self.hub.is_over() {
                 return Poll::Ready(());
             }
             let now = self.hub.now();
             ready!(self.await_backlog(cx, now));
-            let was_quiet = !self.port.is_writing() && self.link.output_while_listening() == Some(0);
+            let was_quiet = self.is_quiet();
             self.take_orders(now);
             let mut is_busy = !self.hub.awaits_bans.load(Ordering::SeqCst)
                 && self.port.read(cx, &mut self.link, &self.hub, now);
@@ -144,6 +177,7 @@ impl Connection {
             }
             let thaw = if now.is_valid { BootTime::NEVER } else { now.boot.after(FROZEN_LOOK) };
             if !is_busy && self.wait(cx, timer.as_mut(), due.min(self.port.deadline).min(thaw), now) {
+                self.is_idle = now.is_valid && self.is_quiet() && !self.port.is_closed();
                 return Poll::Pending;
             }
         }
@@ -301,16 +335,23 @@ impl Connection {
         if self.inbox.take_hint() {
             self.link.hint();
         }
-        let count = self.subscriptions.len();
+        self.read_copies(true, now);
+        self.link.welcome(now);
+    }
+
+    /// True if the streams have no more for it.
+    fn read_copies(&mut self, with_views: bool, now: Now) -> bool {
+        let (count, mut has_all) = (self.subscriptions.len(), true);
         self.first = (self.first + 1) % count.max(1);
         for index in (self.first..count).chain(0..self.first) {
             // Views take turns with the streams at being first.
-            if let (0, Some(watching)) = (index, &mut self.watching) {
+            if let (0, true, Some(watching)) = (index, with_views, &mut self.watching) {
                 watching.pull(&mut self.link, now);
             }
-            self.subscriptions[index].read(|copy, blocks| self.link.pull(index, copy, blocks, now));
+            has_all &=
+                self.subscriptions[index].read(|copy, blocks| self.link.pull(index, copy, blocks, now));
         }
-        self.link.welcome(now);
+        has_all
     }
 
     fn count_memory(&mut self, now: Now) {
@@ -357,6 +398,13 @@ impl Connection {
         let has_waited = self.link.is_logging_out();
         self.link.reported(is_stored);
         has_waited
+    }
+}
+
+impl Drop for TaskGuard {
+    fn drop(&mut self) {
+        let connection = self.0.connection.lock().take();
+        drop(connection);
     }
 }
 

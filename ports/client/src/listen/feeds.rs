@@ -10,7 +10,7 @@ use millet_directory::View;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
 
-use super::{hub::Hub, inbox::Inbox};
+use super::{fanout, hub::Hub, inbox::Inbox};
 use crate::{
     budget::Share,
     limits,
@@ -91,15 +91,21 @@ impl Feeds {
         Subscription { feed, connection, seen: 0, is_member: true }
     }
 
-    pub(super) fn append(&self, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
-        let Some(feed) = self.all.read().get(&stream).cloned() else { return Appended::Unwanted };
+    pub(super) fn append(hub: &Arc<Hub>, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
+        let Some(feed) = hub.feeds.all.read().get(&stream).cloned() else { return Appended::Unwanted };
         let mut state = feed.state.lock();
         let appended = state.replica.append(append, now);
         state.trim(now);
         feed.version.fetch_add(1, Ordering::SeqCst);
-        let members: Vec<_> = state.members.values().filter_map(|inbox| inbox.waker.take()).collect();
-        drop(state);
-        members.into_iter().for_each(std::task::Waker::wake);
+        if state.members.len() > 1 {
+            let members = state.members.values().filter(|inbox| inbox.enqueue()).cloned().collect();
+            drop(state);
+            fanout::start(hub, members);
+        } else if let Some(waker) = state.members.values().find_map(|inbox| inbox.waker.take()) {
+            // Waking one task is cheaper than starting one.
+            drop(state);
+            waker.wake();
+        }
         appended
     }
 
@@ -207,16 +213,17 @@ impl Subscription {
         self
     }
 
-    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now.
-    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) {
+    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now, and so does this.
+    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) -> bool {
         let version = self.feed.version.load(Ordering::SeqCst);
         if version == self.seen {
-            return;
+            return true;
         }
         let State { replica, blocks, .. } = &mut *self.feed.state.lock();
         if replica.tail.as_ref().is_none_or(|copy| pull(copy, blocks)) {
             self.seen = version;
         }
+        self.seen == version
     }
 }
 

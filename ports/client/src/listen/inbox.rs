@@ -1,4 +1,4 @@
-//! How other tasks reach a connection: they wake it, or leave it an order.
+//! How other tasks reach a connection: they wake it, leave it an order, or borrow it while its task waits.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -13,6 +13,7 @@ use millet_core::BootTime;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use super::connection::Connection;
 use crate::{
     Reason,
     connection_id::Stage,
@@ -32,6 +33,10 @@ pub(super) enum Input {
 
 pub(super) struct Inbox {
     pub(super) waker: AtomicWaker,
+    /// The connection, while its task lives. Only that task waits for this lock, and it holds no other lock then.
+    pub(super) connection: Mutex<Option<Box<Connection>>>,
+    /// A fan-out will come to it.
+    is_queued: AtomicBool,
     /// `None` once the connection has ended.
     inputs: Mutex<Option<Vec<Input>>>,
     /// Its bytes are needed. This is no input: a connection that has ended may still hold what its client does not read.
@@ -50,6 +55,8 @@ impl Inbox {
     pub(super) fn new(from: SocketAddr, since: BootTime) -> Self {
         Self {
             waker: AtomicWaker::new(),
+            connection: Mutex::new(None),
+            is_queued: AtomicBool::new(false),
             inputs: Mutex::new(Some(Vec::new())),
             is_shed: AtomicBool::new(false),
             is_hinted: AtomicBool::new(false),
@@ -67,6 +74,26 @@ impl Inbox {
             None => input.too_late(),
         }
         self.waker.wake();
+    }
+
+    /// True if no fan-out has it yet. The caller must then give it to one.
+    pub(super) fn enqueue(&self) -> bool {
+        !self.is_queued.swap(true, Ordering::SeqCst)
+    }
+
+    pub(super) fn dequeue(&self) {
+        self.is_queued.store(false, Ordering::SeqCst);
+    }
+
+    /// Returns the result of `work`, or false if the connection is in use or has orders, which go first.
+    pub(super) fn borrow_connection(&self, work: impl FnOnce(&mut Connection) -> bool) -> bool {
+        let Some(mut slot) = self.connection.try_lock() else { return false };
+        let has_no_orders = self.inputs.lock().as_ref().is_some_and(Vec::is_empty);
+        // A panic in `work` drops the connection, as one in its own task does.
+        let Some(mut connection) = slot.take_if(|_| has_no_orders) else { return false };
+        let result = work(&mut connection);
+        *slot = Some(connection);
+        result
     }
 
     pub(super) fn shed(&self) {

@@ -2,7 +2,8 @@
 //!
 //! - `hub`: everything that lives under one node session (E6).
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
-//! - `feeds`: the copies of streams. `holders`: who gives way when the buffers are full.
+//! - `feeds`: the copies of streams. `fanout`: writes their messages to idle members.
+//! - `holders`: who gives way when the buffers are full.
 //! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
 //! - `logins`: the queues of logins and resumes. `survey`: where clients should connect.
 //! - `bans`: follows the banned addresses. `channels`: several users on one connection.
@@ -12,6 +13,7 @@ mod address;
 mod bans;
 mod channels;
 mod connection;
+mod fanout;
 mod feeds;
 mod holders;
 mod hub;

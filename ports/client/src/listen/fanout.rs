@@ -1,0 +1,55 @@
+//! Writes a stream's new messages to its idle members in one loop, without waking their tasks.
+//!
+//! The loop waits for no member (C5). It wakes the task of one that is busy, or whose socket does not take the write.
+
+use std::sync::Arc;
+
+use super::{hub::Hub, inbox::Inbox};
+
+/// Members of one task. A larger room uses several threads.
+const BATCH: usize = 512;
+/// Writes before the task yields. Tokio's budget makes sockets refuse after 128.
+const WRITES_AT_ONCE: usize = 64;
+
+/// Members that are marked as queued. A connection is in one batch at most, which bounds the batches.
+struct Batch(Vec<Arc<Inbox>>);
+
+/// Serves the members for which [`Inbox::enqueue`] has returned true.
+pub(super) fn start(hub: &Arc<Hub>, mut members: Vec<Arc<Inbox>>) {
+    while !members.is_empty() {
+        let batch = Batch(members.split_off(members.len().saturating_sub(BATCH)));
+        hub.deps.spawner.spawn("fan-out", Box::pin(batch.run(hub.clone())));
+    }
+}
+
+impl Batch {
+    async fn run(mut self, hub: Arc<Hub>) {
+        loop {
+            let now = hub.now();
+            if let Some(backlog) = hub.vitals.backlog(now.boot) {
+                backlog.await;
+                continue;
+            }
+            for _ in 0..WRITES_AT_ONCE {
+                let Some(inbox) = self.0.last() else { return };
+                // Before the read, so that a message which comes during the write queues the member again.
+                inbox.dequeue();
+                if !inbox.borrow_connection(|connection| connection.deliver(now)) {
+                    inbox.waker.wake();
+                }
+                self.0.pop();
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+impl Drop for Batch {
+    /// After a panic, the remaining members serve themselves.
+    fn drop(&mut self) {
+        for inbox in &self.0 {
+            inbox.dequeue();
+            inbox.waker.wake();
+        }
+    }
+}
