@@ -3,7 +3,7 @@
 //! Each request is a Rust-first call with one argument, `request`: MessagePack with named fields. A field that is added
 //! needs a default, since two builds run side by side in an upgrade.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use millet_core::{
@@ -78,11 +78,18 @@ impl StreamName {
 
     /// The grain that owns it.
     pub fn grain(&self) -> GrainId {
-        let (ty, name) = match self {
-            Self::User(id) => ("millet.User", id),
-            Self::Room(name) => ("millet.Room", name),
-        };
-        GrainId::new(GrainType::new(ty).expect("both names are valid"), Key::Text((**name).into()))
+        let (Self::User(name) | Self::Room(name)) = self;
+        GrainId::new(self.grain_type().clone(), Key::Text((**name).into()))
+    }
+
+    pub(crate) fn grain_type(&self) -> &'static GrainType {
+        static TYPES: LazyLock<[GrainType; 2]> = LazyLock::new(|| {
+            ["millet.User", "millet.Room"].map(|name| GrainType::new(name).expect("both names are valid"))
+        });
+        match self {
+            Self::User(_) => &TYPES[0],
+            Self::Room(_) => &TYPES[1],
+        }
     }
 
     /// What clients call it: the user's own stream has the empty name.

@@ -6,6 +6,7 @@ mod devices;
 mod ends;
 mod front;
 mod grains;
+mod idle;
 mod later;
 mod middleware;
 mod raw;

@@ -62,10 +62,10 @@ impl Outlet {
     pub(crate) async fn open<G: HasOutlet>(
         &mut self,
         ctx: &Ctx<G>,
-        stored: &mut Persistent<Option<Image>>,
+        stored: &mut Persistent<Option<Box<Image>>>,
         history: u32,
     ) -> Result<(), String> {
-        let mut image = Option::clone(stored);
+        let mut image = stored.as_deref().cloned();
         self.owner = Owner::new(ctx.epoch(), &mut image, now(ctx));
         self.owner.tail.history = history;
         if stored.is_some() && image.is_none() {

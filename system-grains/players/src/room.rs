@@ -58,7 +58,7 @@ pub struct RoomStatus {
 /// The grain of one room.
 pub struct Room {
     options: Persistent<RoomOptions>,
-    image: Persistent<Option<Image>>,
+    image: Persistent<Option<Box<Image>>>,
     outlet: Outlet,
     shared: Arc<Shared>,
 }
@@ -90,7 +90,7 @@ impl Grain for Room {
     async fn deactivate(&mut self, _: &Ctx<Self>, why: EndReason) {
         // No session has a position in a room that has been idle.
         if why != EndReason::Idle || self.outlet.owner.tail.bytes() > 0 {
-            *self.image = Some(self.outlet.owner.image());
+            *self.image = Some(Box::new(self.outlet.owner.image()));
         }
     }
 }

@@ -6,7 +6,7 @@ mod driver;
 mod jobs;
 mod status;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use millet_edge::{
     bans::{Ban, Refusal},
@@ -48,8 +48,9 @@ impl Changed {
 /// The grain of one user.
 pub struct User {
     record: Persistent<Records>,
-    image: Persistent<Option<Image>>,
-    devices: Devices,
+    image: Persistent<Option<Box<Image>>>,
+    /// Empty while the grain sleeps: the sessions then follow from `record`.
+    devices: OnceLock<Box<Devices>>,
     outlet: Outlet,
     /// By the index of its session.
     work: Vec<Work>,
@@ -71,7 +72,7 @@ impl Grain for User {
         Self {
             record: c.state("session"),
             image: c.state("stream"),
-            devices: Devices::new(&Records::default()),
+            devices: OnceLock::new(),
             outlet,
             work: Vec::new(),
             last: Box::default(),
@@ -82,32 +83,33 @@ impl Grain for User {
     millet_runtime::states!(record, image);
 
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        self.devices = Devices::new(&self.record);
+        let devices = Box::new(Devices::new(&self.record));
         self.outlet.open(ctx, &mut self.image, 0).await?;
-        for connection in self.devices.sessions().filter_map(Session::connection) {
+        for connection in devices.sessions().filter_map(Session::connection) {
             self.outlet.attach(ctx, connection.gateway);
         }
+        self.devices = devices.into();
         self.step(ctx).await;
         Ok(())
     }
 
     async fn deactivate(&mut self, ctx: &Ctx<Self>, _: EndReason) {
-        if self.devices.sessions().all(|session| session.record().presence == Presence::Out) {
+        if self.devices().sessions().all(|session| session.record().presence == Presence::Out) {
             return;
         }
-        *self.image = Some(self.outlet.owner.image());
-        for (index, work) in self.work.iter().enumerate() {
-            if let Some(left) = work.grace_left(now(ctx)) {
-                self.devices.keep_grace(index, left.as_millis().try_into().ok());
+        *self.image = Some(Box::new(self.outlet.owner.image()));
+        for index in 0..self.work.len() {
+            if let Some(left) = self.work[index].grace_left(now(ctx)) {
+                self.devices_mut().keep_grace(index, left.as_millis().try_into().ok());
             }
         }
-        let records = self.devices.records();
+        let records = self.devices().records();
         if *self.record != records {
             *self.record = records;
         }
         // This follows the grain and activates it again: its gateway may be dead, and then nobody else calls (C4). If it
         // is lost, the reminder does the same later.
-        let wake = user::WakeArgs { session: self.devices.session(0).record().session };
+        let wake = user::WakeArgs { session: self.devices().session(0).record().session };
         let _lost = ctx.get::<UserService>(ctx.key().clone()).tell::<user::Wake>(wake);
     }
 }
@@ -129,7 +131,9 @@ impl User {
     /// A connection has ended.
     #[idempotent]
     async fn closed(&mut self, ctx: &Ctx<Self>, request: protocol::Closed) {
-        self.devices.sessions_mut().for_each(|session| session.closed(request.connection, request.is_final));
+        self.devices_mut()
+            .sessions_mut()
+            .for_each(|session| session.closed(request.connection, request.is_final));
         self.step(ctx).await;
         self.end_if_unused(ctx);
     }
@@ -147,13 +151,13 @@ impl User {
 
     /// Ends all sessions. False if there was none. Clients still get their own stream, and `rooms` up to these positions.
     async fn kick(&mut self, ctx: &Ctx<Self>, reason: String, rooms: Vec<(StreamName, Position)>) -> bool {
-        if self.devices.sessions().any(|session| session.connection().is_some()) {
+        if self.devices().sessions().any(|session| session.connection().is_some()) {
             self.last = rooms
                 .into_iter()
                 .chain([(self.outlet.name.clone(), self.outlet.owner.tail.head())])
                 .collect();
         }
-        let had_session = self.devices.kick(&reason, wall_ms(ctx));
+        let had_session = self.devices_mut().kick(&reason, wall_ms(ctx));
         self.step(ctx).await;
         had_session
     }
@@ -161,15 +165,15 @@ impl User {
     /// Stores a ban together with a kick.
     async fn set_ban(&mut self, ctx: &Ctx<Self>, ban: Ban, rooms: Vec<(StreamName, Position)>) {
         let reason = ban.reason.clone();
-        self.devices.set_ban(Some(ban));
+        self.devices_mut().set_ban(Some(ban));
         self.kick(ctx, reason, rooms).await;
     }
 
     /// Lifts the ban. False if none was in force.
     async fn unban(&mut self, ctx: &Ctx<Self>) -> bool {
-        let was_banned = self.devices.ban(wall_ms(ctx)).is_some();
+        let was_banned = self.devices().ban(wall_ms(ctx)).is_some();
         if was_banned {
-            self.devices.set_ban(None);
+            self.devices_mut().set_ban(None);
             self.step(ctx).await;
         }
         was_banned
@@ -178,7 +182,7 @@ impl User {
     /// Drops what past sessions have left. False while one has not ended.
     #[idempotent]
     async fn forget(&mut self, ctx: &Ctx<Self>) -> bool {
-        let is_forgotten = self.devices.forget(wall_ms(ctx));
+        let is_forgotten = self.devices_mut().forget(wall_ms(ctx));
         if is_forgotten {
             self.work.drain(..).for_each(|mut work| work.stop(|_| true));
             self.step(ctx).await;
@@ -198,32 +202,33 @@ impl User {
         name: String,
         value: Option<String>,
     ) -> Option<Vec<Option<(ConnectionId, Values)>>> {
-        let only = only.map(|(class, session)| (self.devices.index(class.as_deref()), session));
+        let only = only.map(|(class, session)| (self.devices().index(class.as_deref()), session));
         let is_meant = |&index: &usize| {
-            let record = self.devices.session(index).record();
+            let record = self.devices().session(index).record();
             record.current.is_some() && only.is_none_or(|only| only == (Some(index), record.session))
         };
         let indexes: Vec<_> = (0..self.work.len()).filter(is_meant).collect();
-        if !self.devices.set_value(&indexes, &name, value.as_deref()) {
+        if !self.devices_mut().set_value(&indexes, &name, value.as_deref()) {
             return None;
         }
         indexes.iter().for_each(|&index| self.work[index].stop(|job| matches!(job, Job::Admit(..))));
         self.step(ctx).await;
-        let news = |index| self.devices.session(index).connection().zip(self.devices.values(index).cloned());
+        let news =
+            |index| self.devices().session(index).connection().zip(self.devices().values(index).cloned());
         Some(indexes.into_iter().map(news).collect())
     }
 
     /// Adds a room to the sessions. `None` if they have as many as they may.
     #[idempotent]
     async fn join(&mut self, ctx: &Ctx<Self>, membership: Membership) -> Option<Changed> {
-        let has_room = self.devices.sessions_mut().all(|session| session.join(membership.clone()));
+        let has_room = self.devices_mut().sessions_mut().all(|session| session.join(membership.clone()));
         Some(self.rooms_changed(ctx).await).filter(|_| has_room)
     }
 
     /// Takes a room from the sessions. Clients still get its messages up to `until`.
     #[idempotent]
     async fn leave(&mut self, ctx: &Ctx<Self>, room: String, until: Option<Position>) -> Changed {
-        self.devices.sessions_mut().for_each(|session| session.leave_at(&room, until));
+        self.devices_mut().sessions_mut().for_each(|session| session.leave_at(&room, until));
         self.rooms_changed(ctx).await
     }
 
@@ -241,13 +246,14 @@ impl User {
 
     /// How the user stands.
     async fn status(&self, ctx: &Ctx<Self>) -> UserStatus {
-        UserStatus::of(&self.devices, wall_ms(ctx))
+        UserStatus::of(self.devices(), wall_ms(ctx))
     }
 }
 
 impl User {
     async fn take_login(&mut self, ctx: &Ctx<Self>, login: Login, class: Option<&str>) -> Option<Refusal> {
-        let refusal = self.devices.login(login, class, self.outlet.owner.tail.head(), wall_ms(ctx));
+        let head = self.outlet.owner.tail.head();
+        let refusal = self.devices_mut().login(login, class, head, wall_ms(ctx));
         self.step(ctx).await;
         self.end_if_unused(ctx);
         refusal
@@ -256,30 +262,50 @@ impl User {
     /// A session's reminder has fired (E22). It is cancelled only here, and no later session has its name, so a cancel that
     /// comes late does no harm.
     async fn check(&mut self, ctx: &Ctx<Self>, class: Option<&str>, session: u64) {
-        let record = self.devices.index(class).map(|index| self.devices.session(index).record());
+        let record = self.devices().index(class).map(|index| self.devices().session(index).record());
         if record.is_none_or(|record| record.session != session || record.presence == Presence::Out) {
             let reminder = reminder(ctx, class, session);
             // If this fails, it fires once more.
             ctx.spawn(async move { reminder.cancel().await }, |_, _, _| ());
         }
-        self.devices.sessions_mut().for_each(Session::check);
+        self.devices_mut().sessions_mut().for_each(Session::check);
         self.step(ctx).await;
     }
 
+    fn devices(&self) -> &Devices {
+        self.devices.get_or_init(|| Box::new(Devices::at_rest(&self.record)))
+    }
+
+    fn devices_mut(&mut self) -> &mut Devices {
+        self.devices();
+        self.devices.get_mut().expect("they were just rebuilt")
+    }
+
+    /// Frees the sessions of a connected user if [`User::devices`] would rebuild exactly the same.
+    fn sleep_if_at_rest(&mut self) {
+        if self.work.iter().all(Work::only_watches)
+            && self.has_session()
+            && *self.devices() == Devices::at_rest(&self.record)
+        {
+            self.devices.take();
+        }
+    }
+
+    /// Does not wake the grain, which sleeps only with a session.
     fn has_session(&self) -> bool {
-        self.devices.sessions().any(|session| session.record().current.is_some())
+        self.devices.get().is_none_or(|it| it.sessions().any(|session| session.record().current.is_some()))
     }
 
     /// Anybody can invent a name to resume.
     fn end_if_unused(&self, ctx: &Ctx<Self>) {
-        if self.devices.sessions().all(Session::is_unused) {
+        if !self.has_session() && self.devices().sessions().all(Session::is_unused) {
             ctx.deactivate_when_idle();
         }
     }
 
     async fn rooms_changed(&mut self, ctx: &Ctx<Self>) -> Changed {
         self.step(ctx).await;
-        let mut connected = self.devices.sessions().filter_map(|session| {
+        let mut connected = self.devices().sessions().filter_map(|session| {
             // After a kick, the connection is among these until its end is confirmed.
             let connection = session.connection().or(session.record().unconfirmed.last().copied())?;
             Some((connection, session.record().rooms.clone()))

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use millet_core::{BootTime, GrainType, Grant, hash, map::HashMap, model::Ownership};
+use millet_core::{BootTime, Grant, hash, map::HashMap, model::Ownership};
 use millet_directory::View;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
@@ -32,8 +32,7 @@ pub(super) struct Feeds {
 /// One stream at the gateway.
 struct Feed {
     name: StreamName,
-    /// The owner's type and the hash of its name, which give its shard.
-    owner_type: GrainType,
+    /// The hash of the owner's name, which gives its shard.
     owner_hash: u64,
     /// Rises with every append, so that members need not lock a copy that has not changed.
     version: AtomicU64,
@@ -153,7 +152,6 @@ impl Feeds {
 
 impl Feed {
     fn new(name: StreamName, share: Share) -> Self {
-        let grain = name.grain();
         let state = State {
             replica: Replica::default(),
             blocks: Blocks::default(),
@@ -162,12 +160,12 @@ impl Feed {
             leaving: 0,
             attached: None,
         };
-        let (owner_type, owner_hash) = (grain.ty.clone(), hash::grain_hash(&grain));
-        Self { name, owner_type, owner_hash, version: AtomicU64::new(0), state: Mutex::new(state) }
+        let owner_hash = hash::grain_hash(&name.grain());
+        Self { name, owner_hash, version: AtomicU64::new(0), state: Mutex::new(state) }
     }
 
     fn grant(&self, view: &View) -> Option<Grant> {
-        let ty = &self.owner_type;
+        let ty = self.name.grain_type();
         let Ownership::Sharded { shards } = view.type_row(ty)?.ownership else { return None };
         Some(view.shard_holder(ty, hash::shard_of(self.owner_hash, shards.max(1)))?.1)
     }

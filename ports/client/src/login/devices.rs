@@ -13,6 +13,7 @@ use super::{Done, Job, Kick, Login, Membership, Presence, Record, Rooms, Session
 use crate::{
     Farewell, Reason,
     bans::{Ban, Refusal},
+    connection_id::Stage,
     limits,
     stream::Position,
 };
@@ -44,6 +45,7 @@ impl<S> More<S> {
 }
 
 /// The sessions of one user, at the activation of `millet.User`.
+#[derive(PartialEq, Eq)]
 pub struct Devices {
     plain: Session,
     more: Option<Box<More<Session>>>,
@@ -54,6 +56,19 @@ impl Devices {
     pub fn new(Records { plain, more }: &Records) -> Self {
         let session = |record: &Record| Session::new(record.clone());
         Self { plain: session(plain), more: more.as_ref().map(|more| more.map(session)) }
+    }
+
+    /// The sessions as they are when each stored connection is open and nothing is under way. The driver need not keep
+    /// sessions that are equal to these.
+    #[doc(hidden)]
+    pub fn at_rest(records: &Records) -> Self {
+        let mut devices = Self::new(records);
+        for session in devices.sessions_mut().filter(|session| session.record.current.is_some()) {
+            (session.stage, session.synced) = (Some(Stage::Open), Some(session.record.rooms.version));
+            (session.record.is_announced, session.is_unsure) = (true, false);
+            session.record.unconfirmed.clear();
+        }
+        devices
     }
 
     /// The sessions in the order of their indexes, also those that have ended.

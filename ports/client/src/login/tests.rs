@@ -87,3 +87,16 @@ fn the_names_of_a_sessions_rooms_and_its_departures_are_bounded() {
     let Rooms { version, left, .. } = &session.record().rooms;
     assert_eq!((left.list.len(), left.forgotten), (limits::DEPARTURES, version - limits::DEPARTURES as u64));
 }
+
+#[test]
+fn only_an_open_session_without_work_follows_from_its_stored_record() {
+    let is_at_rest = |devices: &Devices| *devices == Devices::at_rest(&devices.records());
+    let mut devices = Devices::new(&Records::default());
+    admit(devices.session_mut(0), login(1, None, &[("came", false)]));
+    assert!(!is_at_rest(&devices), "it is not saved");
+    let stored = devices.unsaved().unwrap();
+    assert!(is_at_rest(&devices));
+    assert!(!is_at_rest(&Devices::new(&stored)), "a new activation must ask the gateway");
+    devices.session_mut(0).closed(login(1, None, &[]).connection, false);
+    assert!(!is_at_rest(&devices), "the grace period runs");
+}

@@ -39,6 +39,10 @@ impl Work {
         });
     }
 
+    pub(super) fn only_watches(&self) -> bool {
+        self.running.iter().all(|(job, _)| matches!(job, Job::Watch(_)))
+    }
+
     pub(super) fn grace_left(&self, now: BootTime) -> Option<Duration> {
         self.running.iter().any(|(job, _)| matches!(job, Job::Grace(_))).then(|| self.grace_until.since(now))
     }
@@ -48,21 +52,21 @@ impl User {
     /// Follows every input to the sessions.
     pub(super) fn step<'a>(&'a mut self, ctx: &'a Ctx<Self>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let count = self.devices.sessions().count();
+            let count = self.devices().sessions().count();
             self.work.reserve_exact(count - self.work.len());
             self.work.resize_with(count, Work::default);
-            if let Some(records) = self.devices.unsaved() {
+            if let Some(records) = self.devices_mut().unsaved() {
                 *self.record = records;
                 // A save that fails ends the activation, and its caller hears `Unknown`.
                 if self.record.save(ctx).await.is_err() {
                     return;
                 }
             }
-            if self.devices.sessions().all(|session| session.record().unconfirmed.is_empty()) {
+            if self.devices().sessions().all(|session| session.record().unconfirmed.is_empty()) {
                 self.last = Box::default();
             }
             for index in 0..count {
-                let jobs = self.devices.session(index).jobs();
+                let jobs = self.devices().session(index).jobs();
                 self.work[index].stop(|job| !jobs.contains(job));
                 for job in jobs {
                     if self.work[index].running.iter().all(|(other, _)| *other != job) {
@@ -71,6 +75,7 @@ impl User {
                 }
                 self.work[index].running.shrink_to_fit();
             }
+            self.sleep_if_at_rest();
         })
     }
 
@@ -79,7 +84,7 @@ impl User {
             let watch = self.shared.watches.watch(&ctx.detached(), self.outlet.name.clone(), of);
             return self.work[index].running.push((job, Running::Watch(watch)));
         }
-        let record = self.devices.session(index).record();
+        let record = self.devices.get().expect("a step wakes the grain").session(index).record();
         let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
         if matches!(job, Job::Grace(_)) {
             self.work[index].grace_until = now(ctx).after(grace);
@@ -104,14 +109,15 @@ impl User {
 
     fn done<'a>(&'a mut self, ctx: &'a Ctx<Self>, index: usize, job: &Job, done: Done) -> BoxFuture<'a, ()> {
         self.work[index].running.retain(|(other, _)| other != job);
-        self.devices.done(index, job, done);
+        self.devices_mut().done(index, job, done);
         self.step(ctx)
     }
 
     /// The class and the values of a session, for JOINED and LEFT.
     fn extra_context(&self, index: usize) -> Vec<(String, String)> {
-        let class = self.devices.class(index).map(|class| (context::DEVICE.into(), class.to_string()));
-        let values = self.devices.values(index).map(|values| (context::VALUES.into(), values.text().into()));
+        let class = self.devices().class(index).map(|class| (context::DEVICE.into(), class.to_string()));
+        let values =
+            self.devices().values(index).map(|values| (context::VALUES.into(), values.text().into()));
         class.into_iter().chain(values).collect()
     }
 }

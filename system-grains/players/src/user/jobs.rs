@@ -32,7 +32,7 @@ pub(crate) fn work(
     index: usize,
     grace: Duration,
 ) -> BoxFuture<'static, Done> {
-    let (out, class) = (ctx.detached(), user.devices.class(index).cloned());
+    let (out, class) = (ctx.detached(), user.devices().class(index).cloned());
     let wait = |span| async move { sleep(span).await }.map(|()| Done::Yes).boxed();
     match job {
         Job::Ask(to) => tell(out, *to, Ordered::new(*to, Order::Ask), ASK).boxed(),
@@ -40,14 +40,14 @@ pub(crate) fn work(
             let mut end = Ordered::new(*to, Order::End(farewell.clone()));
             if farewell.reason == Reason::Kicked {
                 end.last = user.last.to_vec();
-                end.banned_until_ms = user.devices.ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
+                end.banned_until_ms = user.devices().ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
             }
             tell(out, *to, end, limits::CALL_SETTLED).boxed()
         }
         Job::Admit(to, _) => {
             let mut admit =
-                Ordered::new(*to, user.devices.session(index).admit().map_or(Order::Ask, Order::Admit));
-            (admit.device, admit.values) = (class, user.devices.values(index).cloned());
+                Ordered::new(*to, user.devices().session(index).admit().map_or(Order::Ask, Order::Admit));
+            (admit.device, admit.values) = (class, user.devices().values(index).cloned());
             admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
             tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
