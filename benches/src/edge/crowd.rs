@@ -4,7 +4,7 @@ use std::{
     net::SocketAddr,
     ops::Range,
     sync::{Arc, mpsc},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Error, Result, ensure};
@@ -20,7 +20,7 @@ use tokio_rustls::{
 };
 
 use super::{
-    PATIENCE, Setup, Work,
+    Kind, PATIENCE, Setup, Work,
     client::Client,
     socket::{Socket, Stream, find},
 };
@@ -32,6 +32,9 @@ pub const MESSAGE_BYTES: usize = 100;
 const MARK: &[u8; 4] = b"~~~~";
 /// Clients that connect at a time.
 const BATCH: usize = 100;
+/// How often a client tries to enter again, and its first pause, which doubles.
+const RETRIES: u32 = 6;
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The clients of one server.
 pub struct Crowd {
@@ -72,14 +75,15 @@ impl Crowd {
         Ok(Self { runtime, setup, address: address.parse()?, tls, shared: Arc::default() })
     }
 
-    /// Adds clients that read, before the first message. `path` gives each its WebSocket's path.
-    pub fn add(&self, users: Range<u64>, mut path: impl FnMut() -> Result<String>) -> Result<()> {
+    /// Adds clients that read, before the first message. `path` gives each its WebSocket's path. Returns the retries.
+    pub fn add(&self, users: Range<u64>, mut path: impl FnMut() -> Result<String>) -> Result<u32> {
+        let mut retries = 0;
         for batch in Vec::from_iter(users).chunks(BATCH) {
-            let enter = |&user| Ok(self.enter(socket(user)?, path()?, user));
+            let enter = |&user| Ok(self.add_one(path()?, user));
             let entering = batch.iter().map(enter).collect::<Result<Vec<_>>>()?;
-            self.runtime.block_on(try_join_all(entering))?.into_iter().for_each(|client| self.listen(client));
+            retries += self.runtime.block_on(try_join_all(entering))?.into_iter().sum::<u32>();
         }
-        Ok(())
+        Ok(retries)
     }
 
     /// Adds a client that stops reading once it is in the room, and returns its address.
@@ -119,6 +123,27 @@ impl Crowd {
     /// The packets that each client of a view has got.
     pub fn packets(&self) -> Vec<Vec<Vec<u8>>> {
         self.shared.0.lock().packets.clone()
+    }
+
+    /// A gateway that is short of CPU refuses logins or lets them time out, and expects its clients to come back.
+    async fn add_one(&self, path: String, user: u64) -> Result<u32> {
+        let mut retries = 0;
+        loop {
+            match self.enter(socket(user)?, path.clone(), user).await {
+                Ok(client) => {
+                    // At once: it must answer heartbeats while others of its batch still try.
+                    self.listen(client);
+                    return Ok(retries);
+                }
+                Err(error) if self.setup.kind == Kind::Millet && retries < RETRIES => {
+                    eprintln!("{error:#}; it tries again")
+                }
+                Err(error) => return Err(error),
+            }
+            // tidy: sleep: the client's backoff
+            tokio::time::sleep(FIRST_PAUSE * (1 << retries)).await;
+            retries += 1;
+        }
     }
 
     async fn enter(&self, tcp: TcpSocket, path: String, user: u64) -> Result<Client> {
@@ -178,9 +203,9 @@ impl Ledger {
 /// In a process of its own: connects clients that expect one message, and says when asked that all have it.
 pub fn serve(setup: Setup, address: &str, users: Range<u64>, told: &mpsc::Receiver<String>) -> Result<()> {
     let crowd = Crowd::new(setup, address)?;
-    crowd.add(users, || Ok("/".into()))?;
+    let retries = crowd.add(users, || Ok("/".into()))?;
     crowd.message(MESSAGE_BYTES);
-    child::say_ready("")?;
+    child::say_ready(&retries.to_string())?;
     told.iter().try_for_each(|_| crowd.settle().and_then(|_| child::say_ready("")))
 }
 

@@ -52,14 +52,16 @@ impl Rig {
         Ok(Self { setup, servers, store, crowd, others: Vec::new(), _folder: folder })
     }
 
-    /// Connects so many clients to each server.
-    pub fn connect(&mut self, each: u64) -> Result<()> {
-        self.crowd.add(0..each, || self.servers[0].path())?;
+    /// Connects so many clients to each server. Returns how often one had to try again.
+    pub fn connect(&mut self, each: u64) -> Result<u32> {
+        let mut retries = self.crowd.add(0..each, || self.servers[0].path())?;
         for (n, server) in (0..).zip(&self.servers).skip(1) {
             let (setup, address) = (self.setup.clone(), server.address().into());
-            self.others.push(Task::Crowd { setup, address, users: n * each..(n + 1) * each }.start()?);
+            let other = Task::Crowd { setup, address, users: n * each..(n + 1) * each }.start()?;
+            retries += other.said[0].parse::<u32>()?;
+            self.others.push(other);
         }
-        Ok(())
+        Ok(retries)
     }
 
     /// Connects a client that does not read, and returns its address.

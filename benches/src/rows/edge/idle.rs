@@ -54,7 +54,7 @@ fn idle<const SERVERS: u64, const HAS_TLS: bool>(kind: Kind, size: Size) -> Resu
     let (servers, each) = (size.of(SERVERS, SERVERS.min(2)), size.callers(10_000));
     let (mut rig, sessions) = (Rig::start(kind, Work::Room, HAS_TLS, servers)?, (servers * each) as f64);
     let ([before, store_before], began) = (rig.memory()?, Instant::now());
-    rig.connect(each)?;
+    let retries = rig.connect(each)?;
     let logins = sessions / began.elapsed().as_secs_f64();
     // tidy: sleep: the quiet time that the row states
     std::thread::sleep(Duration::from_secs(size.of(size.seconds(2), 0)));
@@ -63,5 +63,6 @@ fn idle<const SERVERS: u64, const HAS_TLS: bool>(kind: Kind, size: Size) -> Resu
     rig.settle()?;
     let mut figures = vec![("bytes", (after - before) / sessions), ("logins_per_s", logins)];
     figures.extend(rig.store.is_some().then_some(("store_bytes", (store_after - store_before) / sessions)));
+    figures.extend((kind == Kind::Millet).then_some(("login_retries", f64::from(retries))));
     Ok(figures)
 }
