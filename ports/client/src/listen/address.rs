@@ -11,7 +11,7 @@ use millet_core::{
 use millet_directory::{Answers, Residents};
 use tokio::sync::oneshot;
 
-use super::{Gateway, feeds::Feeds, hub::Hub, inbox::Input, survey};
+use super::{Gateway, fanout, hub::Hub, inbox::Input, survey};
 use crate::{
     connection_id::Stage,
     protocol::{
@@ -50,7 +50,9 @@ async fn answer(
 ) -> Result<Bytes, ErrorKind> {
     let now = hub.deps.clock.boottime();
     Ok(match *method {
-        ToStream::METHOD => encode(&Feeds::append(hub, ToStream::decode(args)?, now)),
+        ToStream::METHOD => {
+            encode(&hub.feeds.append(ToStream::decode(args)?, now, |members| fanout::start(hub, members)))
+        }
         Ordered::METHOD => encode(&order(hub, Ordered::decode(args)?, deadline.since(now)).await?),
         Later::METHOD => encode(&later(hub, Later::decode(args)?, deadline.since(now)).await?),
         Load::METHOD => encode(&survey::load(hub)),

@@ -21,7 +21,7 @@ use super::{
     channels::Channels,
     feeds::{Feeds, Subscription},
     hub::Hub,
-    inbox::{Inbox, Input},
+    inbox::{Driver, Inbox, Input},
     port::Port,
     watching::Watching,
 };
@@ -125,9 +125,10 @@ impl Connection {
         })
         .await;
     }
+}
 
-    /// Writes the streams' new messages while the task waits. False if the caller must wake the task.
-    pub(super) fn deliver(&mut self, now: Now) -> bool {
+impl Driver for Connection {
+    fn deliver(&mut self, now: Now) -> bool {
         if !self.is_idle || now.boot >= self.armed || self.hub.is_over() {
             return false;
         }
@@ -140,11 +141,6 @@ impl Connection {
             self.count_memory(now);
         }
         self.is_idle
-    }
-
-    /// Whether it only listens, and has no output.
-    fn is_quiet(&self) -> bool {
-        !self.port.is_writing() && self.link.output_while_listening() == Some(0)
     }
 
     fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
@@ -183,6 +179,13 @@ impl Connection {
         }
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+}
+
+impl Connection {
+    /// Whether it only listens, and has no output.
+    fn is_quiet(&self) -> bool {
+        !self.port.is_writing() && self.link.output_while_listening() == Some(0)
     }
 
     fn await_backlog(&mut self, cx: &mut Context<'_>, now: Now) -> Poll<()> {

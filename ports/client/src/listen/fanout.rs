@@ -34,7 +34,7 @@ impl Batch {
                 let Some(inbox) = self.0.last() else { return };
                 // Before the read, so that a message which comes during the write queues the member again.
                 inbox.dequeue();
-                if !inbox.borrow_connection(|connection| connection.deliver(now)) {
+                if !inbox.deliver(now) {
                     inbox.waker.wake();
                 }
                 self.0.pop();

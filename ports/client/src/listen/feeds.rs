@@ -10,7 +10,7 @@ use millet_directory::View;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
 
-use super::{fanout, hub::Hub, inbox::Inbox};
+use super::{hub::Hub, inbox::Inbox};
 use crate::{
     budget::Share,
     limits,
@@ -90,8 +90,14 @@ impl Feeds {
         Subscription { feed, connection, seen: 0, is_member: true }
     }
 
-    pub(super) fn append(hub: &Arc<Hub>, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
-        let Some(feed) = hub.feeds.all.read().get(&stream).cloned() else { return Appended::Unwanted };
+    /// `fan_out` must serve the members that it gets: they are marked as queued.
+    pub(super) fn append(
+        &self,
+        ToStream { stream, append }: ToStream,
+        now: BootTime,
+        fan_out: impl FnOnce(Vec<Arc<Inbox>>),
+    ) -> Appended {
+        let Some(feed) = self.all.read().get(&stream).cloned() else { return Appended::Unwanted };
         let mut state = feed.state.lock();
         let appended = state.replica.append(append, now);
         state.trim(now);
@@ -99,7 +105,7 @@ impl Feeds {
         if state.members.len() > 1 {
             let members = state.members.values().filter(|inbox| inbox.enqueue()).cloned().collect();
             drop(state);
-            fanout::start(hub, members);
+            fan_out(members);
         } else if let Some(waker) = state.members.values().find_map(|inbox| inbox.waker.take()) {
             // Waking one task is cheaper than starting one.
             drop(state);

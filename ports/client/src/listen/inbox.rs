@@ -2,21 +2,23 @@
 
 use std::{
     net::{IpAddr, SocketAddr},
+    pin::Pin,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
+    task::{Context, Poll},
 };
 
 use futures::task::AtomicWaker;
 use millet_core::BootTime;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Sleep};
 
-use super::connection::Connection;
 use crate::{
     Reason,
     connection_id::Stage,
+    link::Now,
     protocol::{Later, NotTaken, Ordered},
 };
 
@@ -31,10 +33,19 @@ pub(super) enum Input {
     CheckBan,
 }
 
+/// A connection as its inbox holds it. The connection's parts use the inbox, so this module does not name its type.
+pub(super) trait Driver: Send {
+    /// Does all that is due. Only its own task calls this.
+    fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<()>;
+
+    /// Writes the streams' new messages while the task waits. False if the caller must wake the task.
+    fn deliver(&mut self, now: Now) -> bool;
+}
+
 pub(super) struct Inbox {
     pub(super) waker: AtomicWaker,
     /// The connection, while its task lives. Only that task waits for this lock, and it holds no other lock then.
-    pub(super) connection: Mutex<Option<Box<Connection>>>,
+    pub(super) connection: Mutex<Option<Box<dyn Driver>>>,
     /// A fan-out will come to it.
     is_queued: AtomicBool,
     /// `None` once the connection has ended.
@@ -85,15 +96,15 @@ impl Inbox {
         self.is_queued.store(false, Ordering::SeqCst);
     }
 
-    /// Returns the result of `work`, or false if the connection is in use or has orders, which go first.
-    pub(super) fn borrow_connection(&self, work: impl FnOnce(&mut Connection) -> bool) -> bool {
+    /// As [`Driver::deliver`]. Also false if the connection is in use or has orders, which go first.
+    pub(super) fn deliver(&self, now: Now) -> bool {
         let Some(mut slot) = self.connection.try_lock() else { return false };
         let has_no_orders = self.inputs.lock().as_ref().is_some_and(Vec::is_empty);
-        // A panic in `work` drops the connection, as one in its own task does.
+        // A panic here drops the connection, as one in its own task does.
         let Some(mut connection) = slot.take_if(|_| has_no_orders) else { return false };
-        let result = work(&mut connection);
+        let is_done = connection.deliver(now);
         *slot = Some(connection);
-        result
+        is_done
     }
 
     pub(super) fn shed(&self) {
