@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use millet_core::{BootTime, GrainType, Grant, hash, map::HashMap, model::Ownership};
+use millet_core::{BootTime, Grant, hash, map::HashMap, model::Ownership};
 use millet_directory::View;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
@@ -32,8 +32,7 @@ pub(super) struct Feeds {
 /// One stream at the gateway.
 struct Feed {
     name: StreamName,
-    /// The owner's type and the hash of its name, which give its shard.
-    owner_type: GrainType,
+    /// The hash of the owner's name, which gives its shard.
     owner_hash: u64,
     /// Rises with every append, so that members need not lock a copy that has not changed.
     version: AtomicU64,
@@ -91,15 +90,27 @@ impl Feeds {
         Subscription { feed, connection, seen: 0, is_member: true }
     }
 
-    pub(super) fn append(&self, ToStream { stream, append }: ToStream, now: BootTime) -> Appended {
+    /// `fan_out` must serve the members that it gets: they are marked as queued.
+    pub(super) fn append(
+        &self,
+        ToStream { stream, append }: ToStream,
+        now: BootTime,
+        fan_out: impl FnOnce(Vec<Arc<Inbox>>),
+    ) -> Appended {
         let Some(feed) = self.all.read().get(&stream).cloned() else { return Appended::Unwanted };
         let mut state = feed.state.lock();
         let appended = state.replica.append(append, now);
         state.trim(now);
         feed.version.fetch_add(1, Ordering::SeqCst);
-        let members: Vec<_> = state.members.values().filter_map(|inbox| inbox.waker.take()).collect();
-        drop(state);
-        members.into_iter().for_each(std::task::Waker::wake);
+        if state.members.len() > 1 {
+            let members = state.members.values().filter(|inbox| inbox.enqueue()).cloned().collect();
+            drop(state);
+            fan_out(members);
+        } else if let Some(waker) = state.members.values().find_map(|inbox| inbox.waker.take()) {
+            // Waking one task is cheaper than starting one.
+            drop(state);
+            waker.wake();
+        }
         appended
     }
 
@@ -147,7 +158,6 @@ impl Feeds {
 
 impl Feed {
     fn new(name: StreamName, share: Share) -> Self {
-        let grain = name.grain();
         let state = State {
             replica: Replica::default(),
             blocks: Blocks::default(),
@@ -156,12 +166,12 @@ impl Feed {
             leaving: 0,
             attached: None,
         };
-        let (owner_type, owner_hash) = (grain.ty.clone(), hash::grain_hash(&grain));
-        Self { name, owner_type, owner_hash, version: AtomicU64::new(0), state: Mutex::new(state) }
+        let owner_hash = hash::grain_hash(&name.grain());
+        Self { name, owner_hash, version: AtomicU64::new(0), state: Mutex::new(state) }
     }
 
     fn grant(&self, view: &View) -> Option<Grant> {
-        let ty = &self.owner_type;
+        let ty = self.name.grain_type();
         let Ownership::Sharded { shards } = view.type_row(ty)?.ownership else { return None };
         Some(view.shard_holder(ty, hash::shard_of(self.owner_hash, shards.max(1)))?.1)
     }
@@ -207,16 +217,17 @@ impl Subscription {
         self
     }
 
-    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now.
-    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) {
+    /// Shows `pull` the copy, unless it has read all of it. `pull` says whether it has now, and so does this.
+    pub(super) fn read(&mut self, pull: impl FnOnce(&Tail, &mut Blocks) -> bool) -> bool {
         let version = self.feed.version.load(Ordering::SeqCst);
         if version == self.seen {
-            return;
+            return true;
         }
         let State { replica, blocks, .. } = &mut *self.feed.state.lock();
         if replica.tail.as_ref().is_none_or(|copy| pull(copy, blocks)) {
             self.seen = version;
         }
+        self.seen == version
     }
 }
 

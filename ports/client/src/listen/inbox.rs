@@ -1,21 +1,24 @@
-//! How other tasks reach a connection: they wake it, or leave it an order.
+//! How other tasks reach a connection: they wake it, leave it an order, or borrow it while its task waits.
 
 use std::{
     net::{IpAddr, SocketAddr},
+    pin::Pin,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
+    task::{Context, Poll},
 };
 
 use futures::task::AtomicWaker;
 use millet_core::BootTime;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::Sleep};
 
 use crate::{
     Reason,
     connection_id::Stage,
+    link::Now,
     protocol::{Later, NotTaken, Ordered},
 };
 
@@ -30,8 +33,21 @@ pub(super) enum Input {
     CheckBan,
 }
 
+/// A connection as its inbox holds it. The connection's parts use the inbox, so this module does not name its type.
+pub(super) trait Driver: Send {
+    /// Does all that is due. Only its own task calls this.
+    fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<()>;
+
+    /// Writes the streams' new messages while the task waits. False if the caller must wake the task.
+    fn deliver(&mut self, now: Now) -> bool;
+}
+
 pub(super) struct Inbox {
     pub(super) waker: AtomicWaker,
+    /// The connection, while its task lives. Only that task waits for this lock, and it holds no other lock then.
+    pub(super) connection: Mutex<Option<Box<dyn Driver>>>,
+    /// A fan-out will come to it.
+    is_queued: AtomicBool,
     /// `None` once the connection has ended.
     inputs: Mutex<Option<Vec<Input>>>,
     /// Its bytes are needed. This is no input: a connection that has ended may still hold what its client does not read.
@@ -50,6 +66,8 @@ impl Inbox {
     pub(super) fn new(from: SocketAddr, since: BootTime) -> Self {
         Self {
             waker: AtomicWaker::new(),
+            connection: Mutex::new(None),
+            is_queued: AtomicBool::new(false),
             inputs: Mutex::new(Some(Vec::new())),
             is_shed: AtomicBool::new(false),
             is_hinted: AtomicBool::new(false),
@@ -67,6 +85,26 @@ impl Inbox {
             None => input.too_late(),
         }
         self.waker.wake();
+    }
+
+    /// True if no fan-out has it yet. The caller must then give it to one.
+    pub(super) fn enqueue(&self) -> bool {
+        !self.is_queued.swap(true, Ordering::SeqCst)
+    }
+
+    pub(super) fn dequeue(&self) {
+        self.is_queued.store(false, Ordering::SeqCst);
+    }
+
+    /// As [`Driver::deliver`]. Also false if the connection is in use or has orders, which go first.
+    pub(super) fn deliver(&self, now: Now) -> bool {
+        let Some(mut slot) = self.connection.try_lock() else { return false };
+        let has_no_orders = self.inputs.lock().as_ref().is_some_and(Vec::is_empty);
+        // A panic here drops the connection, as one in its own task does.
+        let Some(mut connection) = slot.take_if(|_| has_no_orders) else { return false };
+        let is_done = connection.deliver(now);
+        *slot = Some(connection);
+        is_done
     }
 
     pub(super) fn shed(&self) {

@@ -1,5 +1,5 @@
-//! What `millet.User` does off its turns: one future for each [`Job`] but those of `hooks`. One that fails takes a while, since it is
-//! started again at once.
+//! What `millet.User` does off its turns: one future for each [`Job`] but those of `hooks` and `watches`. One that fails
+//! takes a while, since it is started again at once.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(crate) fn work(
     index: usize,
     grace: Duration,
 ) -> BoxFuture<'static, Done> {
-    let (out, class) = (ctx.detached(), user.devices.class(index).cloned());
+    let (out, class) = (ctx.detached(), user.devices().class(index).cloned());
     let wait = |span| async move { sleep(span).await }.map(|()| Done::Yes).boxed();
     match job {
         Job::Ask(to) => tell(out, *to, Ordered::new(*to, Order::Ask), ASK).boxed(),
@@ -40,18 +40,17 @@ pub(crate) fn work(
             let mut end = Ordered::new(*to, Order::End(farewell.clone()));
             if farewell.reason == Reason::Kicked {
                 end.last = user.last.to_vec();
-                end.banned_until_ms = user.devices.ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
+                end.banned_until_ms = user.devices().ban(out.clock().wall_ms()).map(|ban| ban.until_ms);
             }
             tell(out, *to, end, limits::CALL_SETTLED).boxed()
         }
         Job::Admit(to, _) => {
             let mut admit =
-                Ordered::new(*to, user.devices.session(index).admit().map_or(Order::Ask, Order::Admit));
-            (admit.device, admit.values) = (class, user.devices.values(index).cloned());
+                Ordered::new(*to, user.devices().session(index).admit().map_or(Order::Ask, Order::Admit));
+            (admit.device, admit.values) = (class, user.devices().values(index).cloned());
             admit.grace_ms = user.shared.grace.as_millis().try_into().ok();
             tell(out, *to, admit, limits::CALL_DEADLINE).boxed()
         }
-        Job::Watch(of) => out.session_ended(of.gateway).map(|()| Done::Stage(Stage::Ended)).boxed(),
         Job::Patience(_) => wait(PATIENCE),
         Job::Grace(_) => wait(grace),
         Job::Settle => wait(limits::CALL_SETTLED),
@@ -68,6 +67,7 @@ pub(crate) fn work(
                 }
             })
         }
+        Job::Watch(_) => unreachable!("`Watches` does this"),
         Job::Joined(_) | Job::Left(_) => unreachable!("these are `News`"),
     }
 }
