@@ -65,8 +65,9 @@ async fn no_hermitage_schedule_shows_an_anomaly() {
     let refusal = StoreFault::Refuse(StoreError::Invalid("not this one".into()));
     let of_store = [StoreFault::LoseRequest, StoreFault::LoseAnswer, refusal].map(Fault::Store);
     for fault in [Fault::None, Fault::Crash, Fault::Leave].iter().chain(&of_store) {
-        let narrowest = if matches!(fault, Fault::Store(_)) { 2 } else { 1 };
-        for width in narrowest..=2 {
+        // With all rows in one grain, more commits stand on the one that fails.
+        let widest = if matches!(fault, Fault::Store(_)) { 1 } else { 2 };
+        for width in 1..=widest {
             assert_eq!(anomalies(true, width, fault).await, [""; 0], "{fault:?}, rows in {width} grains");
         }
     }
