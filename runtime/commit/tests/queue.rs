@@ -211,3 +211,14 @@ async fn a_transaction_that_waits_between_two_attempts_follows_its_grain_off_a_l
         assert_eq!(stage.log(far).await, [2]);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_in_a_contested_grain_is_not_retried_and_loses_no_earlier_change() {
+    let stage = Stage::start().await;
+    join!(stage.log(1), stage.log(2));
+    stage.cluster.slow_store(SECOND / 2);
+    let panics = stage.atomic_after(50, 2, vec![Join(1, vec![Put(2), First(0, Panic.into())])]);
+    let (first, second) = join!(stage.lead(1), panics);
+    assert_error(second, "Aborted", "panicked");
+    assert_eq!((first, stage.log(1).await), (Ok(1), vec![1]));
+}

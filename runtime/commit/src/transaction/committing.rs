@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millet_core::{
-    CallError, Envelope, ErrorKind, GrainId, Outcome, Ran, Sender, SessionId, limits, sabotage,
+    CallError, Envelope, ErrorKind, GrainId, Outcome, Sender, SessionId, limits, sabotage,
     store::{Commit, StoreError},
 };
 use tokio::time::timeout;
@@ -80,9 +80,7 @@ impl Coordinator {
         ended: Result<Outcome, Abort>,
         members: &Members,
     ) -> Result<Outcome, Abort> {
-        // A panic has ended its hold, and must not be retried.
-        let has_run = matches!(&ended, Ok(Err(CallError::Platform(error))) if error.ran() == Ran::Yes);
-        if ended.is_ok() && !has_run {
+        if ended.is_ok() {
             self.settle(members, None).await?;
         }
         self.tell_all(members, Verdict::Aborted);

@@ -4,7 +4,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use millet_core::{
-    BootTime, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, sabotage,
+    BootTime, CallError, Envelope, ErrorKind, Frame, MethodId, Outcome, Ran, sabotage,
     store::{Change, Commit, MessageId, Part, Version},
 };
 use tokio::time::timeout;
@@ -186,8 +186,11 @@ impl Hold {
         let (grain, token) = (active.owner().grain(), active.owner().token());
         let store = active.node().store().expect("a grain is held only with a store");
         let parts = self.parts.iter().map(|part| part.clone().handed_over(&**store)).collect();
-        let (hold, call_count, standing) =
-            ((token.epoch, self.number), self.call_count, self.offer(&active, loan.lent.is_wanted()));
+        // A panic ends the hold, so nothing could be awaited here. A retry would only panic again.
+        let has_panicked = matches!(&outcome, Err(CallError::Platform(error)) if error.ran() == Ran::Yes);
+        let standing =
+            if has_panicked { Standing::default() } else { self.offer(&active, loan.lent.is_wanted()) };
+        let (hold, call_count) = ((token.epoch, self.number), self.call_count);
         members.add(Member { grain, session: token.session, hold, call_count, parts, standing });
         (active.checked(outcome).await, members)
     }
