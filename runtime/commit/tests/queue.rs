@@ -222,3 +222,14 @@ async fn a_panic_in_a_contested_grain_is_not_retried_and_loses_no_earlier_change
     assert_error(second, "Aborted", "panicked");
     assert_eq!((first, stage.log(1).await), (Ok(1), vec![1]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn q9_a_full_store_does_not_end_a_contested_grain_again_and_again() {
+    let stage = Stage::start().await;
+    let _trap =
+        stage.cluster.inject(of(1).times(1000), StoreFault::Refuse(StoreError::Full("the disk".into())));
+    for _ in 0..5 {
+        assert_error(join!(stage.lead(1), stage.atomic_after(50, 1, vec![Put(2)])).0, "Aborted", "the disk");
+    }
+    assert_eq!(outside(|outside| outside.created_count), 2);
+}

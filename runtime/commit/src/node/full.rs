@@ -1,7 +1,7 @@
 //! Remembers inboxes that have stayed full. A send to one fails in its turn, which costs less than a refused commit.
 
 use std::{
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
     time::Duration,
 };
 
@@ -18,8 +18,14 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 const LOOKS: usize = 60;
 /// The inboxes that a node remembers.
 const INBOXES: usize = 256;
+/// So long after its last refusal for lack of room, the store itself counts as full.
+const STORE_FULL: Duration = Duration::from_secs(10);
 
 impl Node {
+    pub(crate) fn is_store_full(&self) -> bool {
+        self.clock.boottime().0 < self.store_full_until.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn check_room(&self, receiver: &GrainId, budget: Budget) -> Result<(), ErrorKind> {
         if !self.full.lock().contains(&(receiver.clone(), budget)) {
             return Ok(());
@@ -29,13 +35,18 @@ impl Node {
         Err(ErrorKind::Overloaded { retry_after: LOOK_EVERY, what })
     }
 
-    /// Notes the inbox that a commit was refused for, if that was the reason.
+    /// Notes the inbox or store that a commit was refused for, if that was the reason.
     pub(crate) fn note_refusal(self: &Arc<Self>, commit: &Commit, error: &StoreError) {
         // An older store has one budget for all messages.
         let is_meant = |(to, budget): &(&GrainId, Budget)| {
             [budget.refusal(to), StoreError::full_inbox(to)].contains(error)
         };
-        let Some((grain, budget)) = commit.growing_budgets().into_iter().find(is_meant) else { return };
+        let Some((grain, budget)) = commit.growing_budgets().into_iter().find(is_meant) else {
+            if let StoreError::Full(_) = error {
+                self.store_full_until.store(self.clock.boottime().after(STORE_FULL).0, Ordering::Relaxed);
+            }
+            return;
+        };
         let mut full = self.full.lock();
         if full.len() < INBOXES && full.insert((grain.clone(), budget)) {
             drop(full);

@@ -41,6 +41,8 @@ pub struct Node {
     store: Option<Arc<dyn StateStore>>,
     wakes: Wakes,
     full: Mutex<BTreeSet<(GrainId, Budget)>>,
+    /// Until this [`BootTime`](millet_core::BootTime), the store counts as full.
+    store_full_until: AtomicU64,
     /// Not with their activations, which a failure may end.
     pub(crate) failures: Mutex<BTreeMap<GrainId, Failures>>,
     last_calls: Arc<LastCalls>,
@@ -76,6 +78,7 @@ impl Node {
             store,
             wakes,
             full,
+            store_full_until: AtomicU64::new(0),
             failures,
             is_upgraded,
             viewer,

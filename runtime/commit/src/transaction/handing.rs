@@ -72,9 +72,7 @@ impl Active {
 
     /// Gives a commit to this node's queue, ends these holds, and waits for the store.
     pub(super) async fn hand_in(&self, attempt: Attempt, holds: &[(u64, bool)], commit: &Commit) -> Ended {
-        // A refusal that can be foreseen must end no activation (Q9).
-        let has_room = |(to, budget)| self.node().check_room(to, budget).is_ok();
-        let may_pass = commit.growing_budgets().into_iter().all(has_room);
+        let may_pass = self.may_be_stored(commit);
         sabotage!(Q9, let may_pass = true);
         let (done, ended) = oneshot::channel();
         let taken = may_pass.then(|| self.queue().take(attempt, holds, commit, done)).flatten();
@@ -84,6 +82,16 @@ impl Active {
         }
         released.into_iter().for_each(|Released(active)| active.decide(attempt, Verdict::Committed));
         ended.await.unwrap_or_else(|_| Handed::Unknown("its node has stopped".into()).into())
+    }
+
+    /// A refusal that can be foreseen must end no activation (Q9).
+    fn may_be_stored(&self, commit: &Commit) -> bool {
+        let (node, parts) = (self.node(), commit.parts());
+        // Members of 0.1.1 refuse a wide commit. A node that has lost its database has another basis.
+        !commit.is_wide()
+            && parts.iter().all(|part| part.basis() == parts[0].basis())
+            && !node.is_store_full()
+            && commit.growing_budgets().into_iter().all(|(to, budget)| node.check_room(to, budget).is_ok())
     }
 
     /// Whether all that the attempt has seen here is stored. Only a grain that it still holds can say so: a version does
