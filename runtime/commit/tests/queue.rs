@@ -198,21 +198,6 @@ async fn t9_a_large_state_is_rolled_back_to_its_last_commit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_that_waits_between_two_attempts_follows_its_grain_off_a_leaving_node() {
-    for options in [|options| options, leased] {
-        let mut stage = Stage::with(options).await;
-        let (host, far) = (stage.host_of(1).await, stage.far().await);
-        let (one, shop) = (stage.get(1), stage.get(far));
-        let buy = after(50, async { one.atomic(vec![Join(far, vec![Put(2)])]).await });
-        assert_eq!(
-            join!(shop.atomic(vec![WaitMs(5000)]), buy, after(100, stage.cluster.leave(host))).1,
-            Ok(0)
-        );
-        assert_eq!(stage.log(far).await, [2]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_panic_in_a_contested_grain_is_not_retried_and_loses_no_earlier_change() {
     let stage = Stage::start().await;
     join!(stage.log(1), stage.log(2));

@@ -44,17 +44,6 @@ impl Active {
     /// Takes over the call of a marked method. It is in line for the grain when this returns, ahead of the mailbox. The
     /// future must run to its end. If the activation ends first, the call follows its grain.
     pub fn take_over(self, call: Envelope, marks: Marks) -> BoxFuture<'static, Outcome> {
-        self.take_over_from(call, marks, false)
-    }
-
-    /// As [`take_over`](Self::take_over). If the call `is_routed`, its caller follows a grain that has left this node:
-    /// the node may be gone before the answer (G3).
-    pub fn take_over_from(
-        self,
-        call: Envelope,
-        marks: Marks,
-        is_routed: bool,
-    ) -> BoxFuture<'static, Outcome> {
         let limit = self.resident.settings().waiting_calls;
         let mut state = self.state();
         if state.open_calls >= limit {
@@ -69,9 +58,8 @@ impl Active {
         Box::pin(async move {
             let outcome = outcome.await;
             self.state().open_calls -= 1;
-            let is_ours = || !is_routed || self.node().owners.prefers_here(&call.target);
             match outcome {
-                Err(CallError::Platform(error)) if error.kind().is_followed() && is_ours() => {
+                Err(CallError::Platform(error)) if error.kind().is_followed() => {
                     self.node().owners.call(call).await
                 }
                 outcome => outcome,
