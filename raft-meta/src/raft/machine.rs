@@ -108,20 +108,21 @@ impl Machine {
             responders.push(responder);
         }
         let machine = Arc::clone(&self.machine);
-        let replies = self.executor.run(move || machine.lock().apply(entries)).await??;
-        if replies.len() != responders.len() {
-            return Err(io::Error::other(format!(
-                "{} entries were applied, {} replies came",
-                responders.len(),
-                replies.len()
-            )));
-        }
-        for (responder, reply) in responders.into_iter().zip(replies) {
-            if let Some(responder) = responder {
-                responder.send(Blob(reply));
+        // The replies leave from the machine's thread, which saves them a way through the core's.
+        let apply = move || {
+            let replies = machine.lock().apply(entries)?;
+            if replies.len() != responders.len() {
+                let (applied, came) = (responders.len(), replies.len());
+                return Err(io::Error::other(format!("{applied} entries were applied, {came} replies came")));
             }
-        }
-        Ok(())
+            for (responder, reply) in responders.into_iter().zip(replies) {
+                if let Some(responder) = responder {
+                    responder.send(Blob(reply));
+                }
+            }
+            Ok(())
+        };
+        self.executor.run(apply).await?
     }
 
     async fn builder(&self) -> Builder {

@@ -381,7 +381,7 @@ impl RaftNetworkV2<Cfg> for MemberConnection {
             {
                 return Ok(stream::iter(self.alone(request, option).await?).boxed());
             }
-            self.open(coalesced(input, |request| request.entries.is_empty()), option).await
+            self.open(coalesced(input), option).await
         })
     }
 
