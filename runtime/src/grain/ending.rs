@@ -216,7 +216,7 @@ impl<G: Grain> Ctx<G> {
     }
 
     fn hand_over_encoded(&self, method: MethodId, args: Bytes, reply: Box<dyn FnOnce(Outcome) + Send>) {
-        let Header { request, deadline, one_way, ref trail, .. } = self.header;
+        let Header { request, deadline, one_way, is_routed, ref trail, .. } = self.header;
         let (chain, context) = (trail.chain().clone(), trail.wire_context());
         let (target, sender) = (self.grain(), Some(Sender { session: self.session(), epoch: None }));
         let call = Envelope {
@@ -231,7 +231,8 @@ impl<G: Grain> Ctx<G> {
             one_way: false,
             context,
         };
-        let outcome = self.act.active().take_over(call, Marks::of::<G::Service>(method));
+        let outcome =
+            self.act.active().take_over_from(call, Marks::of::<G::Service>(method), is_routed && !one_way);
         let (act, timer, hooked) = (self.act.clone(), self.stopwatch(method), self.hooked().cloned());
         let answer = outcome.map(move |outcome| {
             timer(&act);

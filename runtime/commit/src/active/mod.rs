@@ -44,6 +44,17 @@ impl Active {
     /// Takes over the call of a marked method. It is in line for the grain when this returns, ahead of the mailbox. The
     /// future must run to its end. If the activation ends first, the call follows its grain.
     pub fn take_over(self, call: Envelope, marks: Marks) -> BoxFuture<'static, Outcome> {
+        self.take_over_from(call, marks, false)
+    }
+
+    /// As [`take_over`](Self::take_over). If the call `is_routed` and this node is leaving, the caller follows the
+    /// grain: the node may be gone before the answer (G3).
+    pub fn take_over_from(
+        self,
+        call: Envelope,
+        marks: Marks,
+        is_routed: bool,
+    ) -> BoxFuture<'static, Outcome> {
         let limit = self.resident.settings().waiting_calls;
         let mut state = self.state();
         if state.open_calls >= limit {
@@ -60,6 +71,10 @@ impl Active {
             self.state().open_calls -= 1;
             match outcome {
                 Err(CallError::Platform(error)) if error.kind().is_followed() => {
+                    if is_routed && !self.node().owners.takes_grains() {
+                        // Unlike `Fenced`, this uses up none of the caller's resends.
+                        return fail(ErrorKind::Moved { holder: None, node: None, grant: None });
+                    }
                     self.node().owners.call(call).await
                 }
                 outcome => outcome,

@@ -28,6 +28,8 @@ use crate::{
 pub(super) const BACKOFF: Backoff = Backoff::from_millis(5, 250);
 /// Attempts end this much before the caller's deadline, or a quarter of its time. So the caller hears a certain answer.
 const RESERVE: Duration = Duration::from_millis(500);
+/// How often a transaction that waits for another grain looks whether its first grain has left. Its node may be leaving.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// An overload that lasts longer is not retried, as for a player at the bound of stored answers.
 const LONG_OVERLOAD: Duration = Duration::from_secs(60);
 
@@ -130,7 +132,14 @@ impl Coordinator {
             let sender = Some(Sender { session: self.attempt.timestamp.session, epoch: None });
             let (request, chain) = (self.call.request, self.call.chain.clone());
             let plain = wire::envelope(&grain, wire::METHOD, Bytes::new(), self.call.deadline);
-            let answer = self.root.send_join(join, Envelope { sender, request, chain, ..plain }).await;
+            let mut held = self.root.send_join(join, Envelope { sender, request, chain, ..plain });
+            let answer = loop {
+                match tokio::time::timeout(LOOK_EVERY, &mut held).await {
+                    Ok(answer) => break answer,
+                    Err(_) if self.root.owner().has_ended() => break Err(ErrorKind::Fenced.into()),
+                    Err(_) => {}
+                }
+            };
             record_answer(&mut members, &grain, answer, None);
         }
         match &members.abort {

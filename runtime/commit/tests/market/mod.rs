@@ -142,9 +142,9 @@ impl Market {
         matches!(self.trouble, Trouble::Store | Trouble::All)
     }
 
-    /// A move can fail a call into its own shard, and a transaction that waits between attempts (docs/limits.md).
+    /// A plain turn cannot call into its own shard while that moves (docs/limits.md).
     fn may_fail_calls(&self) -> bool {
-        self.has_faults() || self.trouble == Trouble::Moves
+        self.has_faults() || (self.trouble == Trouble::Moves && BUILD.get().is_sharded)
     }
 
     fn tick(&self) -> u64 {
