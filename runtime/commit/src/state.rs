@@ -21,6 +21,7 @@ use crate::{
     rules::{
         Attempt,
         deaths::Counts,
+        grace::Grace,
         lock::{Access, Lock},
         members::Members,
         queue::Ticket,
@@ -71,6 +72,7 @@ pub(crate) struct State {
     pub(crate) driver: Driver,
     pub(crate) pipeline: Pipeline,
     pub(crate) lock: Lock<Box<Joining>>,
+    pub(crate) grace: Grace,
     /// Methods with `&self` that have sent or set a timer in a transaction. They no longer share the grain.
     pub(crate) writing_readers: Vec<MethodId>,
 }

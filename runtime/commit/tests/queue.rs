@@ -7,6 +7,7 @@ use millet::{
     prelude::GrainOptions,
     testing::{CrashAt, StoreFault, Writes, grain_id, pass},
 };
+use millet_commit::Counter;
 use tokio::join;
 
 use crate::stage::{SECOND, ScriptService, Stage, Step, Step::*, assert_error, leased, outside, refused};
@@ -26,6 +27,16 @@ impl Stage {
     /// Changes a grain for 100 ms. If anything comes to wait meanwhile, the commit goes to the queue.
     async fn lead(&self, key: u64) -> Heard {
         self.atomic_after(0, key, vec![Put(1), WaitMs(100)]).await
+    }
+
+    /// Eight players each buy so often from grain 1, which takes 1 ms for each.
+    async fn crowd(&self, purchases: u32) {
+        let buyer = async |key| {
+            for _ in 0..purchases {
+                self.get(key).atomic(vec![Put(1), Join(1, vec![Put(1), WaitMs(1)])]).await.expect("it buys");
+            }
+        };
+        join_all((10..18).map(buyer)).await;
     }
 
     async fn commit_count(&self, key: u64) -> u64 {
@@ -61,6 +72,26 @@ async fn purchases_from_all_nodes_share_the_commits_of_their_shop() {
         assert_eq!((sold.len(), &sold[1..]), (41, &stage.log(99).await[..]));
         assert!(stage.commit_count(1).await <= 8, "{}", stage.commit_count(1).await);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn buyers_run_once_while_the_line_of_their_shop_moves() {
+    let stage = Stage::start().await;
+    stage.crowd(50).await;
+    let repeats = (0..3).map(|node| stage.cluster.node(node).runtime().commits().read(Counter::Repeated));
+    assert_eq!(stage.log(1).await.len(), 400);
+    assert!(repeats.clone().sum::<u64>() < 80, "{:?}", Vec::from_iter(repeats));
+}
+
+#[tokio::test(start_paused = true)]
+async fn t8_a_ring_through_a_busy_shop_ends_when_its_line_stalls() {
+    let stage = Stage::start().await;
+    join_all([1, 2].into_iter().chain(10..18).map(|key| stage.run(key, vec![Put(0)]))).await;
+    // It holds the shop, and wants a buyer that has come to wait there meanwhile.
+    let ring = stage.atomic_after(100, 2, vec![Join(1, vec![Put(2)]), WaitMs(5), Join(10, vec![Put(2)])]);
+    let (heard, ()) = join!(tokio::time::timeout(SECOND / 2, ring), stage.crowd(50));
+    assert!(matches!(heard, Ok(Ok(_))), "{heard:?}");
+    assert_eq!((stage.log(1).await.len(), stage.log(10).await.len()), (402, 52));
 }
 
 /// Shows G10.
@@ -194,6 +225,21 @@ async fn t9_a_large_state_is_rolled_back_to_its_last_commit() {
         stage.atomic_after(0, 1, vec![Times(600, vec![Put(item)])]).await.unwrap();
         assert_eq!(stage.atomic_after(0, 1, vec![Put(9), Refuse]).await, refused());
         assert_eq!(stage.log(1).await.len(), 600 * item as usize);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_waits_between_two_attempts_follows_its_grain_off_a_leaving_node() {
+    for options in [|options| options, leased] {
+        let mut stage = Stage::with(options).await;
+        let (host, far) = (stage.host_of(1).await, stage.far().await);
+        let (one, shop) = (stage.get(1), stage.get(far));
+        let buy = after(50, async { one.atomic(vec![Join(far, vec![Put(2)])]).await });
+        assert_eq!(
+            join!(shop.atomic(vec![WaitMs(5000)]), buy, after(100, stage.cluster.leave(host))).1,
+            Ok(0)
+        );
+        assert_eq!(stage.log(far).await, [2]);
     }
 }
 

@@ -21,6 +21,8 @@ pub struct Lock<C> {
     calling: Option<Attempt>,
     /// No reader joins these holders.
     is_draining: bool,
+    /// Attempts wait for older ones too, for the reason in `grace`.
+    has_grace: bool,
     /// In the order of their arrival, the holders' too.
     waiting: Vec<Waiter<C>>,
 }
@@ -78,7 +80,7 @@ pub enum Step<C> {
 
 impl<C> Default for Lock<C> {
     fn default() -> Self {
-        Self { holders: Vec::new(), calling: None, is_draining: false, waiting: Vec::new() }
+        Self { holders: Vec::new(), calling: None, is_draining: false, has_grace: false, waiting: Vec::new() }
     }
 }
 
@@ -172,8 +174,19 @@ impl<C> Lock<C> {
     /// The running call of this holder calls another grain. Returns the calls whose attempts must abort now.
     pub fn note_call(&mut self, attempt: Attempt) -> Vec<C> {
         sabotage!(Q10Calls, return Vec::new());
-        self.calling = Some(attempt);
+        (self.calling, self.has_grace) = (Some(attempt), false);
         self.judge()
+    }
+
+    /// Lets attempts wait for older ones, until the grain is free or calls another. A ring may form then, so those who
+    /// wait must watch for a stall.
+    pub(crate) fn give_grace(&mut self) {
+        self.has_grace = true;
+    }
+
+    /// The grain has stalled. Returns the calls whose attempts must abort now.
+    pub(crate) fn end_grace(&mut self) -> Vec<C> {
+        if std::mem::take(&mut self.has_grace) { self.judge() } else { Vec::new() }
     }
 
     /// Makes the only holder a writer. False if there are others.
@@ -250,7 +263,7 @@ impl<C> Lock<C> {
 
     /// Returns the call if it may not wait.
     fn queue(&mut self, waiter: Waiter<C>) -> Option<C> {
-        if !waiter.may_wait(&self.holders, self.calling) {
+        if !waiter.may_wait(&self.holders, self.calling, self.has_grace) {
             return Some(waiter.call);
         }
         self.waiting.push(waiter);
@@ -258,7 +271,9 @@ impl<C> Lock<C> {
     }
 
     fn judge(&mut self) -> Vec<C> {
-        let dead = self.waiting.extract_if(.., |waiter| !waiter.may_wait(&self.holders, self.calling));
+        let dead = self
+            .waiting
+            .extract_if(.., |waiter| !waiter.may_wait(&self.holders, self.calling, self.has_grace));
         dead.map(|waiter| waiter.call).collect()
     }
 
@@ -268,18 +283,23 @@ impl<C> Lock<C> {
 }
 
 impl<C> Waiter<C> {
-    fn may_wait(&self, holders: &[Holder], calling: Option<Attempt>) -> bool {
+    fn may_wait(&self, holders: &[Holder], calling: Option<Attempt>, has_grace: bool) -> bool {
         let shares = self.is_holder && self.access == Access::Read;
         // A holder with a verdict waits for nobody, unless its call still runs.
         let undecided = holders.iter().take_while(|_| !shares).filter(|holder| holder.verdict.is_none());
-        undecided.map(|holder| holder.attempt).chain(calling).all(|holder| self.may_wait_for(holder))
+        // Two readers that both want to write are a ring for certain.
+        let has_grace = has_grace && !self.is_holder;
+        undecided
+            .map(|holder| holder.attempt)
+            .chain(calling)
+            .all(|holder| self.may_wait_for(holder, has_grace))
     }
 
-    fn may_wait_for(&self, holder: Attempt) -> bool {
+    fn may_wait_for(&self, holder: Attempt, has_grace: bool) -> bool {
         sabotage!(T8, return true);
         match self.attempt.timestamp == holder.timestamp {
             true => self.attempt.count >= holder.count,
-            false => !self.holds_others || self.attempt.timestamp < holder.timestamp,
+            false => has_grace || !self.holds_others || self.attempt.timestamp < holder.timestamp,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The decisions, without clock, store or task. The models of `testkit/model` run these.
 //!
-//! - Transactions: `attempt`, `lock` (who waits, who gives way), `members` (what an attempt has met), `ending`.
+//! - Transactions: `attempt`, `lock` and `grace` (who waits, who gives way), `members` (what an attempt has met),
+//!   `ending`.
 //! - Inboxes: `plan` (what runs, waits or is parked), `fault`, `deaths`.
 //! - Turns that run again: `ids`, `retry`, `allowance`.
 //! - Staged commits: `queue` (their order, and what a failure takes along), `group` (merging), `route` (which queue).
@@ -10,6 +11,7 @@ mod attempt;
 pub mod deaths;
 pub mod ending;
 pub mod fault;
+pub(crate) mod grace;
 pub mod group;
 pub mod ids;
 pub mod lock;

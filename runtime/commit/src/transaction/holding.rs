@@ -123,6 +123,12 @@ impl Held<'_> {
     fn release(&self, attempt: Attempt) -> bool {
         let (active, mut state) = (&self.loan.active, self.loan.active.state());
         let was_last = state.lock.holders().len() <= 1;
+        if was_last && state.lock.waiting_count() > 0 {
+            state.grace.note_release();
+            if state.grace.is_earned() {
+                state.lock.give_grace();
+            }
+        }
         let (dead, has_next) = (state.lock.release(attempt), state.lock.holders().len() > 0);
         drop(state);
         active.turn_away(dead);

@@ -18,6 +18,8 @@ use crate::{
 
 /// So long an attempt that holds other grains waits for this one. A plain turn of this grain may be waiting for one of them.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// A line that has not moved for so long may be in a ring.
+const STALL: Duration = Duration::from_millis(10);
 
 impl Active {
     /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may be in a ring.
@@ -52,10 +54,10 @@ impl Active {
         let patience = if request.holds_others { left.min(PATIENCE) } else { left };
         let is_first = matches!(request.call, Some((_, Cause::Call | Cause::Message)));
         let (number, (answer, mut answered)) = (self.node().next_number(), oneshot::channel());
-        self.ask(Box::new(Joining { number, request, answer }));
+        let progress = self.ask(Box::new(Joining { number, request, answer }));
         let active = self.clone();
         async move {
-            let mut answer = timeout(patience, &mut answered).await;
+            let mut answer = timeout(patience, active.watch_line(progress, &mut answered)).await;
             if answer.is_err() {
                 active.turn_away(active.commits.withdraw(|joining| joining.number == number));
                 answer = if is_first { Ok(answered.await) } else { timeout(left - patience, answered).await };
@@ -65,14 +67,36 @@ impl Active {
         }
     }
 
-    fn ask(&self, joining: Box<Joining>) {
+    /// Waits for the answer. With the `progress` of the line that the call has joined, it ends the grace after a stall.
+    async fn watch_line<F: Future + Unpin>(&self, progress: Option<u32>, mut answered: F) -> F::Output {
+        let Some(mut seen) = progress else { return answered.await };
+        loop {
+            if let Ok(answer) = timeout(STALL, &mut answered).await {
+                return answer;
+            }
+            let mut state = self.state();
+            let has_stalled = std::mem::replace(&mut seen, state.grace.progress()) == seen;
+            let dead = if has_stalled { state.lock.end_grace() } else { Vec::new() };
+            if !dead.is_empty() {
+                state.grace.note_stall();
+            }
+            drop(state);
+            self.turn_away(dead);
+        }
+    }
+
+    /// Returns the progress of the line, if the call waits in it while its attempt holds other grains.
+    fn ask(&self, joining: Box<Joining>) -> Option<u32> {
         let mut state = self.state();
         let is_full = state.lock.waiting_count() >= self.resident.settings().waiting_calls;
         if let Some(why) = state.closed.clone().or_else(|| is_full.then(|| self.overloaded())) {
-            return joining.refuse(why);
+            joining.refuse(why);
+            return None;
         }
         let LockRequest { attempt, access, holds_others, .. } = joining.request;
         let asked = state.lock.ask(attempt, access, holds_others, joining);
+        let is_in_line = holds_others && !state.lock.is_held_by(attempt);
+        let progress = is_in_line.then(|| state.grace.progress());
         drop(state);
         match asked {
             Asked::Granted => self.serve_holders(),
@@ -83,6 +107,7 @@ impl Active {
             Asked::Queued => {}
             Asked::Dies(joining) => self.turn_away([joining]),
         }
+        progress
     }
 
     pub(crate) fn decide(&self, attempt: Attempt, verdict: Verdict) {
@@ -93,7 +118,10 @@ impl Active {
 
     /// The running call of this attempt calls another grain.
     pub(super) fn note_call(&self, attempt: Attempt) {
-        let dead = self.state().lock.note_call(attempt);
+        let mut state = self.state();
+        state.grace.note_call();
+        let dead = state.lock.note_call(attempt);
+        drop(state);
         self.turn_away(dead);
     }
 
