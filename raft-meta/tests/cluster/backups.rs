@@ -343,7 +343,7 @@ async fn forced(engine: EngineKind) {
     let session = open(&cluster.keeper(), 1, TTL).await.session;
     let kept = fill(&cluster, session).await;
     let applied = |n: usize| cluster.member(n).status().map_or(0, |s| s.groups[1].applied);
-    let last = applied(cluster.leader().await);
+    let last = (0..3).map(|n| cluster.member(n).status().unwrap().groups[1].last_log).max().unwrap();
     millet_testkit::until("member 3 has everything", || applied(2) >= last, LIMIT);
     for n in 0..3 {
         cluster.kill(n).await;

@@ -8,7 +8,7 @@ use millet::{
     testing::{CrashAt, StoreFault, Writes, grain_id, pass},
 };
 use millet_commit::Counter;
-use tokio::join;
+use tokio::{join, time::Instant};
 
 use crate::stage::{SECOND, ScriptService, Stage, Step, Step::*, assert_error, leased, outside, refused};
 
@@ -85,13 +85,24 @@ async fn buyers_run_once_while_the_line_of_their_shop_moves() {
 
 #[tokio::test(start_paused = true)]
 async fn t8_a_ring_through_a_busy_shop_ends_when_its_line_stalls() {
-    let stage = Stage::start().await;
-    join_all([1, 2].into_iter().chain(10..18).map(|key| stage.run(key, vec![Put(0)]))).await;
-    // It holds the shop, and wants a buyer that has come to wait there meanwhile.
-    let ring = stage.atomic_after(100, 2, vec![Join(1, vec![Put(2)]), WaitMs(5), Join(10, vec![Put(2)])]);
-    let (heard, ()) = join!(tokio::time::timeout(SECOND / 2, ring), stage.crowd(50));
-    assert!(matches!(heard, Ok(Ok(_))), "{heard:?}");
-    assert_eq!((stage.log(1).await.len(), stage.log(10).await.len()), (402, 52));
+    for is_plain in [false, true] {
+        let stage = Stage::start().await;
+        join_all([1, 2].into_iter().chain(10..18).map(|key| stage.run(key, vec![Put(0)]))).await;
+        // It has the shop, and wants the buyers that have come to wait there meanwhile.
+        let ring = async {
+            let (began, visit) = (Instant::now(), if is_plain { Call } else { Join });
+            let mut steps = Vec::from_iter((10..18).map(|key| visit(key, vec![Put(2)])));
+            steps.insert(0, WaitMs(5));
+            if is_plain {
+                return stage.get(1).plain(steps).await.map(|_| began.elapsed());
+            }
+            steps.insert(0, Join(1, vec![]));
+            stage.get(2).atomic(steps).await.map(|_| began.elapsed())
+        };
+        let took = join!(after(100, ring), stage.crowd(50)).0.expect("the ring ends");
+        assert!((SECOND / 100..SECOND / 5).contains(&took), "{is_plain}: {took:?}");
+        assert_eq!((stage.log(1).await.len(), stage.log(10).await.len()), (401, 52));
+    }
 }
 
 /// Shows G10.

@@ -237,7 +237,9 @@ impl<G: Grain> Ctx<G> {
         let answer = outcome.map(move |outcome| {
             timer(&act);
             let end = End::of(&outcome);
-            act.host.meter.note_error(matches!(outcome, Err(CallError::Platform(_))));
+            let has_failed =
+                matches!(&outcome, Err(CallError::Platform(error)) if !error.kind().is_followed());
+            act.host.meter.note_error(has_failed);
             match outcome {
                 Err(CallError::Platform(_)) if one_way => act.host.deps.note_end(&act.id(), outcome),
                 outcome => reply(outcome.map_err(|error| error.at(&act.id()))),

@@ -186,7 +186,16 @@ impl<C> Lock<C> {
 
     /// The grain has stalled. Returns the calls whose attempts must abort now.
     pub(crate) fn end_grace(&mut self) -> Vec<C> {
-        if std::mem::take(&mut self.has_grace) { self.judge() } else { Vec::new() }
+        if !std::mem::take(&mut self.has_grace) {
+            return Vec::new();
+        }
+        // A plain turn comes before the next holder, and may be waiting for one of that holder's grains.
+        let is_next =
+            |attempt| self.holders.iter().any(|holder| holder.attempt == attempt && !holder.has_run);
+        let next = self.waiting.extract_if(.., |waiter| waiter.holds_others && is_next(waiter.attempt));
+        let mut dead = Vec::from_iter(next.map(|waiter| waiter.call));
+        dead.extend(self.judge());
+        dead
     }
 
     /// Makes the only holder a writer. False if there are others.

@@ -20,6 +20,8 @@ use crate::{
 const PATIENCE: Duration = Duration::from_secs(1);
 /// A line that has not moved for so long may be in a ring.
 const STALL: Duration = Duration::from_millis(10);
+/// A wait of so many times as long counts as a stall too, because it keeps the attempt's other grains from their work.
+const LOOKS: u32 = 25;
 
 impl Active {
     /// For a transaction that holds nothing and is about to wait here. Its callers keep their grains, so they may be in a ring.
@@ -70,12 +72,12 @@ impl Active {
     /// Waits for the answer. With the `progress` of the line that the call has joined, it ends the grace after a stall.
     async fn watch_line<F: Future + Unpin>(&self, progress: Option<u32>, mut answered: F) -> F::Output {
         let Some(mut seen) = progress else { return answered.await };
-        loop {
+        for look in 1..=LOOKS {
             if let Ok(answer) = timeout(STALL, &mut answered).await {
                 return answer;
             }
             let mut state = self.state();
-            let has_stalled = std::mem::replace(&mut seen, state.grace.progress()) == seen;
+            let has_stalled = std::mem::replace(&mut seen, state.grace.progress()) == seen || look == LOOKS;
             let dead = if has_stalled { state.lock.end_grace() } else { Vec::new() };
             if !dead.is_empty() {
                 state.grace.note_stall();
@@ -83,6 +85,7 @@ impl Active {
             drop(state);
             self.turn_away(dead);
         }
+        answered.await
     }
 
     /// Returns the progress of the line, if the call waits in it while its attempt holds other grains.
