@@ -127,7 +127,7 @@ async fn an_update_writes_little_and_shares_its_commit_and_a_rank_reads_nothing(
         }
         before = after;
     }
-    assert_eq!(row_count, 64 + 2 * 3, "the season's row; for each 32, a row of the journal and two buckets");
+    assert_eq!(row_count, 64 + 3, "the season's row; for each 64, a row of the journal and two buckets");
     assert!(bytes / 64 < 700, "{} bytes for each update", bytes / 64);
 
     let writes = Writes::of::<RankService>(key("b")).times(usize::MAX);

@@ -10,9 +10,10 @@ mod tree {
     pub type Position = (i64, u64);
 }
 
-use std::collections::BTreeMap;
+use std::{cell::Cell, collections::BTreeMap};
 
-use bucket::{BUCKET_SLOTS, Bucket, UNRANKED};
+use bucket::{BUCKET_SLOTS, Bucket, UNRANKED, push_record, records};
+use order::Order;
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use tested::{Loader, Ranking};
 use tree::Position;
@@ -23,15 +24,24 @@ fn name(user: u32) -> String {
     format!("{user}{}", "é ".repeat(user as usize % 4))
 }
 
-fn check(ranking: &Ranking, model: &BTreeMap<u32, Position>) {
-    let (sorted, order) = (BTreeMap::from_iter(model.iter().map(|(user, at)| (*at, *user))), ranking.order());
-    let slots = Vec::from_iter(order.after(0));
-    assert_eq!((order.entry_count() as usize, slots.len()), (sorted.len(), sorted.len()));
-    assert_eq!((order.last(), order.after(u64::MAX).next()), (slots.last().copied(), None));
-    for (index, ((position, user), slot)) in (0_u64..).zip(sorted.into_iter().zip(slots)) {
-        assert_eq!((ranking.slot_of(&name(user)), ranking.position(slot)), (Some(slot), position));
+fn text(records: &[(u32, Position)]) -> String {
+    let mut text = String::new();
+    records.iter().for_each(|(number, position)| push_record(&mut text, *number, *position));
+    text
+}
+
+fn check(ranking: &mut Ranking, model: &BTreeMap<u32, Position>) {
+    let sorted = BTreeMap::from_iter(model.iter().map(|(user, at)| (*at, name(*user))));
+    assert!(ranking.after(0).eq(sorted.iter().map(|(at, user)| (*at, user.as_str()))));
+    assert_eq!(ranking.entry_count() as usize, sorted.len());
+    assert_eq!(ranking.last_position(), sorted.keys().next_back().copied());
+    assert_eq!(ranking.after(u64::MAX).next(), None);
+    for (index, (position, user)) in (0_u64..).zip(sorted) {
+        let slot = ranking.slot_of(&user).unwrap();
+        assert_eq!(ranking.position(slot), position);
         if index.is_multiple_of(32) {
-            assert_eq!((order.index_of(slot, position), order.after(index).next()), (index, Some(slot)));
+            assert_eq!(ranking.index_of(slot), index);
+            assert_eq!(ranking.after(index).next(), Some((position, user.as_str())));
         }
     }
 }
@@ -68,39 +78,68 @@ async fn a_ranking_equals_a_sorted_map_through_rollbacks_and_loads() {
                 ranking.remove_user(slot);
             }
         }
-        check(&ranking, &model);
+        check(&mut ranking, &model);
         if is_undone {
             ranking.roll_back_to(change_count);
             model = before;
+            check(&mut ranking, &model);
         } else {
+            check(&mut reloaded(&ranking).await, &model);
+            // The next round changes runs that no read has sorted.
             ranking = reloaded(&ranking).await;
         }
-        check(&ranking, &model);
+    }
+}
+
+#[tokio::test]
+async fn a_load_looks_up_few_positions_and_any_first_use_of_a_run_is_exact() {
+    const SLOTS: u32 = 40_000;
+    let lookups = Cell::new(0);
+    let index = |slot: u32| u64::from(slot * 7_919 % SLOTS);
+    let position = |slot| {
+        lookups.set(lookups.get() + 1);
+        (index(slot) as i64 / 9_000 - 2, index(slot) + 1)
+    };
+    let mut order = Order::of(SLOTS - 1, position).await;
+    order.insert(SLOTS - 1, position);
+    assert!(lookups.get() < SLOTS * 3 / 2, "{} lookups", lookups.get());
+    assert_eq!(order.index_of(3, position), index(3));
+    assert!(order.after(9_000, position).take(8_000).map(index).eq(9_000..17_000));
+    order.remove(0, position);
+    assert!(order.after(0, position).map(index).eq(1..SLOTS.into()));
+}
+
+#[test]
+fn records_keep_their_stored_text() {
+    let all = [(0, UNRANKED), (31, (-1, 32)), (u32::MAX, (i64::MIN, u64::MAX)), (1, (i64::MAX, 1))];
+    let stored = ["000", "O1]1", "||||||3||||||||||||?||||||||||||?", "1{|||||||||||?1"].concat();
+    assert_eq!(text(&all), stored);
+    assert_eq!(Vec::from_iter(records(&stored)), all.map(Some));
+    for malformed in ["00", "00]", "0 0", "00P", "00é", "||||||400", "00||||||||||||@", "00]]]]]]]]]]]]]0"] {
+        assert_eq!(records(malformed).next(), Some(None), "{malformed}");
     }
 }
 
 #[tokio::test]
 async fn a_load_skips_records_that_are_older_than_their_bucket() {
     let mut loader = Loader::new(1);
-    loader.push_bucket(Bucket::decode("adabobcy".into(), "3 -5 1 0 0 0 3 7 2 2 8 3 ").unwrap(), 2).unwrap();
+    let slots = text(&[(3, (-5, 1)), (0, UNRANKED), (3, (7, 2)), (2, (8, 3))]);
+    loader.push_bucket(Bucket::decode("adabobcy".into(), &slots).unwrap(), 2).unwrap();
     for (number, record) in (0..).zip([(1, (1, 4)), (0, (9, 5)), (2, (-6, 6)), (3, UNRANKED)]) {
         loader.replay(number, record).unwrap();
     }
     assert_eq!(loader.replay(4, (128, (1, 7))), None);
-    let ranking = loader.finish(0).await.unwrap();
-    let entries = ranking.order().after(0).map(|slot| (ranking.user(slot), ranking.position(slot)));
-    assert_eq!(Vec::from_iter(entries), [("bob", (-6, 6)), ("ada", (-5, 1))]);
+    let mut ranking = loader.finish(0).await.unwrap();
+    assert_eq!(Vec::from_iter(ranking.after(0)), [((-6, 6), "bob"), ((-5, 1), "ada")]);
 }
 
 #[tokio::test]
 async fn a_damaged_bucket_is_refused_and_the_largest_stays_within_its_bound() {
-    for (users, slots) in
-        [("ab", "1 0 1"), ("a", "2 0 1"), ("é", "1 0 1 1 0 2"), ("a", "1 0"), ("a", "1 x 1")]
-    {
+    for (users, slots) in [("ab", "101"), ("a", "201"), ("é", "101102"), ("a", "10"), ("a", "1 1")] {
         assert!(Bucket::decode(users.into(), slots).is_none(), "{users}: {slots}");
     }
     let mut twice = Loader::new(1);
-    twice.push_bucket(Bucket::decode("aa".into(), "1 0 1 1 0 2").unwrap(), 0).unwrap();
+    twice.push_bucket(Bucket::decode("aa".into(), "101102").unwrap(), 0).unwrap();
     assert!(twice.finish(0).await.is_none());
 
     let mut bucket = Bucket::default();

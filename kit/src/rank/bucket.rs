@@ -1,7 +1,5 @@
 //! The users and positions of 128 consecutive slots, and the text in which buckets and journal store numbers. Pure.
 
-use std::fmt::Write as _;
-
 use super::tree::Position;
 
 /// A new user rewrites so many. Their ids, of up to 255 bytes, must fit into 64 KiB.
@@ -9,7 +7,14 @@ pub(super) const BUCKET_SLOTS: usize = 128;
 /// Of a slot that is free, or whose user is in the tree. No entry has it, because updates count from 1.
 pub(super) const UNRANKED: Position = (0, 0);
 /// The longest record of a bucket.
-const RECORD_BYTES: usize = 46;
+const RECORD_BYTES: usize = 28;
+/// Numbers have the base 32, and begin with their lowest digit. JSON escapes none of the 64 characters.
+const DIGIT_BITS: u32 = 5;
+const BASE: u8 = 1 << DIGIT_BITS;
+/// The zero of a digit that another follows.
+const INNER_ZERO: u8 = b']';
+/// The zero of a number's last digit.
+const LAST_ZERO: u8 = b'0';
 /// JSON needs up to so many bytes for one byte of a text.
 const ESCAPE_BYTES: usize = 6;
 
@@ -58,6 +63,7 @@ impl Bucket {
         self.users.len() * ESCAPE_BYTES + BUCKET_SLOTS * RECORD_BYTES
     }
 
+    #[inline]
     pub fn user(&self, at: usize) -> &str {
         &self.users[usize::from(self.slots.offsets[at])..usize::from(self.slots.offsets[at + 1])]
     }
@@ -83,17 +89,40 @@ impl Bucket {
     }
 }
 
-/// Appends a record: three decimal numbers, each followed by a space.
+/// Appends a record of three numbers. The score has its sign in the lowest bit (zigzag), so a small one is short.
 pub(super) fn push_record(text: &mut String, number: u32, (score, update): Position) {
-    write!(text, "{number} {score} {update} ").expect("a string takes any text");
+    for mut rest in [number.into(), ((score << 1) ^ (score >> 63)).cast_unsigned(), update] {
+        while rest >= u64::from(BASE) {
+            text.push(char::from(INNER_ZERO + rest as u8 % BASE));
+            rest >>= DIGIT_BITS;
+        }
+        text.push(char::from(LAST_ZERO + rest as u8));
+    }
 }
 
 /// The records of a text, with `None` for a malformed one.
 pub(super) fn records(text: &str) -> impl Iterator<Item = Option<(u32, Position)>> {
-    let mut words = text.split_ascii_whitespace();
-    std::iter::from_fn(move || {
-        let first = words.next()?;
-        let mut position = || Some((words.next()?.parse().ok()?, words.next()?.parse().ok()?));
-        Some(first.parse().ok().zip(position()))
-    })
+    let mut rest = text.as_bytes();
+    std::iter::from_fn(move || (!rest.is_empty()).then(|| take_record(&mut rest)))
+}
+
+#[inline(always)]
+fn take_record(rest: &mut &[u8]) -> Option<(u32, Position)> {
+    let (number, score, update) = (take_number(rest)?, take_number(rest)?, take_number(rest)?);
+    Some((number.try_into().ok()?, ((score >> 1).cast_signed() ^ -(score & 1).cast_signed(), update)))
+}
+
+#[inline(always)]
+fn take_number(rest: &mut &[u8]) -> Option<u64> {
+    let mut number = 0;
+    for place in 0..u64::BITS.div_ceil(DIGIT_BITS) {
+        let (byte, weight) = (rest.split_off_first()?, 1 << (place * DIGIT_BITS));
+        let inner = byte.wrapping_sub(INNER_ZERO);
+        if inner >= BASE {
+            let last = Some(byte.wrapping_sub(LAST_ZERO)).filter(|last| *last < BASE)?;
+            return Some(number | u64::from(last).checked_mul(weight)?);
+        }
+        number |= u64::from(inner).wrapping_mul(weight);
+    }
+    None
 }

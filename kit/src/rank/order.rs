@@ -1,50 +1,55 @@
 //! Slots in the order of their positions: short sorted runs, and a Fenwick tree of their lengths. Pure.
 //! A run holds no positions, so an entry takes four bytes here. The caller looks them up.
+//!
+//! A load only distributes the slots to long runs, as a sample sort does. Each is sorted and split at its first use.
 
-use std::{future::poll_fn, mem::replace, task::Poll};
+use std::{future::poll_fn, hint::select_unpredictable, mem::replace, ops::Range, task::Poll};
 
-use super::tree::Position;
+use super::{bucket::UNRANKED, tree::Position};
 
 /// A run splits at this length, which `count_ahead` searches in three rounds. Two neighbours with half as many together merge.
 const RUN_SLOTS: usize = 512;
-/// Entries that are sorted without letting other grains run.
-const SORT_ENTRIES: usize = 16 * RUN_SLOTS;
+/// A load samples one of so many slots.
+const SAMPLE_SLOTS: u32 = 256;
+/// Samples for each run of a load. Shorter runs would be too many for the processor's cache.
+const RUN_SAMPLES: usize = 24;
+/// A load searches the runs of so many entries together.
+const BATCH_ENTRIES: usize = 64;
+/// Slots that a load distributes without letting other grains run.
+const YIELD_SLOTS: u32 = 1 << 15;
 
 #[derive(Default)]
 pub(super) struct Order {
-    /// None is empty.
+    /// None is empty. One with `RUN_SLOTS` or more is not sorted yet.
     runs: Vec<Vec<u32>>,
     /// For each run, a position that none of its entries is behind, and that all later entries are behind.
-    bounds: Vec<Position>,
+    bounds: Vec<i128>,
     /// Item `n` is the sum of the lengths of the runs `n & (n + 1)..=n`.
     sums: Vec<u32>,
 }
 
-/// A position and its slot. It has no padding, because a load holds one for each entry.
-#[repr(Rust, packed(4))]
-pub(super) struct SortKey(pub Position, pub u32);
-
 impl Order {
-    /// Sorts in pieces, and yields the thread between them.
-    pub async fn of(mut keys: Vec<SortKey>) -> Self {
-        let (mut order, mut pieces) = (Self::default(), vec![&mut keys[..]]);
-        while let Some(piece) = pieces.pop() {
-            if piece.len() > SORT_ENTRIES {
-                let middle = piece.len() / 2;
-                piece.select_nth_unstable_by_key(middle, |key| wide(key.0));
-                let (ahead, behind) = piece.split_at_mut(middle);
-                pieces.extend([behind, ahead]);
+    /// Orders the slots that are not `UNRANKED`.
+    pub async fn of(slot_count: u32, position_of: impl Fn(u32) -> Position) -> Self {
+        let bounds = sampled_bounds(slot_count, &position_of);
+        let capacity = slot_count as usize / bounds.len() * 4 / 3;
+        let mut runs = Vec::from_iter(bounds.iter().map(|_| Vec::with_capacity(capacity)));
+        for first in (0..slot_count).step_by(YIELD_SLOTS as usize) {
+            if first > 0 {
                 yield_now().await;
-                continue;
             }
-            piece.sort_unstable_by_key(|key| wide(key.0));
-            for keys in piece.chunks(RUN_SLOTS * 3 / 4) {
-                let mut run = Vec::with_capacity(keys.len() * 4 / 3);
-                run.extend(keys.iter().map(|key| key.1));
-                order.runs.push(run);
-                order.bounds.push(keys[keys.len() - 1].0);
-            }
+            distribute(
+                first..slot_count.min(first.saturating_add(YIELD_SLOTS)),
+                &position_of,
+                &bounds,
+                &mut runs,
+            );
         }
+        for run in runs.iter_mut().filter(|run| run.len() < RUN_SLOTS) {
+            run.sort_unstable_by_key(|slot| position_of(*slot));
+        }
+        let (runs, bounds) = runs.into_iter().zip(bounds).filter(|(run, _)| !run.is_empty()).unzip();
+        let mut order = Self { runs, bounds, sums: Vec::new() };
         order.recount();
         order
     }
@@ -53,48 +58,61 @@ impl Order {
         self.count_before(self.runs.len())
     }
 
-    pub fn last(&self) -> Option<u32> {
-        self.runs.last()?.last().copied()
-    }
-
     /// The number of entries before this one.
-    pub fn index_of(&self, slot: u32, position: Position) -> u64 {
-        let (run, at) = self.locate(slot, position);
+    pub fn index_of(&mut self, slot: u32, position_of: impl Fn(u32) -> Position) -> u64 {
+        let (run, at) = self.locate(slot, position_of);
         self.count_before(run) + at as u64
     }
 
     /// The slots after the first `skip`.
-    pub fn after(&self, mut skip: u64) -> impl Iterator<Item = u32> {
+    pub fn after(
+        &mut self,
+        mut skip: u64,
+        position_of: impl Fn(u32) -> Position,
+    ) -> impl Iterator<Item = u32> {
         let mut run = 0;
         for step in (0..=self.sums.len().max(1).ilog2()).rev().map(|bit| 1_usize << bit) {
             if let Some(&sum) = self.sums.get(run + step - 1).filter(|sum| u64::from(**sum) <= skip) {
                 (run, skip) = (run + step, skip - u64::from(sum));
             }
         }
-        self.runs[run..].iter().flatten().copied().skip(skip as usize)
+        std::iter::from_fn(move || {
+            loop {
+                let slots = self.runs.get(run)?;
+                if slots.len() >= RUN_SLOTS {
+                    self.sort(run, &position_of);
+                } else if let Some(slot) = slots.get(skip as usize) {
+                    skip += 1;
+                    return Some(*slot);
+                } else {
+                    (run, skip) = (run + 1, skip - slots.len() as u64);
+                }
+            }
+        })
     }
 
     pub fn insert(&mut self, slot: u32, position_of: impl Fn(u32) -> Position) {
-        let position = position_of(slot);
+        let position = wide(position_of(slot));
         let Some(last) = self.bounds.last_mut() else {
             *self = Self { runs: vec![vec![slot]], bounds: vec![position], sums: vec![1] };
             return;
         };
         *last = position.max(*last);
-        let run = self.run_for(position);
+        let run = self.sorted_run_for(position, &position_of);
         let slots = &mut self.runs[run];
-        slots.insert(count_ahead(slots, |other| wide(position_of(other)) < wide(position)), slot);
+        slots.insert(count_ahead(slots, |other| wide(position_of(other)) < position), slot);
         if slots.len() < RUN_SLOTS {
             return self.add(run, 1);
         }
         let behind = slots.split_off(RUN_SLOTS / 2);
-        self.bounds.insert(run, position_of(slots[slots.len() - 1]));
+        self.bounds.insert(run, wide(position_of(slots[slots.len() - 1])));
         self.runs.insert(run + 1, behind);
         self.recount();
     }
 
-    pub fn remove(&mut self, slot: u32, position: Position) {
-        let (run, at) = self.locate(slot, position);
+    /// The slot must still have its position.
+    pub fn remove(&mut self, slot: u32, position_of: impl Fn(u32) -> Position) {
+        let (run, at) = self.locate(slot, position_of);
         self.runs[run].remove(at);
         let is_small = |pair: &[Vec<u32>]| pair[0].len() + pair[1].len() <= RUN_SLOTS / 2;
         let can_merge = |first: &usize| self.runs.get(*first..first + 2).is_some_and(is_small);
@@ -111,13 +129,36 @@ impl Order {
         self.recount();
     }
 
-    fn run_for(&self, position: Position) -> usize {
-        self.bounds.partition_point(|bound| *bound < position)
+    fn sorted_run_for(&mut self, position: i128, position_of: impl Fn(u32) -> Position) -> usize {
+        loop {
+            let run = self.bounds.partition_point(|bound| *bound < position);
+            if self.runs[run].len() < RUN_SLOTS {
+                return run;
+            }
+            self.sort(run, &position_of);
+        }
+    }
+
+    /// Replaces a long run with sorted ones. The last of them keeps its bound.
+    #[cold]
+    fn sort(&mut self, run: usize, position_of: impl Fn(u32) -> Position) {
+        let mut entries = Vec::from_iter(self.runs[run].iter().map(|slot| (position_of(*slot), *slot)));
+        entries.sort_unstable_by_key(|(position, _)| wide(*position));
+        let pieces = entries.chunks(RUN_SLOTS * 3 / 4);
+        let bounds = pieces.clone().map(|piece| wide(piece[piece.len() - 1].0));
+        self.bounds.splice(run..run, bounds.take(pieces.len() - 1));
+        let runs = pieces.map(|piece| {
+            let mut slots = Vec::with_capacity(piece.len() * 4 / 3);
+            slots.extend(piece.iter().map(|(_, slot)| slot));
+            slots
+        });
+        self.runs.splice(run..=run, runs);
+        self.recount();
     }
 
     /// Scans the run, since each step of a binary search would miss the processor's cache.
-    fn locate(&self, slot: u32, position: Position) -> (usize, usize) {
-        let run = self.run_for(position);
+    fn locate(&mut self, slot: u32, position_of: impl Fn(u32) -> Position) -> (usize, usize) {
+        let run = self.sorted_run_for(wide(position_of(slot)), position_of);
         (run, self.runs[run].iter().position(|other| *other == slot).expect("the slot has this position"))
     }
 
@@ -146,6 +187,40 @@ impl Order {
                 *above += sum;
             }
         }
+    }
+}
+
+/// Bounds for runs of similar lengths. No position is behind the last.
+fn sampled_bounds(slot_count: u32, position_of: impl Fn(u32) -> Position) -> Vec<i128> {
+    // A fixed stride could follow a pattern in imported scores.
+    let pick = |n: u32| n * SAMPLE_SLOTS + (n.wrapping_mul(0x9E37_79B9) >> 16) % SAMPLE_SLOTS;
+    let sample = (0..slot_count / SAMPLE_SLOTS).map(pick).map(position_of);
+    let mut sample = Vec::from_iter(sample.filter(|position| *position != UNRANKED).map(wide));
+    sample.sort_unstable();
+    sample.iter().copied().step_by(RUN_SAMPLES).skip(1).chain([i128::MAX]).collect()
+}
+
+/// Appends each ranked slot to its run. The binary searches of a batch advance together, so that their steps overlap.
+fn distribute(
+    slots: Range<u32>,
+    position_of: impl Fn(u32) -> Position,
+    bounds: &[i128],
+    runs: &mut [Vec<u32>],
+) {
+    let entries = slots.map(|slot| (wide(position_of(slot)), slot, 0));
+    let mut entries = entries.filter(|(position, ..)| *position != wide(UNRANKED)).peekable();
+    let mut batch = Vec::with_capacity(BATCH_ENTRIES);
+    while entries.peek().is_some() {
+        batch.extend(entries.by_ref().take(BATCH_ENTRIES));
+        let mut candidates = bounds.len();
+        while candidates > 1 {
+            let half = candidates / 2;
+            for (position, _, run) in &mut batch {
+                *run = select_unpredictable(bounds[*run + half - 1] < *position, *run + half, *run);
+            }
+            candidates -= half;
+        }
+        batch.drain(..).for_each(|(_, slot, run)| runs[run].push(slot));
     }
 }
 

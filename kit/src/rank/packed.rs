@@ -1,17 +1,19 @@
 //! Stores the entries that are in memory: buckets of users, and a journal of their later positions. Only a load reads them.
 //!
-//! An update appends a record to the season's own row. Every 32 records become a row of the journal. Then two buckets are
+//! An update appends a record to the season's own row. Every 64 records become a row of the journal. Then two buckets are
 //! rewritten in rotation, and the row that all buckets have absorbed is removed. A user who comes or goes rewrites one
 //! bucket, so the journal holds no ids.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    future::poll_fn,
     mem::take,
     ops::Range,
     sync::{Mutex, PoisonError},
+    task::Poll,
 };
 
-use futures::{StreamExt as _, stream::FuturesOrdered};
+use futures::future::maybe_done;
 use millet::{PagedTable, RowValue, prelude::*};
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +24,8 @@ use super::{
 };
 
 /// Records in a row of the journal. Stored rows depend on the number.
-const ROW_RECORDS: u64 = 32;
-/// Buckets that each such row rewrites, so the journal has a record for every eighth slot. Stored rows depend on it.
+const ROW_RECORDS: u64 = 64;
+/// Buckets that each such row rewrites, so the journal has a record for every fourth slot. Stored rows depend on it.
 const ROW_BUCKETS: u32 = 2;
 /// A turn takes no further entry once its buckets may have so many bytes: a third of a commit.
 const TURN_BYTES: usize = 2 << 20;
@@ -32,7 +34,7 @@ const DISCARD_ROWS: usize = 512;
 /// Rows in one read of a load. With usual ids, so many buckets fit into one page of the store.
 const LOAD_ROWS: u64 = 160;
 /// Reads that a load has under way, so that the store works while the node decodes.
-const LOAD_READS: usize = 4;
+const LOAD_READS: usize = 8;
 
 /// A season, and a row's number in it.
 type RowId = (u64, u64);
@@ -87,7 +89,7 @@ impl Head {
     }
 
     fn follow(&mut self, ranking: &Ranking) {
-        (self.change_count, self.entry_count) = (ranking.change_count(), ranking.order().entry_count());
+        (self.change_count, self.entry_count) = (ranking.change_count(), ranking.entry_count());
     }
 }
 
@@ -124,7 +126,7 @@ impl Packed {
         scan(&self.journal, season, head.rows(), &mut replay).await?;
         replay(head.tail.clone()).filter(|()| numbers.is_empty()).ok_or_else(damaged)?;
         let ranking = loader.finish(head.change_count).await;
-        let ranking = ranking.filter(|ranking| ranking.order().entry_count() == head.entry_count);
+        let ranking = ranking.filter(|ranking| ranking.entry_count() == head.entry_count);
         self.rankings().insert(season, ranking.ok_or_else(damaged)?);
         Ok(())
     }
@@ -134,7 +136,7 @@ impl Packed {
         self.rankings().retain(|season, _| keeps(*season));
     }
 
-    pub fn read<T>(&self, season: u64, head: &Head, read: impl FnOnce(&Ranking) -> T) -> T {
+    pub fn read<T>(&self, season: u64, head: &Head, read: impl FnOnce(&mut Ranking) -> T) -> T {
         read(current(&mut self.rankings.lock().unwrap_or_else(PoisonError::into_inner), season, head))
     }
 
@@ -241,19 +243,26 @@ async fn scan<V: RowValue + Clone>(
     mut numbers: Range<u64>,
     mut accept: impl FnMut(V) -> Option<()>,
 ) -> Result<(), PlatformError> {
-    let (mut reads, mut first) = (FuturesOrdered::new(), numbers.start);
-    loop {
+    let (mut reads, mut first) = (VecDeque::new(), numbers.start);
+    while !numbers.is_empty() {
         while reads.len() < LOAD_READS && first < numbers.end {
             let end = numbers.end.min(first + LOAD_ROWS);
-            reads.push_back(table.range((season, first)..(season, end), LOAD_ROWS as usize));
+            let read = table.range((season, first)..(season, end), LOAD_ROWS as usize);
+            reads.push_back(Box::pin(maybe_done(read)));
             first = end;
         }
-        let Some(rows) = reads.next().await else { return Ok(()) };
-        let rows = rows?;
+        // `FuturesOrdered` would not start the new read until all finished ones are taken, and the store would be idle.
+        let oldest = poll_fn(|cx| {
+            reads.iter_mut().for_each(|read| _ = read.as_mut().poll(cx));
+            reads[0].as_mut().take_output().map_or(Poll::Pending, Poll::Ready)
+        });
+        let rows = oldest.await?;
+        reads.pop_front();
         if rows.len() as u64 != LOAD_ROWS.min(numbers.end - numbers.start) {
             return Err(damaged());
         }
         numbers.start += rows.len() as u64;
         rows.into_iter().try_for_each(|(_, row)| accept(row)).ok_or_else(damaged)?;
     }
+    Ok(())
 }

@@ -3,22 +3,19 @@
 //! A rollback restores only states and tables. So changes are counted, the count is stored, and the last turn's changes
 //! can be undone down to the stored count.
 
-use std::{
-    collections::BTreeSet,
-    hash::{BuildHasher, RandomState},
-    ops::Range,
-};
+use std::{collections::BTreeSet, hash::BuildHasher, ops::Range};
 
 use hashbrown::{HashTable, hash_table::Entry};
+use millet::core::map::Seeded;
 
 use super::{
     bucket::{BUCKET_SLOTS, Bucket, UNRANKED},
-    order::{Order, SortKey, yield_now},
+    order::{Order, yield_now},
     tree::Position,
 };
 
 /// A table that grows hashes all its users again. With several, no turn does that for the whole board.
-const TABLES: usize = 64;
+const TABLES: usize = 256;
 /// A load lets other grains run after a table with more users.
 const YIELD_USERS: usize = 1_000;
 /// Room that the undo list keeps between turns: enough for one score.
@@ -27,7 +24,7 @@ const KEPT_UNDOS: usize = 4;
 pub(super) struct Ranking {
     buckets: Vec<Bucket>,
     by_user: Vec<HashTable<u32>>,
-    hasher: RandomState,
+    hasher: Seeded,
     free: BTreeSet<u32>,
     order: Order,
     change_count: u64,
@@ -54,7 +51,7 @@ impl Default for Ranking {
         Self {
             buckets: Vec::new(),
             by_user: vec![HashTable::new(); TABLES],
-            hasher: RandomState::new(),
+            hasher: Seeded::default(),
             free: BTreeSet::new(),
             order: Order::default(),
             change_count: 0,
@@ -68,8 +65,23 @@ impl Ranking {
         self.change_count
     }
 
-    pub fn order(&self) -> &Order {
-        &self.order
+    pub fn entry_count(&self) -> u64 {
+        self.order.entry_count()
+    }
+
+    /// The number of entries before this one, which must not be `UNRANKED`.
+    pub fn index_of(&mut self, slot: u32) -> u64 {
+        self.order.index_of(slot, |slot| position_in(&self.buckets, slot))
+    }
+
+    /// The entries after the first `skip`.
+    pub fn after(&mut self, skip: u64) -> impl Iterator<Item = (Position, &str)> {
+        let slots = self.order.after(skip, |slot| position_in(&self.buckets, slot));
+        slots.map(|slot| (position_in(&self.buckets, slot), user_in(&self.buckets, slot)))
+    }
+
+    pub fn last_position(&mut self) -> Option<Position> {
+        Some(self.after(self.entry_count().checked_sub(1)?).next()?.0)
     }
 
     pub fn bucket(&self, number: u32) -> &Bucket {
@@ -149,14 +161,16 @@ impl Ranking {
         if user.is_empty() {
             self.free.insert(slot);
         } else {
-            self.register(hash(&self.hasher, user), slot).expect("a user has one slot");
+            let rehash = |other: &u32| spread(hash(&self.hasher, user_in(&self.buckets, *other)));
+            let hash = hash(&self.hasher, user);
+            self.by_user[table_for(hash)].insert_unique(spread(hash), slot, rehash);
         }
     }
 
     fn write_position(&mut self, slot: u32, position: Position) {
         let ((bucket, at), old) = (split(slot), self.position(slot));
         if old != UNRANKED {
-            self.order.remove(slot, old);
+            self.order.remove(slot, |slot| position_in(&self.buckets, slot));
         }
         self.buckets[bucket].set_position(at, position);
         if position != UNRANKED {
@@ -169,19 +183,6 @@ impl Ranking {
         self.buckets.push(bucket);
         let end = u32::try_from(self.buckets.len() * BUCKET_SLOTS).ok()?;
         Some(end - BUCKET_SLOTS as u32..end)
-    }
-
-    /// Enters a slot under its user. `None` if the user has another.
-    fn register(&mut self, user_hash: u32, slot: u32) -> Option<()> {
-        let user = |slot: u32| user_in(&self.buckets, slot);
-        let entry = self.by_user[table_for(user_hash)].entry(
-            spread(user_hash),
-            |other| user(*other) == user(slot),
-            |other| spread(hash(&self.hasher, user(*other))),
-        );
-        let Entry::Vacant(entry) = entry else { return None };
-        entry.insert(slot);
-        Some(())
     }
 }
 
@@ -221,21 +222,34 @@ impl Loader {
         let (mut ranking, slot_count) = (self.ranking, self.as_of.len() * BUCKET_SLOTS);
         ranking.free.iter().all(|slot| ranking.position(*slot) == UNRANKED).then_some(())?;
         for (table, users) in self.users.into_iter().enumerate() {
-            ranking.by_user[table] = HashTable::with_capacity(users.len());
-            users.iter().try_for_each(|(hash, slot)| ranking.register(*hash, *slot))?;
+            ranking.by_user[table] = table_of(&users, &ranking.buckets)?;
             if users.len() > YIELD_USERS {
                 yield_now().await;
             }
         }
-        let mut keys = Vec::with_capacity(slot_count);
-        for slot in (0..slot_count as u32).filter(|slot| ranking.position(*slot) != UNRANKED) {
-            keys.push(SortKey(ranking.position(slot), slot));
-        }
-        Some(Ranking { order: Order::of(keys).await, change_count, ..ranking })
+        let order = Order::of(slot_count as u32, |slot| ranking.position(slot)).await;
+        Some(Ranking { order, change_count, ..ranking })
     }
 }
 
-fn hash(hasher: &RandomState, user: &str) -> u32 {
+/// Takes hashes and slots. `None` if a user has two.
+fn table_of(users: &[(u32, u32)], buckets: &[Bucket]) -> Option<HashTable<u32>> {
+    // It first holds indexes into `users`. So hashes are compared before ids, which miss the processor's cache.
+    let mut table = HashTable::with_capacity(users.len());
+    for (index, &(hash, slot)) in (0..).zip(users) {
+        let is_same = |other: &u32| {
+            let (other_hash, other_slot) = users[*other as usize];
+            other_hash == hash && user_in(buckets, other_slot) == user_in(buckets, slot)
+        };
+        let entry = table.entry(spread(hash), is_same, |other| spread(users[*other as usize].0));
+        let Entry::Vacant(entry) = entry else { return None };
+        entry.insert(index);
+    }
+    table.iter_mut().for_each(|index| *index = users[*index as usize].1);
+    Some(table)
+}
+
+fn hash(hasher: &Seeded, user: &str) -> u32 {
     hasher.hash_one(user) as u32
 }
 

@@ -218,7 +218,7 @@ impl Standings {
     }
 
     /// `None` too if the season has no part in memory.
-    fn read<T>(&self, season: &Season, read: impl FnOnce(&Ranking) -> Option<T>) -> Option<T> {
+    fn read<T>(&self, season: &Season, read: impl FnOnce(&mut Ranking) -> Option<T>) -> Option<T> {
         season.head().and_then(|(number, head)| self.packed.read(number, head, read))
     }
 
@@ -239,14 +239,13 @@ impl Standings {
         if season.root.covers(position) {
             return Ok(season.count_in_memory() + self.nodes.index_of(&season.root, position).await?);
         }
-        self.read(season, |ranking| Some(ranking.order().index_of(ranking.slot_of(user)?, position)))
-            .ok_or_else(damaged)
+        self.read(season, |ranking| Some(ranking.index_of(ranking.slot_of(user)?))).ok_or_else(damaged)
     }
 
     async fn entries(&self, season: &Season, skip: u64, limit: usize) -> Result<Vec<Entry>, PlatformError> {
         let entries = self.read(season, |ranking| {
-            let entry = |slot| Entry(ranking.position(slot), ranking.user(slot).to_owned());
-            Some(Vec::from_iter(ranking.order().after(skip).take(limit).map(entry)))
+            let entries = ranking.after(skip).take(limit);
+            Some(Vec::from_iter(entries.map(|(position, user)| Entry(position, user.to_owned()))))
         });
         let (mut entries, skip) =
             (entries.unwrap_or_default(), skip.saturating_sub(season.count_in_memory()));
@@ -290,15 +289,12 @@ impl Standings {
         }
         let fits_memory = match home {
             Home::Memory => !season.root.covers(new),
-            Home::Tree => {
-                let last = self.read(season, |ranking| Some(ranking.position(ranking.order().last()?)));
-                last.is_some_and(|last| new < last)
-            }
+            Home::Tree => self.read(season, Ranking::last_position).is_some_and(|last| new < last),
         };
         if let Some((number, head)) = season.head_mut() {
             if fits_memory {
                 let slot = self.packed.set(number, head, user, new);
-                return Ok(self.packed.read(number, head, |ranking| ranking.order().index_of(slot, new)));
+                return Ok(self.packed.read(number, head, |ranking| ranking.index_of(slot)));
             }
             if old.is_some() && in_tree.is_none() {
                 self.packed.set(number, head, user, UNRANKED);
