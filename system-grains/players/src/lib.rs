@@ -41,13 +41,8 @@ const SHARDS: u32 = 64;
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Makes a node host users and rooms, which need reminders too. The arguments are those of [`Shared::new`].
-pub fn install(
-    builder: RuntimeBuilder,
-    grace: Duration,
-    streams: Arc<Budget>,
-    spawner: Arc<dyn Spawner>,
-) -> RuntimeBuilder {
-    builder.grain::<User>().grain::<Room>().resource(Shared::new(grace, streams, spawner))
+pub fn install(builder: RuntimeBuilder, grace: Duration, streams: Arc<Budget>) -> RuntimeBuilder {
+    Shared::new(grace, streams).install(builder)
 }
 
 /// The resource that [`User`] and [`Room`] need.
@@ -59,10 +54,21 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// A session outlives its connection by `grace`. The tails of streams share `streams`. `spawner` runs the tasks that
-    /// watch gateways.
-    pub fn new(grace: Duration, streams: Arc<Budget>, spawner: Arc<dyn Spawner>) -> Self {
+    /// A session outlives its connection by `grace`. The tails of streams share `streams`.
+    pub fn new(grace: Duration, streams: Arc<Budget>) -> Self {
+        Self::with_spawner(grace, streams, Arc::new(watches::CurrentRuntime))
+    }
+
+    /// As [`Shared::new`], but the tasks that watch gateways belong to `spawner`.
+    #[doc(hidden)]
+    pub fn with_spawner(grace: Duration, streams: Arc<Budget>, spawner: Arc<dyn Spawner>) -> Self {
         Self { grace, streams, orphans: orphans::Orphans::default(), watches: watches::Watches::new(spawner) }
+    }
+
+    /// As [`install`], with this resource.
+    #[doc(hidden)]
+    pub fn install(self, builder: RuntimeBuilder) -> RuntimeBuilder {
+        builder.grain::<User>().grain::<Room>().resource(self)
     }
 }
 
@@ -91,3 +97,7 @@ mod rt {
     pub(crate) use millet_core::*;
     pub(crate) use millet_runtime::{slot::*, *};
 }
+
+/// Programs written against 0.1.1 use these signatures.
+const _: fn(RuntimeBuilder, Duration, Arc<Budget>) -> RuntimeBuilder = install;
+const _: fn(Duration, Arc<Budget>) -> Shared = Shared::new;

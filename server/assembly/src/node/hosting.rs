@@ -217,12 +217,9 @@ impl Hosting {
             return builder;
         }
         if has_clients {
-            builder = millet_edge_grains::install(
-                builder,
-                Duration::from_millis(node.client_grace_ms),
-                streams.clone(),
-                spawner,
-            );
+            let grace = Duration::from_millis(node.client_grace_ms);
+            builder =
+                millet_edge_grains::Shared::with_spawner(grace, streams.clone(), spawner).install(builder);
             self.system_grains.insert("reminders", millet_reminders::install);
         }
         self.system_grains.values().fold(builder, |builder, install| install(builder))
