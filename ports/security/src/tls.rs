@@ -45,6 +45,8 @@ const LEAVING_DIVISOR: usize = 4;
 const HANDSHAKE_TIMEOUT: Duration = FIRST_BYTES;
 /// The first byte that a TLS client sends.
 const TLS_RECORD: u8 = 0x16;
+/// The size of rustls' read buffer while it holds no part of a record.
+const READ_BUFFER_BYTES: usize = 4096;
 
 /// A dialler waits this long for a ticket or data. It then assumes that the listener never sends first.
 const ACCEPTANCE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -279,11 +281,28 @@ impl Shared {
             return Ok(None);
         }
         let acceptor = TlsAcceptor::from(self.shown.config(self.id));
-        let mut stream: server::TlsStream<_> =
-            acceptor.accept(Prefixed { first: Bytes::copy_from_slice(&[first]), stream }).await?;
+        let first = first_record(&mut stream).await?;
+        let mut stream: server::TlsStream<_> = acceptor.accept(Prefixed { first, stream }).await?;
         stream.get_mut().0.stream.stop_tracking();
         Ok(Some(Box::new(stream)))
     }
+}
+
+/// Reads the rest of the record that began with [`TLS_RECORD`]. Of a long or invalid one it reads only the header.
+///
+/// rustls doubles its read buffer when a record arrives in parts. mimalloc does not shrink a block by half, so the
+/// connection would keep those 4 KiB for as long as it lives.
+async fn first_record(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Bytes> {
+    const MAJOR_VERSION: u8 = 3;
+    let mut header = [TLS_RECORD; 5];
+    stream.read_exact(&mut header[1..]).await?;
+    let [_, major, _, high, low] = header;
+    let (mut record, bytes) = (header.to_vec(), header.len() + usize::from(u16::from_be_bytes([high, low])));
+    if major == MAJOR_VERSION && bytes <= READ_BUFFER_BYTES {
+        record.resize(bytes, 0);
+        stream.read_exact(&mut record[header.len()..]).await?;
+    }
+    Ok(record.into())
 }
 
 /// Tells a plaintext client to use TLS, in the client's own HTTP version.
@@ -369,6 +388,15 @@ mod tests {
 
     use super::*;
     use crate::{Current, dev_ca, identity::Identity};
+
+    #[tokio::test]
+    async fn the_first_record_is_joined_unless_it_is_long_or_invalid() {
+        let mut parts = [3, 1, 0].chain(&[2, 7][..]).chain(&[8, 9][..]);
+        assert_eq!(first_record(&mut parts).await.unwrap()[..], [TLS_RECORD, 3, 1, 0, 2, 7, 8]);
+        for header in [[TLS_RECORD, 3, 1, 16, 0], [TLS_RECORD, 9, 9, 0, 2]] {
+            assert_eq!(first_record(&mut &header[1..]).await.unwrap()[..], header);
+        }
+    }
 
     /// With both slots taken by idle handshakes, a new client is accepted at once.
     #[tokio::test]
