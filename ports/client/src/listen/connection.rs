@@ -75,6 +75,13 @@ pub(super) struct Connection {
 /// Drops the connection with its task. The connection and its inbox refer to each other.
 struct TaskGuard(Arc<Inbox>);
 
+/// Which copies a write takes from. Views and the user's own stream wake the task, so a fan-out leaves them out.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Copies {
+    All,
+    Rooms,
+}
+
 /// Telling the user's grain of the connection's end.
 enum Report {
     Unneeded,
@@ -128,19 +135,24 @@ impl Connection {
 }
 
 impl Driver for Connection {
-    fn deliver(&mut self, now: Now) -> bool {
-        if !self.is_idle || now.boot >= self.armed || self.hub.is_over() {
+    fn prepare(&mut self, now: Now) -> bool {
+        let is_free = self.is_idle && !self.port.is_writing() && self.inbox.has_no_orders();
+        if !is_free || now.boot >= self.armed {
             return false;
         }
-        let has_all = self.read_copies(false, now);
-        // If the socket is full, the task tries again with its own waker.
-        self.port.write(&mut Context::from_waker(Waker::noop()), &mut self.link, &self.hub, now);
-        self.is_idle =
-            has_all && self.is_quiet() && !self.port.is_closed() && !self.link.has_finished_rooms();
-        if !self.is_idle {
-            self.count_memory(now);
+        let has_all = self.read_copies(Copies::Rooms, now);
+        self.port.fill(&mut self.link, now);
+        let only_listens = self.link.output_while_listening() == Some(0) && !self.link.has_finished_rooms();
+        self.stay_idle_if(has_all && only_listens, now)
+    }
+
+    fn send(&mut self, now: Now) -> bool {
+        if !self.is_idle || self.hub.is_over() {
+            return false;
         }
-        self.is_idle
+        // If the socket is full, the task tries again with its own waker.
+        self.port.send(&mut Context::from_waker(Waker::noop()), &mut self.link, &self.hub, now);
+        self.stay_idle_if(!self.port.is_writing() && !self.port.is_closed(), now)
     }
 
     fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
@@ -186,6 +198,15 @@ impl Connection {
     /// Whether it only listens, and has no output.
     fn is_quiet(&self) -> bool {
         !self.port.is_writing() && self.link.output_while_listening() == Some(0)
+    }
+
+    /// What a fan-out leaves to the task counts against the gateway's buffers at once.
+    fn stay_idle_if(&mut self, is_idle: bool, now: Now) -> bool {
+        self.is_idle = is_idle;
+        if !is_idle {
+            self.count_memory(now);
+        }
+        is_idle
     }
 
     fn await_backlog(&mut self, cx: &mut Context<'_>, now: Now) -> Poll<()> {
@@ -338,21 +359,23 @@ impl Connection {
         if self.inbox.take_hint() {
             self.link.hint();
         }
-        self.read_copies(true, now);
+        self.read_copies(Copies::All, now);
         self.link.welcome(now);
     }
 
     /// True if the streams have no more for it.
-    fn read_copies(&mut self, with_views: bool, now: Now) -> bool {
+    fn read_copies(&mut self, copies: Copies, now: Now) -> bool {
         let (count, mut has_all) = (self.subscriptions.len(), true);
         self.first = (self.first + 1) % count.max(1);
         for index in (self.first..count).chain(0..self.first) {
             // Views take turns with the streams at being first.
-            if let (0, true, Some(watching)) = (index, with_views, &mut self.watching) {
+            if let (0, Copies::All, Some(watching)) = (index, copies, &mut self.watching) {
                 watching.pull(&mut self.link, now);
             }
-            has_all &=
-                self.subscriptions[index].read(|copy, blocks| self.link.pull(index, copy, blocks, now));
+            let subscription = &mut self.subscriptions[index];
+            if subscription.is_room || copies == Copies::All {
+                has_all &= subscription.read(|copy, blocks| self.link.pull(index, copy, blocks, now));
+            }
         }
         has_all
     }

@@ -1,4 +1,4 @@
-//! Writes a stream's new messages to its idle members in one loop, without waking their tasks.
+//! Writes a room's new messages to its idle members in one loop, without waking their tasks.
 //!
 //! The loop waits for no member (C5). It wakes the task of one that is busy, or whose socket does not take the write.
 
@@ -30,14 +30,19 @@ impl Batch {
                 backlog.await;
                 continue;
             }
-            for _ in 0..WRITES_AT_ONCE {
-                let Some(inbox) = self.0.last() else { return };
+            let rest = self.0.len().saturating_sub(WRITES_AT_ONCE);
+            // Code runs much slower right after a system call, so all writes are made before the first is sent.
+            for inbox in &self.0[rest..] {
                 // Before the read, so that a message which comes during the write queues the member again.
                 inbox.dequeue();
-                if !inbox.deliver(now) {
-                    inbox.waker.wake();
-                }
-                self.0.pop();
+                inbox.step_or_wake(|connection| connection.prepare(now));
+            }
+            for inbox in &self.0[rest..] {
+                inbox.step_or_wake(|connection| connection.send(now));
+            }
+            self.0.truncate(rest);
+            if rest == 0 {
+                return;
             }
             tokio::task::yield_now().await;
         }

@@ -1,8 +1,11 @@
 //! The gateway's copies of streams: who reads each, and attaching to their owners (E12).
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    task::Waker,
 };
 
 use millet_core::{BootTime, Grant, hash, map::HashMap, model::Ownership};
@@ -10,7 +13,7 @@ use millet_directory::View;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Semaphore;
 
-use super::{hub::Hub, inbox::Inbox};
+use super::{hub::Hub, inbox::Inbox, members::Members};
 use crate::{
     budget::Share,
     limits,
@@ -43,7 +46,7 @@ struct State {
     replica: Replica,
     blocks: Blocks,
     share: Share,
-    members: HashMap<u64, Arc<Inbox>>,
+    members: Members<Arc<Inbox>>,
     /// So many of them have left, and only take their last messages.
     leaving: usize,
     /// `None` while an attach is under way.
@@ -62,6 +65,8 @@ pub(super) struct Subscription {
     /// The version that the connection has read to the end.
     seen: u64,
     is_member: bool,
+    /// Only rooms have fan-outs. Kept here, because a look at each member's own feed misses the caches.
+    pub(super) is_room: bool,
 }
 
 impl Default for Feeds {
@@ -87,7 +92,7 @@ impl Feeds {
         if is_new {
             feed.clone().attach(hub);
         }
-        Subscription { feed, connection, seen: 0, is_member: true }
+        Subscription { is_room: feed.is_room(), feed, connection, seen: 0, is_member: true }
     }
 
     /// `fan_out` must serve the members that it gets: they are marked as queued.
@@ -102,14 +107,16 @@ impl Feeds {
         let appended = state.replica.append(append, now);
         state.trim(now);
         feed.version.fetch_add(1, Ordering::SeqCst);
-        if state.members.len() > 1 {
+        if feed.is_room() && state.members.len() > 1 {
             let members = state.members.values().filter(|inbox| inbox.enqueue()).cloned().collect();
             drop(state);
             fan_out(members);
-        } else if let Some(waker) = state.members.values().find_map(|inbox| inbox.waker.take()) {
-            // Waking one task is cheaper than starting one.
+        } else {
+            // Waking a task or two is cheaper than starting one.
+            let mut wakers = state.members.values().filter_map(|inbox| inbox.waker.take());
+            let (first, others) = (wakers.next(), Vec::from_iter(wakers));
             drop(state);
-            waker.wake();
+            first.into_iter().chain(others).for_each(Waker::wake);
         }
         appended
     }
@@ -162,12 +169,16 @@ impl Feed {
             replica: Replica::default(),
             blocks: Blocks::default(),
             share,
-            members: HashMap::default(),
+            members: Members::new(),
             leaving: 0,
             attached: None,
         };
         let owner_hash = hash::grain_hash(&name.grain());
         Self { name, owner_hash, version: AtomicU64::new(0), state: Mutex::new(state) }
+    }
+
+    fn is_room(&self) -> bool {
+        matches!(self.name, StreamName::Room(_))
     }
 
     fn grant(&self, view: &View) -> Option<Grant> {
@@ -234,7 +245,7 @@ impl Subscription {
 impl Drop for Subscription {
     fn drop(&mut self) {
         let mut state = self.feed.state.lock();
-        state.members.remove(&self.connection);
+        state.members.remove(self.connection);
         state.leaving -= usize::from(!self.is_member);
     }
 }

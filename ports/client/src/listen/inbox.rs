@@ -38,8 +38,11 @@ pub(super) trait Driver: Send {
     /// Does all that is due. Only its own task calls this.
     fn poll(&mut self, cx: &mut Context<'_>, timer: Pin<&mut Sleep>) -> Poll<()>;
 
-    /// Writes the streams' new messages while the task waits. False if the caller must wake the task.
-    fn deliver(&mut self, now: Now) -> bool;
+    /// Makes a write of the rooms' new messages while the task waits. False if the task must do the rest.
+    fn prepare(&mut self, now: Now) -> bool;
+
+    /// Sends that write, unless the task has done so meanwhile. False if the task must do the rest.
+    fn send(&mut self, now: Now) -> bool;
 }
 
 pub(super) struct Inbox {
@@ -96,15 +99,22 @@ impl Inbox {
         self.is_queued.store(false, Ordering::SeqCst);
     }
 
-    /// As [`Driver::deliver`]. Also false if the connection is in use or has orders, which go first.
-    pub(super) fn deliver(&self, now: Now) -> bool {
-        let Some(mut slot) = self.connection.try_lock() else { return false };
-        let has_no_orders = self.inputs.lock().as_ref().is_some_and(Vec::is_empty);
-        // A panic here drops the connection, as one in its own task does.
-        let Some(mut connection) = slot.take_if(|_| has_no_orders) else { return false };
-        let is_done = connection.deliver(now);
-        *slot = Some(connection);
-        is_done
+    /// Runs `step` on the connection. Wakes its task if the connection is in use, or if `step` returns false.
+    pub(super) fn step_or_wake(&self, step: impl FnOnce(&mut dyn Driver) -> bool) {
+        let is_done = self.connection.try_lock().is_some_and(|mut slot| {
+            // A panic here drops the connection, as one in its own task does.
+            let Some(mut connection) = slot.take() else { return false };
+            let is_done = step(&mut *connection);
+            *slot = Some(connection);
+            is_done
+        });
+        if !is_done {
+            self.waker.wake();
+        }
+    }
+
+    pub(super) fn has_no_orders(&self) -> bool {
+        self.inputs.lock().as_ref().is_some_and(Vec::is_empty)
     }
 
     pub(super) fn shed(&self) {

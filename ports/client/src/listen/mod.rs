@@ -2,7 +2,7 @@
 //!
 //! - `hub`: everything that lives under one node session (E6).
 //! - `connection`: one connection's task. `port`: its socket. `inbox`: what others tell it.
-//! - `feeds`: the copies of streams. `fanout`: writes their messages to idle members.
+//! - `feeds`: the copies of streams. `members`: who reads each. `fanout`: writes their messages to idle members.
 //! - `holders`: who gives way when the buffers are full.
 //! - `views`: the copies of views. `watching`: keeps them current, and reads them for a connection.
 //! - `logins`: the queues of logins and resumes. `survey`: where clients should connect.
@@ -19,6 +19,7 @@ mod holders;
 mod hub;
 mod inbox;
 mod logins;
+mod members;
 mod port;
 mod survey;
 mod views;

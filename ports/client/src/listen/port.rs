@@ -112,9 +112,8 @@ impl Port {
         has_read
     }
 
-    /// Writes what the link has to say. True if something has gone.
-    pub(super) fn write(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
-        let Some(socket) = &mut self.socket else { return !link.output(now).0.is_empty() };
+    /// Makes the next write from what the link has to say, unless one is under way.
+    pub(super) fn fill(&mut self, link: &mut Link, now: Now) {
         if self.unsent.is_empty() && self.lingering.is_none() {
             let (packets, is_guarded) = link.output(now);
             self.unsent = match link.takes_pieces {
@@ -127,6 +126,20 @@ impl Port {
                 self.lingering = Some(LINGER_READS);
             }
         }
+    }
+
+    /// Writes what the link has to say. True if something has gone.
+    pub(super) fn write(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
+        if self.is_closed() {
+            return !link.output(now).0.is_empty();
+        }
+        self.fill(link, now);
+        self.send(cx, link, hub, now)
+    }
+
+    /// Goes on with the write that [`Port::fill`] has made. True if something has gone.
+    pub(super) fn send(&mut self, cx: &mut Context<'_>, link: &mut Link, hub: &Hub, now: Now) -> bool {
+        let Some(socket) = &mut self.socket else { return false };
         if self.unsent.is_empty() {
             return self.linger(cx, now);
         }
