@@ -391,7 +391,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_record_is_joined_unless_it_is_long_or_invalid() {
-        let mut parts = [3, 1, 0].chain(&[2, 7][..]).chain(&[8, 9][..]);
+        let mut parts = [3_u8, 1, 0].as_slice().chain(&[2, 7][..]).chain(&[8, 9][..]);
         assert_eq!(first_record(&mut parts).await.unwrap()[..], [TLS_RECORD, 3, 1, 0, 2, 7, 8]);
         for header in [[TLS_RECORD, 3, 1, 16, 0], [TLS_RECORD, 9, 9, 0, 2]] {
             assert_eq!(first_record(&mut &header[1..]).await.unwrap()[..], header);
