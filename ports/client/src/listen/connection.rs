@@ -52,9 +52,9 @@ pub(super) struct Connection {
     renewal: Option<BoxFuture<'static, ()>>,
     /// Ends when the grains' threads have caught up. To the client, that is a task which gets its turn late.
     backlog: Option<BoxFuture<'static, ()>>,
-    report: Report,
-    /// Those that wait for the connection's end.
-    enders: Vec<oneshot::Sender<Stage>>,
+    /// The user's grain may know the connection, and has yet to be told of its end.
+    owes_report: bool,
+    ending: Option<Box<Ending>>,
     subscriptions: Vec<Subscription>,
     watching: Option<Box<Watching>>,
     channels: Option<Channels>,
@@ -82,11 +82,13 @@ enum Copies {
     Rooms,
 }
 
-/// Telling the user's grain of the connection's end.
-enum Report {
-    Unneeded,
-    Due,
-    Running(BoxFuture<'static, bool>),
+/// What a connection needs only at its end.
+#[derive(Default)]
+struct Ending {
+    /// Those that wait for it.
+    enders: Vec<oneshot::Sender<Stage>>,
+    /// Tells the user's grain.
+    report: Option<BoxFuture<'static, bool>>,
 }
 
 impl Connection {
@@ -109,8 +111,8 @@ impl Connection {
             login: None,
             renewal: None,
             backlog: None,
-            report: Report::Unneeded,
-            enders: Vec::new(),
+            owes_report: false,
+            ending: None,
             subscriptions: Vec::new(),
             watching: None,
             channels: None,
@@ -179,7 +181,7 @@ impl Driver for Connection {
             self.count_memory(now);
             if self.link.stage() == Stage::Ended {
                 is_busy |= self.finish(cx);
-                if matches!(self.report, Report::Unneeded) && self.port.is_closed() {
+                if self.ending.is_none() && self.port.is_closed() {
                     return Poll::Ready(());
                 }
             }
@@ -249,8 +251,9 @@ impl Connection {
             match input {
                 Input::Order(end, reply) if matches!(end.order, Order::End(_)) => {
                     self.link.order(*end, now);
-                    self.enders.retain(|ender| !ender.is_closed());
-                    self.enders.push(reply);
+                    let enders = &mut self.ending.get_or_insert_default().enders;
+                    enders.retain(|ender| !ender.is_closed());
+                    enders.push(reply);
                 }
                 Input::Order(order, reply) => {
                     self.link.order(*order, now);
@@ -305,14 +308,14 @@ impl Connection {
                 login,
                 self.link.device().cloned(),
             )));
-            self.report = Report::Due;
+            self.owes_report = true;
         }
         match (&mut self.login, self.link.stage(), self.link.user()) {
             (None, ..) => {}
             (Some(login), Stage::Waiting, _) => {
                 if let Poll::Ready(farewell) = login.poll_unpin(cx) {
                     self.link.refused(farewell);
-                    (self.login, self.report) = (None, Report::Unneeded);
+                    (self.login, self.owes_report) = (None, false);
                 }
             }
             (Some(_), Stage::Open, Some(user)) => {
@@ -406,21 +409,18 @@ impl Connection {
     /// Confirms and reports the end. True if the client has more to be told now.
     fn finish(&mut self, cx: &mut Context<'_>) -> bool {
         self.inbox.end();
-        if let (Report::Due, Some(user)) = (&self.report, self.link.user()) {
+        let ending = self.ending.get_or_insert_default();
+        if let (true, Some(user)) = (std::mem::take(&mut self.owes_report), self.link.user()) {
             let closed = Closed { connection: self.link.id, is_final: self.link.is_logging_out() };
-            self.report = Report::Running(Box::pin(
-                self.hub.clone().report(StreamName::User(user.clone()).grain(), closed),
-            ));
+            ending.report =
+                Some(Box::pin(self.hub.clone().report(StreamName::User(user.clone()).grain(), closed)));
         }
-        for ender in self.enders.drain(..) {
+        for ender in ending.enders.drain(..) {
             let _gave_up = ender.send(Stage::Ended);
         }
-        let is_stored = match &mut self.report {
-            Report::Running(report) => report.poll_unpin(cx),
-            Report::Unneeded | Report::Due => Poll::Ready(true),
-        };
+        let is_stored = ending.report.as_mut().map_or(Poll::Ready(true), |report| report.poll_unpin(cx));
         let Poll::Ready(is_stored) = is_stored else { return false };
-        self.report = Report::Unneeded;
+        self.ending = None;
         let has_waited = self.link.is_logging_out();
         self.link.reported(is_stored);
         has_waited
@@ -438,5 +438,15 @@ impl Drop for Connection {
     fn drop(&mut self) {
         self.forget_age();
         self.hub.unlist(self.link.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// The allocator's next size would cost each session 128 bytes more.
+    #[test]
+    fn a_connection_fits_into_896_bytes() {
+        let bytes = size_of::<super::Connection>();
+        assert!(bytes <= 896, "{bytes}");
     }
 }
