@@ -77,10 +77,10 @@ async fn purchases_from_all_nodes_share_the_commits_of_their_shop() {
 #[tokio::test(start_paused = true)]
 async fn buyers_run_once_while_the_line_of_their_shop_moves() {
     let stage = Stage::start().await;
-    stage.crowd(50).await;
+    stage.crowd(15).await;
     let repeats = (0..3).map(|node| stage.cluster.node(node).runtime().commits().read(Counter::Repeated));
-    assert_eq!(stage.log(1).await.len(), 400);
-    assert!(repeats.clone().sum::<u64>() < 80, "{:?}", Vec::from_iter(repeats));
+    assert_eq!(stage.log(1).await.len(), 120);
+    assert!(repeats.clone().sum::<u64>() < 60, "{:?}", Vec::from_iter(repeats));
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,9 +99,9 @@ async fn t8_a_ring_through_a_busy_shop_ends_when_its_line_stalls() {
             steps.insert(0, Join(1, vec![]));
             stage.get(2).atomic(steps).await.map(|_| began.elapsed())
         };
-        let took = join!(after(100, ring), stage.crowd(50)).0.expect("the ring ends");
+        let took = join!(after(90, ring), stage.crowd(15)).0.expect("the ring ends");
         assert!((SECOND / 100..SECOND / 5).contains(&took), "{is_plain}: {took:?}");
-        assert_eq!((stage.log(1).await.len(), stage.log(10).await.len()), (401, 52));
+        assert_eq!((stage.log(1).await.len(), stage.log(10).await.len()), (121, 17));
     }
 }
 
