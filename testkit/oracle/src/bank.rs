@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::time::Micros;
 
+/// What the store of a rush says of a commit that it leaves in doubt.
+pub const LOST_COMMIT: &str = "the rush has cut the way to the store";
+
 /// One line of the bank. Their order is that of real time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -111,6 +114,8 @@ pub struct Posting {
     pub at: Micros,
     /// The same by its node's wall clock, which may be wrong.
     pub wall_ms: u64,
+    /// The version of the balance that its turn found.
+    pub version: u64,
 }
 
 /// A whole account.
@@ -133,6 +138,8 @@ pub struct BankLimits {
     pub crash_kinds: Vec<String>,
     /// By how much two wall clocks may differ. `None`: by anything, so the times of timed sends are not judged.
     pub wall_error_us: Option<Micros>,
+    /// The run is invalid unless it has reached the queue of commits.
+    pub is_rush: bool,
 }
 
 impl Order {

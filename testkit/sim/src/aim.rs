@@ -45,10 +45,12 @@ pub enum Aim {
     /// Numbers of shards change again and again, while owners stall, are cut off or crash, and leaders crash. Shows
     /// `D6Revoke` and `D6Floor`.
     Reshard,
+    /// The bank's rush, while connections between workers break. Shows the rules of the queue of commits.
+    Queue,
 }
 
 impl Aim {
-    /// The aims that seeds take in turn. `Reshard` must be asked for.
+    /// The aims that seeds take in turn. `Reshard` and `Queue` must be asked for.
     pub const ALL: [Self; 12] = [
         Self::Leaders,
         Self::Store,
@@ -80,12 +82,13 @@ impl Aim {
             Self::Shards => "shards",
             Self::Releases => "releases",
             Self::Reshard => "reshard",
+            Self::Queue => "queue",
         }
     }
 
     /// The aim of that name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain([Self::Reshard]).find(|aim| aim.name() == name)
+        Self::ALL.into_iter().chain([Self::Reshard, Self::Queue]).find(|aim| aim.name() == name)
     }
 
     /// Aims a run.
@@ -181,6 +184,14 @@ impl Aim {
                 (params.gap_ms, params.step_ms, params.split) = (400, 7, false);
                 params.clients =
                     vec![(Workload::Account, 8), (Workload::Counter, 1), (Workload::Register, 1)];
+            }
+            Self::Queue => {
+                params.kinds = vec![Kind::Reset; 6];
+                // Every second seed also takes nodes and grains away from under their queued commits.
+                if params.seed.is_multiple_of(2) {
+                    params.kinds.extend([Kind::Crash, Kind::Hold, Kind::PointStall, Kind::Drain, Kind::Move]);
+                }
+                (params.points, params.at_once) = (vec![Point::BeforeSave], 2);
             }
             Self::Failover => {
                 params.kinds = vec![Kind::CrashAlone];

@@ -104,16 +104,19 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>) {
 
 /// The bank's callers, and the reading of its accounts.
 async fn run_bank(shared: Arc<Shared>, ways: Arc<[Client]>, stop: Stop) {
+    let is_rush = shared.params.is_rush();
+    let (accounts, callers) = if is_rush { Bank::RUSH_SIZE } else { (300, 6) };
     let bank = Arc::new(Bank {
         ways,
         recorder: shared.recorder.clone(),
         time: shared.true_time(),
         seed: shared.params.seed_of(5),
-        accounts: 300,
-        callers: 6,
+        accounts,
+        callers,
         pause: Duration::from_millis(shared.params.pause_ms),
         recovery: shared.params.bound(),
         committed: 0.into(),
+        is_rush,
     });
     let orders = bank.clone().run(stop).await;
     shared.done.lock().stopped += 1;

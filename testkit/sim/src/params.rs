@@ -240,7 +240,13 @@ impl Params {
             recovery_us: recovery_ms * 1_000,
             crash_kinds,
             wall_error_us: (!drifts).then_some(WALL_SPREAD_MS * 1_000),
+            is_rush: self.is_rush(),
         }
+    }
+
+    /// Whether the bank's load is a rush.
+    pub fn is_rush(&self) -> bool {
+        self.aim == Some(Aim::Queue)
     }
 
     /// A seed for one purpose, apart from all others.

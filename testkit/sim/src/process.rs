@@ -66,6 +66,9 @@ pub async fn run(machine: Arc<Machine>, shared: Arc<Shared>, roles: (bool, bool)
     if shared.params.bank {
         builder = Bank::install(builder, shared.true_time());
     }
+    if shared.params.is_rush() {
+        builder = Bank::prepare_rush(builder, &machine.world(), shared.params.members());
+    }
     if shared.params.is_gateway(roles.0, roles.1) {
         builder = Players::install(builder);
     }

@@ -65,7 +65,7 @@ pub struct Asked {
 /// Runs one seed.
 pub fn seed(asked: &Asked) -> Result<Outcome> {
     let drawn = Params::of(asked.seed, asked.only, asked.aim);
-    let drawn = if asked.bank { drawn.with_bank() } else { drawn };
+    let drawn = if asked.bank || drawn.is_rush() { drawn.with_bank() } else { drawn };
     let drawn = if asked.players { drawn.with_players() } else { drawn };
     let params = Arc::new(Params { without: asked.without, ..drawn });
     // Everything that asks the system for random numbers or the time gets simulated ones from here on.

@@ -35,11 +35,14 @@ pub struct Options {
     #[arg(long)]
     pub json: bool,
     /// Adds the bank's load: transactions, sends, repeated requests, a topic and hot grains.
-    #[arg(long, default_value_if("all", "true", "true"))]
+    #[arg(long)]
     bank: bool,
     /// Adds the bank's load, and the kit's: boards, seasons, wallets, mail and treasuries.
     #[arg(long)]
     all: bool,
+    /// Adds the bank's rush: contested accounts on a store that delays and loses commits.
+    #[arg(long, conflicts_with = "all")]
+    rush: bool,
     /// Keeps logs, data and history of a good run too.
     #[arg(long)]
     keep: bool,
@@ -75,13 +78,14 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
     let mut report = Report::new(seed, options.seconds, options.only.clone(), dir.clone(), skipped);
     let (hosts, load_flag) = match options {
         Options { all: true, .. } => (Hosts::All, " --all"),
+        Options { rush: true, .. } => (Hosts::Rush, " --rush"),
         Options { bank: true, .. } => (Hosts::WorkloadAndBank, " --bank"),
         Options { .. } => (Hosts::Workload, ""),
     };
     report.load_flag = load_flag;
     let cluster: Shared = Arc::new(Cluster::new(&dir, equipment, hosts).await?);
     let outcome = tokio::select! {
-        outcome = under_fire(&options, seed, &kinds, &cluster, &mut report) => outcome,
+        outcome = under_fire(&options, hosts, seed, &kinds, &cluster, &mut report) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow::anyhow!("interrupted")),
     };
     cluster.stop().await;
@@ -102,6 +106,7 @@ pub async fn run(options: Options, room: Need<()>) -> Result<i32> {
 
 async fn under_fire(
     options: &Options,
+    hosts: Hosts,
     seed: u64,
     kinds: &[Kind],
     cluster: &Shared,
@@ -118,11 +123,11 @@ async fn under_fire(
     }
     cluster.bring_up(cluster.all()).await?;
     cluster.all().for_each(|i| cluster.node(i).is_made());
-    let (recorder, file) = traffic::record(&report.dir, seed, TTL, kinds, options.bank)?;
+    let (recorder, file) = traffic::record(&report.dir, seed, TTL, kinds, hosts)?;
     let watch = Arc::new(Watch::start(cluster, &recorder, &report.dir));
     let prober = Arc::new(Prober::start(&cluster.apis)?);
     until_all_answer(&prober, Instant::now(), WARM).await.context("before any fault")?;
-    let traffic = Traffic::start(cluster, seed, recorder.clone(), file, options.bank)?;
+    let traffic = Traffic::start(cluster, seed, recorder.clone(), file, hosts)?;
     let kit = options.all.then(|| traffic.add_kit(seed));
     let stage =
         Stage { cluster: cluster.clone(), prober, failovers: Arc::default(), recorder, watch, ttl: TTL };

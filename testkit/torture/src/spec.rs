@@ -17,10 +17,19 @@ pub enum Hosts {
     Bank,
     /// Both.
     WorkloadAndBank,
+    /// Both, for the bank's rush.
+    Rush,
     /// Both, and the kit.
     All,
     /// The game of `bad-deploy`, in one of its two builds.
     Game { is_bad: bool },
+}
+
+impl Hosts {
+    /// Whether the bank's grains are among them.
+    pub fn has_bank(self) -> bool {
+        !matches!(self, Self::Workload | Self::Game { .. })
+    }
 }
 
 /// One node process.

@@ -29,7 +29,7 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 
-use crate::{cluster::Cluster, host::clocks::true_time, kit, nemesis::Kind};
+use crate::{cluster::Cluster, host::clocks::true_time, kit, nemesis::Kind, spec::Hosts};
 
 /// A call that has no answer for so long is unknown to its client, who goes on.
 const DEADLINE: Duration = Duration::from_secs(6);
@@ -69,7 +69,12 @@ pub struct Traffic {
 
 /// What the bank's checks compare with.
 pub fn bank_limits(wall_error_us: Option<u64>) -> BankLimits {
-    BankLimits { recovery_us: RECOVERY.as_secs() * 1_000_000, crash_kinds: Vec::new(), wall_error_us }
+    BankLimits {
+        recovery_us: RECOVERY.as_secs() * 1_000_000,
+        crash_kinds: Vec::new(),
+        wall_error_us,
+        is_rush: false,
+    }
 }
 
 /// Begins the history of a run.
@@ -78,7 +83,7 @@ pub fn record(
     seed: u64,
     ttl: Duration,
     kinds: &[Kind],
-    has_bank: bool,
+    hosts: Hosts,
 ) -> Result<(Arc<Recorder>, PathBuf)> {
     let file = dir.join("history.jsonl");
     let ttl_us = u64::try_from(ttl.as_micros()).context("a short time to live")?;
@@ -88,7 +93,7 @@ pub fn record(
         effects: kinds.iter().map(|k| (k.name().to_owned(), 1)).collect(),
         requires: REQUIRED.to_vec(),
         players: Players::limits([Kind::ResetLinks, Kind::ClockJump].map(|k| k.name().into()).into()),
-        bank: has_bank.then(|| bank_limits(None)),
+        bank: hosts.has_bank().then(|| BankLimits { is_rush: hosts == Hosts::Rush, ..bank_limits(None) }),
         ..Limits::default()
     };
     let to = BufWriter::new(File::create(&file).context("creating the history")?);
@@ -102,7 +107,7 @@ impl Traffic {
         seed: u64,
         recorder: Arc<Recorder>,
         file: PathBuf,
-        has_bank: bool,
+        hosts: Hosts,
     ) -> Result<Self> {
         let mut settings = Settings { seed, deadline: DEADLINE, long_rings: true, ..Settings::default() };
         settings.clients.extend([(Workload::Store, 2), (Workload::Nomad, 2), (Workload::Reminder, 1)]);
@@ -120,19 +125,21 @@ impl Traffic {
                 clients.spawn(client(role, ways.clone(), settings, recorder, stop));
             }
         }
-        if has_bank {
+        if hosts.has_bank() {
             let (ways, recorder, stop) = (ways.clone(), recorder.clone(), stopped.clone());
-            let (time, pause) = (true_time()?, settings.pause);
+            let (time, pause, is_rush) = (true_time()?, settings.pause, hosts == Hosts::Rush);
+            let (accounts, callers) = if is_rush { Bank::RUSH_SIZE } else { (1_000, 4) };
             let bank = Arc::new(Bank {
                 ways,
                 recorder,
                 time,
                 seed,
-                accounts: 1_000,
-                callers: 4,
+                accounts,
+                callers,
                 pause,
                 recovery: RECOVERY,
                 committed: 0.into(),
+                is_rush,
             });
             clients.spawn(async move { bank.read_back(&bank.clone().run(stop).await).await });
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millet_oracle::{
     Invariant::{self, *},
-    bank::{BankLimits, End, Journal, Leg, Order, Posting, Record, Via, View},
+    bank::{BankLimits, End, Journal, LOST_COMMIT, Leg, Order, Posting, Record, Via, View},
     history::Observed,
 };
 
@@ -25,7 +25,7 @@ impl Bank {
         let mut history = History::new();
         let crash_kinds = vec!["crash".into()];
         history.header.limits.bank =
-            Some(BankLimits { recovery_us: 100_000, crash_kinds, wall_error_us: Some(0) });
+            Some(BankLimits { recovery_us: 100_000, crash_kinds, wall_error_us: Some(0), is_rush: false });
         Self { history, orders: Vec::new(), journals: BTreeMap::new(), seen: BTreeMap::new(), now_ms: 0 }
     }
 
@@ -56,7 +56,8 @@ impl Bank {
         for &(order, leg) in turns {
             let Leg { account, amount, .. } = self.orders[order as usize - 1].legs[leg];
             let cause = self.seen.get(&(order, 0)).copied().filter(|_| leg > 0);
-            let posting = Posting { order, leg, cause, at: self.now_ms * 1000, wall_ms: self.now_ms };
+            let posting =
+                Posting { order, leg, cause, at: self.now_ms * 1000, wall_ms: self.now_ms, version: 0 };
             let Journal { balance, postings, .. } = self.journal(account);
             *balance += amount.unwrap_or(0);
             postings.extend(amount.map(|_| posting));
@@ -97,6 +98,25 @@ fn payments(via: Via, turns: &[(u64, usize)]) -> Bank {
     assert_eq!([bank.pay(via), bank.pay(via)], [1, 2]);
     bank.run(turns);
     bank
+}
+
+#[test]
+fn a_rush_needs_a_shared_commit_and_one_in_doubt() {
+    let complaints = |via, second_version, why: &str| {
+        let mut bank = payments(via, &[(1, 0), (1, 1), (2, 0), (2, 1)]);
+        bank.history.header.limits.bank.as_mut().unwrap().is_rush = true;
+        bank.end(1, End::Unknown(why.into()));
+        for (account, version) in [(1, 1), (2, second_version)] {
+            let mut journal = bank.journal(account).clone();
+            journal.postings[1].version = version;
+            bank.record(Record::Journal(journal));
+        }
+        bank.history.verdict().invariants[&Coverage].invalid.concat()
+    };
+    assert_eq!(complaints(Via::Transaction, 0, LOST_COMMIT), "");
+    assert!(complaints(Via::Transaction, 1, LOST_COMMIT).contains("has not reached the queue"));
+    assert!(complaints(Via::Send, 0, LOST_COMMIT).contains("has not reached the queue"));
+    assert!(complaints(Via::Transaction, 0, "no answer").contains("in doubt"));
 }
 
 #[test]

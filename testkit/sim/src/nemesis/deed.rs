@@ -307,6 +307,10 @@ impl Nemesis {
             Some(Aim::Releases) => {
                 (self.victim(cluster, NodeHost::leads)?, self.victim(cluster, |host| host.worker)?)
             }
+            Some(Aim::Queue) => {
+                let one = self.victim(cluster, |host| host.worker)?;
+                (one, self.victim(cluster, |host| host.worker && host.ip != ip(cluster, one))?)
+            }
             aim => self.pair(cluster, aim.is_none())?,
         };
         let broken = machine(cluster, a).conns.reset(ip(cluster, b));

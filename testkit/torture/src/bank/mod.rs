@@ -118,6 +118,7 @@ async fn under_faults(options: &Options, seed: u64, cluster: &Cluster, history: 
         pause: PAUSE,
         recovery: RECOVERY,
         committed: 0.into(),
+        is_rush: false,
     });
     let (stop, stopped) = watch::channel(false);
     let (orders, faults) = tokio::join!(bank.clone().run(stopped), async {

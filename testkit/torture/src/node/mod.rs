@@ -53,6 +53,11 @@ async fn serve(spec: NodeSpec, world: World) -> Result<()> {
             Hosts::Workload => workload(builder),
             Hosts::Bank => Bank::install(builder.resource(host.clone()), true_time()?),
             Hosts::WorkloadAndBank => Bank::install(workload(builder), true_time()?),
+            Hosts::Rush => Bank::prepare_rush(
+                Bank::install(workload(builder), true_time()?),
+                &world,
+                spec.members.clone(),
+            ),
             Hosts::All => kit::install(Bank::install(workload(builder), true_time()?)),
             Hosts::Game { is_bad } => bad_deploy::install(builder, is_bad, &spec.dir),
         };

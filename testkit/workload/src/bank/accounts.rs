@@ -97,7 +97,13 @@ macro_rules! account_type {
 
             #[outside]
             async fn look(&self, ctx: &Ctx<Self>) -> Result<Vec<View>, CallError<View>> {
-                Ok(vec![self.0.view(ctx.int_key())])
+                Ok(vec![self.0.read(ctx.int_key()).await?])
+            }
+
+            #[outside]
+            #[transaction]
+            async fn share(&self, ctx: &Ctx<Self>, turn: Turn) -> Result<Vec<View>, CallError<View>> {
+                self.0.run_reader(ctx, &turn).await
             }
 
             /// A transaction, so that it needs the account's lock.

@@ -8,14 +8,14 @@ use std::{
 
 use futures::future::{BoxFuture, join_all};
 use millet::{
-    Table,
+    PagedTable, Table,
     prelude::*,
     topics::{Topic, TopicCtx as _},
 };
 use millet_oracle::bank::{Journal, Leg, Order, Posting, Via, View};
 use serde::{Deserialize, Serialize};
 
-use super::TrueTime;
+use super::{TrueTime, flaky::FlakyStore};
 use crate::host::{Host, Life};
 
 /// Its messages are legs of [`SUBSCRIBER`], with the payer as their key.
@@ -35,6 +35,23 @@ pub struct Turn {
     pub(super) cause: Option<View>,
 }
 
+impl Turn {
+    /// Whether a rush runs this leg of a transaction with `&self`. Some readers still take their account alone.
+    pub(super) fn may_share(&self) -> bool {
+        self.order.legs[self.leg].amount.is_none() && !self.order.number.is_multiple_of(5)
+    }
+}
+
+/// A resource of every node. `None` outside a rush.
+pub(super) struct RushStore(pub(super) Option<Arc<FlakyStore>>);
+
+/// What an account has only in a rush.
+struct Rush {
+    /// The order of each posting. Readers find the last one here.
+    orders: PagedTable<u64, u64>,
+    store: Arc<FlakyStore>,
+}
+
 pub(super) struct Book {
     balance: Persistent<i64>,
     journal: Table<u64, Posting>,
@@ -42,26 +59,39 @@ pub(super) struct Book {
     refused: BTreeSet<(u64, usize)>,
     time: Arc<TrueTime>,
     life: Life,
+    rush: Option<Rush>,
 }
 
 impl Book {
     pub(super) fn create<G: Grain>(c: &mut Create<'_, G>) -> Self {
         let (time, life) = (c.resource(), c.resource::<Host>().new_life());
+        let store = c.resource::<RushStore>().0.clone();
         Self {
             balance: c.state("balance"),
             journal: c.table("journal"),
             refused: BTreeSet::new(),
             time,
             life,
+            rush: store.map(|store| Rush { orders: c.paged_table("orders"), store }),
         }
     }
 
     pub(super) fn persist(&mut self, p: &mut Persist<'_>) {
         p.visit(&mut self.balance);
         p.visit_table(&mut self.journal);
+        if let Some(rush) = &mut self.rush {
+            p.visit_table(&mut rush.orders);
+        }
     }
 
-    pub(super) fn view(&self, account: u64) -> View {
+    /// The view of a leg that changes nothing.
+    pub(super) async fn read(&self, account: u64) -> Result<View, PlatformError> {
+        let Some(rush) = &self.rush else { return Ok(self.view(account)) };
+        let last = rush.orders.range_rev(.., 1).await?.pop().map_or(0, |(_, order)| order);
+        Ok(View { last, ..self.view(account) })
+    }
+
+    fn view(&self, account: u64) -> View {
         let last = self.journal.iter().next_back().map_or(0, |(_, posting)| posting.order);
         View { account, length: self.journal.len(), last, balance: *self.balance }
     }
@@ -76,28 +106,48 @@ impl Book {
         self.life.served(ctx);
         if let Some(amount) = turn.order.legs[turn.leg].amount {
             let wall_ms = ctx.now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
-            let (order, at) = (turn.order.number, (self.time.0)());
-            let posting = Posting { order, leg: turn.leg, cause: turn.cause, at, wall_ms };
+            let (order, at, version) = (turn.order.number, (self.time.0)(), self.balance.version().0);
+            let posting = Posting { order, leg: turn.leg, cause: turn.cause, at, wall_ms, version };
+            if let Some(rush) = &mut self.rush {
+                rush.orders.insert_unread(self.journal.len() as u64, order);
+                if turn.leg == 0 {
+                    rush.store.note_call();
+                }
+            }
             self.journal.insert(self.journal.len() as u64, posting);
             *self.balance += amount;
         }
         self.view(ctx.int_key())
     }
 
-    /// Runs a leg and starts its children: all at once if the order's number is even, else one by one.
+    /// Runs a leg and starts its children.
     pub(super) async fn run<G: Grain>(&mut self, ctx: &Ctx<G>, turn: Turn) -> Views {
-        let (view, order) = (self.post(ctx, &turn), &turn.order);
+        let view = self.post(ctx, &turn);
+        let views = self.start_children(ctx, &turn, view).await?;
+        if self.refuses(&turn) { Err(CallError::App(view)) } else { Ok(views) }
+    }
+
+    /// The same for a leg that shares its account.
+    pub(super) async fn run_reader<G: Grain>(&self, ctx: &Ctx<G>, turn: &Turn) -> Views {
+        self.life.served(ctx);
+        let view = self.read(ctx.int_key()).await?;
+        self.start_children(ctx, turn, view).await
+    }
+
+    /// All at once if the order's number is even, else one by one.
+    async fn start_children<G: Grain>(&self, ctx: &Ctx<G>, turn: &Turn, view: View) -> Views {
+        let order = &turn.order;
         let children: Vec<_> =
             (1..order.legs.len()).filter(|leg| order.legs[*leg].parent == turn.leg).collect();
         let mut views = vec![view];
         for legs in children.chunks(if order.number.is_multiple_of(2) { order.legs.len() } else { 1 }) {
             let turns = legs.iter().map(|&leg| Turn { order: order.clone(), leg, cause: Some(view) });
-            let started: Vec<_> = turns.map(|turn| start(ctx, turn)).collect();
+            let started: Vec<_> = turns.map(|turn| start(ctx, turn, self.rush.is_some())).collect();
             for answer in join_all(started).await {
                 views.extend(if order.ignores_errors { answer.unwrap_or_default() } else { answer? });
             }
         }
-        if self.refuses(&turn) { Err(CallError::App(view)) } else { Ok(views) }
+        Ok(views)
     }
 
     fn refuses(&mut self, turn: &Turn) -> bool {
@@ -109,10 +159,11 @@ impl Book {
     }
 }
 
-fn start<G: Grain>(ctx: &Ctx<G>, turn: Turn) -> BoxFuture<'_, Views> {
+fn start<G: Grain>(ctx: &Ctx<G>, turn: Turn, is_rush: bool) -> BoxFuture<'_, Views> {
     let Leg { account, via, .. } = turn.order.legs[turn.leg];
     with_type!(account, methods, Service => Box::pin(async move {
         match via {
+            Via::Transaction if is_rush && turn.may_share() => return ctx.get::<Service>(account).share(turn).await,
             Via::Transaction => return ctx.get::<Service>(account).transact(turn).await,
             // These two only carry a view, and may be lost.
             Via::Call => drop(ctx.get::<Service>(account).plain(turn).await),

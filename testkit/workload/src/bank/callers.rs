@@ -27,6 +27,8 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(6);
 const HASTY_MS: u64 = 120;
 /// After this a caller goes on beside its open calls. Else all would soon wait for the same lost node.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The calls of a rush's round begin within this time, so that later ones meet the staged commits of earlier ones.
+const RUSH_MS: u64 = 300;
 /// Between two tries to subscribe or to read.
 pub(super) const AGAIN: Duration = Duration::from_millis(200);
 
@@ -50,8 +52,11 @@ impl Bank {
         let mut source = Orders { dice: Dice::new(dice.roll(), 0), accounts: self.accounts };
         let mut rounds = JoinSet::new();
         while !*stop.borrow() {
-            let mut orders =
-                if number == 0 { source.hot_changes() } else { source.draw(self.recorder.wall_ms()) };
+            let mut orders = match number {
+                _ if self.is_rush => source.rush(self.recorder.wall_ms()),
+                0 => source.hot_changes(),
+                _ => source.draw(self.recorder.wall_ms()),
+            };
             for order in &mut orders {
                 order.number = self.recorder.number();
                 self.record(Record::Ordered(order.clone()));
@@ -75,12 +80,16 @@ impl Bank {
     }
 
     async fn call(self: Arc<Self>, order: Order, seed: u64) {
-        let (mut dice, began) = (Dice::new(seed, 0), self.recorder.now());
+        let mut dice = Dice::new(seed, 0);
+        if self.is_rush {
+            sleep(Duration::from_millis(dice.below(RUSH_MS))).await;
+        }
+        let began = self.recorder.now();
         let deadline =
             if order.is_hasty { Duration::from_millis(1 + dice.below(HASTY_MS)) } else { DEADLINE };
         let way = self.way(dice.roll());
         let way = if dice.percent(50) { way.clone() } else { way.without_repeats() };
-        let end = match Box::pin(ask(&way, &order, deadline)).await {
+        let end = match Box::pin(ask(&way, &order, deadline, self.is_rush)).await {
             Ok(views) => End::Answered(views),
             Err(CallError::App(view)) => End::Refused(view),
             Err(CallError::Platform(error)) if error.ran() == Ran::No => End::Failed(error.to_string()),
@@ -93,13 +102,14 @@ impl Bank {
     }
 }
 
-async fn ask(way: &Client, order: &Order, deadline: Duration) -> Views {
+async fn ask(way: &Client, order: &Order, deadline: Duration, is_rush: bool) -> Views {
     let (first, id) = (order.legs[0], order.number);
     let (key, turn) = (Key::Int(first.account), Turn { order: Arc::new(order.clone()), leg: 0, cause: None });
     with_type!(first.account, m, => match (first.via == Via::Transaction, order.is_once) {
         (true, true) => {
             way.call_as::<m::TransactOnce>(RequestId(id.into()), key, m::TransactOnceArgs { turn }, deadline).await
         }
+        (true, false) if is_rush && turn.may_share() => way.call::<m::Share>(key, m::ShareArgs { turn }, deadline).await,
         (true, false) => way.call::<m::Transact>(key, m::TransactArgs { turn }, deadline).await,
         (false, true) => way.call::<m::PlainOnce>(key, m::PlainOnceArgs { id, turn }, deadline).await,
         (false, false) if order.legs.len() == 1 && first.amount.is_none() => {

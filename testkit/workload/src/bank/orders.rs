@@ -11,6 +11,8 @@ const AUDITED: u64 = Bank::BUSY_ACCOUNTS;
 pub(super) const DELAY_MS: u64 = 3_000;
 /// Enough for every worker to have one, mostly.
 const STEADY_ACCOUNTS: usize = 6;
+/// The accounts at which the orders of a rush meet: two of each type.
+const SHOPS: u64 = 6;
 
 pub(super) struct Orders {
     pub(super) dice: Dice,
@@ -30,6 +32,29 @@ impl Orders {
             _ => self.burst(&accounts),
         };
         trees.into_iter().map(|legs| self.order(legs)).collect()
+    }
+
+    /// Orders that all meet at one shop: purchases, a trade with another shop, readers of each kind, and plain changes.
+    pub(super) fn rush(&mut self, now_ms: u64) -> Vec<Order> {
+        let shop = self.dice.below(SHOPS);
+        let other = (shop + 1 + self.dice.below(SHOPS - 1)) % SHOPS;
+        let [a, b, c] = [(); 3].map(|()| SHOPS + self.dice.below(self.accounts - SHOPS));
+        let mut upgrade = vec![read(c, 0, Via::Transaction), read(shop, 0, Via::Transaction)];
+        self.pay(&mut upgrade, read(shop, 0, Via::Transaction));
+        let change = vec![Leg { amount: Some(0), ..read(shop, 0, Via::Call) }];
+        let trees = [
+            self.transfer(a, shop, other, now_ms),
+            self.transfer(b, shop, other, now_ms),
+            self.transfer(shop, other, c, now_ms),
+            upgrade,
+            vec![read(other, 0, Via::Transaction), read(shop, 0, Via::Transaction)],
+            vec![read(shop, 0, Via::Transaction)],
+            vec![read(shop, 0, Via::Transaction)],
+            vec![read(shop, 0, Via::Call)],
+            change.clone(),
+        ];
+        let request = Order { legs: change, is_once: true, ..Order::default() };
+        trees.into_iter().map(|legs| self.order(legs)).chain([request]).collect()
     }
 
     /// A change of each of the last hot accounts. Transactions seldom hold these, so they run on while their store is away.

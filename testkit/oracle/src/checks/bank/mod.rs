@@ -3,6 +3,7 @@
 mod books;
 mod calm;
 mod outputs;
+mod rush;
 mod sends;
 mod serial;
 mod transactions;
@@ -19,5 +20,8 @@ pub(super) fn check(f: &mut Findings<'_>) {
         sends::check(f, &books, &calm, limits);
         outputs::check(f, &books);
         serial::check(f, &books);
+        if limits.is_rush {
+            rush::check(f, &books);
+        }
     }
 }
