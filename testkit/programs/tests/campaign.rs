@@ -4,7 +4,6 @@ use std::{collections::BTreeSet, ops::Range};
 
 use crate::{
     counts::Counts,
-    generate::{self, PROGRAMS},
     history::History,
     model::{self, Rule, Violation},
     program::{Case, Fault, Program, WriteFault},
@@ -19,40 +18,48 @@ const COMPLETE_SEEDS: usize = 16;
 
 pub struct Campaign<'a> {
     postgres: Option<&'a str>,
+    is_contest: bool,
     counts: Counts,
     broken: BTreeSet<Rule>,
 }
 
 impl<'a> Campaign<'a> {
     /// Runs the seeds of `MILLET_PROGRAMS`, or else `seeds`. Panics after a violation, or if the run was vacuous.
-    pub fn run(seeds: Range<u64>, postgres: Option<&'a str>) {
+    pub fn run(case_of: fn(u64) -> Case, seeds: Range<u64>, postgres: Option<&'a str>) {
         let seeds = std::env::var("MILLET_PROGRAMS").map_or(seeds, |text| {
             let range =
                 text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
             range.expect("MILLET_PROGRAMS is a range of seeds, such as 0..40")
         });
-        let mut campaign = Self { postgres, counts: Counts::default(), broken: BTreeSet::new() };
-        seeds.clone().for_each(|seed| campaign.run_seed(seed));
+        let is_contest = case_of(seeds.start).is_contest;
+        let mut campaign = Self { postgres, is_contest, counts: Counts::default(), broken: BTreeSet::new() };
+        seeds.clone().for_each(|seed| campaign.run_case(&case_of(seed)));
         println!("seeds {seeds:?} {}:\n{}", campaign.test_name(), campaign.counts);
         let Self { counts, broken, .. } = campaign;
         assert!(broken.is_empty(), "programs violate {broken:?}; the output has each with its command");
         assert!(counts.of("model: turn proved stored") > 0, "the run is vacuous: nothing was stored");
-        let missing = counts.missing();
+        assert!(
+            !is_contest || counts.of("queue: merged transaction") > 0,
+            "the run is vacuous: it has not reached the queue"
+        );
+        let missing = counts.missing(is_contest);
         assert!(
             seeds.count() < COMPLETE_SEEDS || missing.is_empty(),
             "the run is vacuous: it lacks {missing:?}"
         );
     }
 
-    fn run_seed(&mut self, seed: u64) {
-        let case = generate::case(seed);
-        self.counts.add("run: programs", PROGRAMS);
-        let write_counts = self.check(&case);
+    fn run_case(&mut self, case: &Case) {
+        self.counts.add("run: programs", case.programs.len());
+        let write_counts = self.check(case);
+        if case.is_contest {
+            return;
+        }
         let spared = case.programs.iter().zip(write_counts).filter(|(program, _)| case.spares(program));
         if let Some((program, writes)) =
             spared.filter(|(_, writes)| *writes <= SWEPT_WRITES).max_by_key(|(_, writes)| *writes)
         {
-            self.sweep(&case, program, writes);
+            self.sweep(case, program, writes);
         }
     }
 
@@ -122,6 +129,10 @@ impl<'a> Campaign<'a> {
     }
 
     fn test_name(&self) -> &'static str {
-        if self.postgres.is_some() { "on_postgres" } else { "in_memory" }
+        match self.postgres {
+            Some(_) => "on_postgres",
+            None if self.is_contest => "contests",
+            None => "in_memory",
+        }
     }
 }

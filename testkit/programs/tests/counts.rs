@@ -24,6 +24,17 @@ const REQUIRED: &[(&str, &[&str])] = &[
     ("model", &["turn proved stored", "turn proved lost", "program without excuse for errors"]),
 ];
 
+/// The same for contests.
+const REQUIRED_OF_CONTESTS: &[(&str, &[&str])] = &[
+    ("queue", &["merged transaction", "merged request of a hot grain"]),
+    ("method", &["Reader"]),
+    (
+        "fault",
+        &["CrashBefore", "CrashAfter", "LoseRequest", "LoseAnswer", "Slow", "full inbox refused a commit"],
+    ),
+    ("model", &["turn proved lost", "program without excuse for errors"]),
+];
+
 /// Counts by name. A name is `group: item`.
 #[derive(Clone, Default)]
 pub struct Counts(BTreeMap<String, usize>);
@@ -72,14 +83,15 @@ impl Counts {
     }
 
     /// What is required and has never happened.
-    pub fn missing(&self) -> Vec<String> {
-        let named = REQUIRED
+    pub fn missing(&self, is_contest: bool) -> Vec<String> {
+        let required = if is_contest { REQUIRED_OF_CONTESTS } else { REQUIRED };
+        let named = required
             .iter()
             .flat_map(|(group, items)| items.iter().map(move |item| format!("{group}: {item}")));
         let methods =
             Method::OUTSIDE_TRANSACTIONS.iter().chain(&Method::TRANSACTIONS).map(|m| variant("method", m));
         let kinds = Kind::ALL.map(|kind| variant("grain", kind));
-        named.chain(methods).chain(kinds).filter(|name| self.of(name) == 0).collect()
+        named.chain(methods.filter(|_| !is_contest)).chain(kinds).filter(|name| self.of(name) == 0).collect()
     }
 }
 

@@ -21,6 +21,10 @@ use crate::{
 const HOLD: Duration = Duration::from_millis(1500);
 /// The rounds of crashes in a run. With more, T17 may park a sound message that was under way in each.
 const CRASH_ROUNDS: usize = 2;
+/// The delay of a slow write: several rounds of the store.
+const SLOW: Duration = Duration::from_millis(150);
+/// So often a contest loses or delays a write of one program, at equal distances.
+const CONTEST_ROUNDS: usize = 4;
 /// How long a flooded grain takes no message.
 const STALL_MS: u64 = 4000;
 
@@ -72,7 +76,7 @@ impl Faults {
     /// Sets the traps. The case's times count from here.
     pub async fn arm(&mut self, cluster: &Cluster, case: &Case) {
         for running in self.programs.clone() {
-            self.aim_at(cluster, &running).await;
+            self.aim_at(cluster, &running, if case.is_contest { CONTEST_ROUNDS } else { 1 }).await;
         }
         match case.incident {
             Some(Incident::Crash(write, at)) => {
@@ -124,17 +128,23 @@ impl Faults {
         counts
     }
 
-    async fn aim_at(&mut self, cluster: &Cluster, running: &Running) {
+    async fn aim_at(&mut self, cluster: &Cluster, running: &Running, rounds: usize) {
         match running.program.fault {
             Some(Fault::AtWrite(write, fault)) => {
-                let trap = |fault| cluster.inject(writes_of(running).skip(write), fault);
-                let name = format!("fault: {fault:?}");
-                match fault {
-                    WriteFault::CrashBefore => self.armed.push((fault, trap(StoreFault::Hold))),
-                    WriteFault::CrashAfter => self.armed.push((fault, trap(StoreFault::HoldAnswer))),
-                    WriteFault::LoseRequest => self.lasting.push((name, trap(StoreFault::LoseRequest))),
-                    WriteFault::LoseAnswer => self.lasting.push((name, trap(StoreFault::LoseAnswer))),
-                }
+                let trap =
+                    |round: usize, fault| cluster.inject(writes_of(running).skip(round * write), fault);
+                let lasting = match fault {
+                    WriteFault::CrashBefore => return self.armed.push((fault, trap(1, StoreFault::Hold))),
+                    WriteFault::CrashAfter => {
+                        return self.armed.push((fault, trap(1, StoreFault::HoldAnswer)));
+                    }
+                    WriteFault::LoseRequest => StoreFault::LoseRequest,
+                    WriteFault::LoseAnswer => StoreFault::LoseAnswer,
+                    WriteFault::Slow => StoreFault::Delay(SLOW),
+                };
+                self.lasting.extend(
+                    (1..=rounds).map(|round| (format!("fault: {fault:?}"), trap(round, lasting.clone()))),
+                );
             }
             Some(Fault::FullInbox { grain, for_ms }) => {
                 let refusal = StoreFault::Refuse(StoreError::full_inbox(&running.grain_id(grain)));

@@ -14,7 +14,7 @@ use crate::program::{
 };
 
 /// The programs of one seed. They share the cost of starting a cluster, and of its failovers.
-pub const PROGRAMS: usize = 25;
+const PROGRAMS: usize = 25;
 /// One seed in so many fills an inbox with real messages, which costs more than all its programs.
 const FLOOD_EVERY: u64 = 50;
 /// The scripts below one request.
@@ -97,7 +97,7 @@ pub fn case(seed: u64) -> Case {
     if seed % FLOOD_EVERY == 4 {
         programs.iter_mut().any(flood);
     }
-    Case { seed, programs, deploy, incident, has_survivor: g.random.random_bool(0.5) }
+    Case { seed, programs, deploy, incident, has_survivor: g.random.random_bool(0.5), is_contest: false }
 }
 
 /// Floods a grain that one of the program's requests sends to, if there is one.

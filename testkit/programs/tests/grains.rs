@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::{
     history::{ActId, Error, History, TurnId},
-    interpreter::{self, Memory},
+    interpreter::{self, Access, Memory},
     program::{Build, Field, GRAINS, Kind, Method, Program},
     subscriber::{NEWS, Subscriber},
 };
@@ -33,6 +33,14 @@ pub struct Fields<'a> {
     pub states: [&'a mut Persistent<Vec<ActId>>; 3],
     pub table: &'a mut Table<u64, ActId>,
     pub paged: &'a mut PagedTable<u64, ActId>,
+}
+
+/// The same, to read.
+#[derive(Clone, Copy)]
+pub struct SharedFields<'a> {
+    pub states: [&'a Persistent<Vec<ActId>>; 3],
+    pub table: &'a Table<u64, ActId>,
+    pub paged: &'a PagedTable<u64, ActId>,
 }
 
 /// A reference to a grain of any type.
@@ -100,6 +108,7 @@ macro_rules! by_method {
             Method::ReceiptTransaction => $to.receipt_transaction $args $($then)*,
             Method::Alias => $to.alias $args $($then)*,
             Method::AliasTransaction => $to.alias_transaction $args $($then)*,
+            Method::Reader => $to.reader $args $($then)*,
             Method::Join => unreachable!("only a call can join"),
         }
     };
@@ -192,6 +201,12 @@ macro_rules! grain_type {
                 ) -> Aliased {
                     aliased(self.turn(ctx, name, &[$($added)?]).await)
                 }
+                #[transaction]
+                async fn reader(
+                    &self, ctx: &Ctx<Self>, name: String $(, $added: bool)?
+                ) -> Result<TurnId, CallError<TurnId>> {
+                    self.shared_turn(ctx, name, &[$($added)?]).await
+                }
 
                 async fn reminder_count(&self, ctx: &Ctx<Self>) -> Result<usize, PlatformError> {
                     Ok(ctx.reminders().await?.len())
@@ -215,7 +230,15 @@ macro_rules! grain_type {
                 ) -> BoxFuture<'a, Result<TurnId, Error>> {
                     let Self { through, behind, manual, table, paged, memory } = self;
                     let fields = Fields { states: [through, behind, manual], table, paged };
-                    Box::pin(interpreter::turn(ctx, fields, memory, name, added == [true]))
+                    Box::pin(interpreter::turn(ctx, Access::Alone(fields, memory), name, added == [true]))
+                }
+
+                fn shared_turn<'a>(
+                    &'a self, ctx: &'a Ctx<Self>, name: String, added: &[bool]
+                ) -> BoxFuture<'a, Result<TurnId, Error>> {
+                    let Self { through, behind, manual, table, paged, .. } = self;
+                    let fields = SharedFields { states: [through, behind, manual], table, paged };
+                    Box::pin(interpreter::turn(ctx, Access::Shared(fields), name, added == [true]))
                 }
             }
 
@@ -253,6 +276,7 @@ macro_rules! grain_type {
                         Method::ReceiptTransaction => set!(ReceiptTransaction, ReceiptTransactionArgs),
                         Method::Alias => set!(Alias, AliasArgs),
                         Method::AliasTransaction => set!(AliasTransaction, AliasTransactionArgs),
+                        Method::Reader => unreachable!("contests set no reminders"),
                         Method::Join => unreachable!("only a call can join"),
                     }))
                 }

@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::SystemTime};
 
-use millet::{CallError, PlatformError};
+use millet::{
+    CallError, PlatformError,
+    core::{Epoch, store::Version},
+};
 
 use crate::program::{Build, Field, Script, Step, Via};
 
@@ -37,6 +40,10 @@ pub struct Turn {
     pub via: Via,
     pub script: Arc<Script>,
     pub at: SystemTime,
+    /// Of its activation.
+    pub epoch: Epoch,
+    /// Of the write-through state, when the turn began.
+    pub version: Version,
     /// Whether it has got the argument that the new build adds.
     pub has_new_argument: bool,
     pub acts: Vec<ActId>,

@@ -12,7 +12,7 @@ use millet::{
 };
 
 use crate::{
-    grains::{Actor, CAUSE, Callee, Fields, Programs, Running, with_type},
+    grains::{Actor, CAUSE, Callee, Fields, Programs, Running, SharedFields, with_type},
     history::{ActId, End, Error, Turn, TurnId, Value},
     program::{Build, Field, Flow, GRAINS, Script, Step, Via},
     subscriber::NEWS,
@@ -32,10 +32,15 @@ pub struct Memory {
     detached: BTreeMap<usize, Box<dyn Callee>>,
 }
 
+/// What a method has of its grain.
+pub enum Access<'a> {
+    Alone(Fields<'a>, &'a mut Memory),
+    Shared(SharedFields<'a>),
+}
+
 struct Interpreter<'a, G: Grain> {
     ctx: &'a Ctx<G>,
-    fields: Fields<'a>,
-    memory: &'a mut Memory,
+    access: Access<'a>,
     running: Arc<Running>,
     build: Build,
     turn: TurnId,
@@ -55,8 +60,7 @@ pub fn stored_by(text: &str) -> Option<ActId> {
 
 pub async fn turn<'a, G: Actor>(
     ctx: &'a Ctx<G>,
-    fields: Fields<'a>,
-    memory: &'a mut Memory,
+    access: Access<'a>,
     name: String,
     has_new_argument: bool,
 ) -> Result<TurnId, Error> {
@@ -76,6 +80,8 @@ pub async fn turn<'a, G: Actor>(
             via,
             script: script.clone(),
             at,
+            epoch: ctx.epoch(),
+            version: access.shared().states[Field::WriteThrough as usize].version(),
             has_new_argument,
             acts,
             end: End::Cut,
@@ -83,8 +89,7 @@ pub async fn turn<'a, G: Actor>(
         (history.turns.len() - 1, script, earlier_runs, gives_up)
     };
     let build = *ctx.resource::<Build>()?;
-    let mut interpreter =
-        Interpreter { ctx, fields, memory, running, build, turn, script: script.id, earlier_runs };
+    let mut interpreter = Interpreter { ctx, access, running, build, turn, script: script.id, earlier_runs };
     let (end, answer) = match interpreter.steps(if gives_up { &[] } else { &script.steps }).await {
         Ok(()) => (End::Ok, Ok(turn)),
         Err(CallError::Platform(error)) if !script.method.has_alias() => {
@@ -119,7 +124,7 @@ impl<G: Actor> Interpreter<'_, G> {
                 let (last, first) = steps.split_at(self.earlier_runs % steps.len().max(1));
                 self.steps(&[first, last].concat()).await
             }
-            Flow::Cached if !self.memory.cached.insert((self.script, position)) => Ok(()),
+            Flow::Cached if !self.access.memory().cached.insert((self.script, position)) => Ok(()),
             Flow::Cached => self.steps(steps).await,
             Flow::Twice => self.steps(&[steps, steps].concat()).await,
             Flow::IgnoreError => self.steps(steps).await.or(Ok(())),
@@ -128,17 +133,17 @@ impl<G: Actor> Interpreter<'_, G> {
     }
 
     async fn step(&mut self, step: &Step, act: ActId) -> Result<Value, Error> {
-        let (ctx, fields) = (self.ctx, &mut self.fields);
+        let (ctx, access) = (self.ctx, &mut self.access);
         match step {
-            Step::Add(Field::Table) => _ = fields.table.insert(act as u64, act),
-            Step::Add(Field::PagedTable) => _ = fields.paged.insert(act as u64, act).await?,
-            Step::Add(state) => fields.states[*state as usize].push(act),
-            Step::RemoveOldest(field) => return Ok(Value::Entries(remove_oldest(fields, *field).await?)),
-            Step::Clear(Field::Table) => fields.table.clear(),
-            Step::Clear(Field::PagedTable) => fields.paged.clear().await?,
-            Step::Clear(state) => fields.states[*state as usize].clear(ctx).await?,
-            Step::Save(state) => fields.states[*state as usize].save(ctx).await?,
-            Step::Read(field) => return Ok(Value::Entries(read(fields, *field).await?)),
+            Step::Add(Field::Table) => _ = access.fields().table.insert(act as u64, act),
+            Step::Add(Field::PagedTable) => _ = access.fields().paged.insert(act as u64, act).await?,
+            Step::Add(state) => access.fields().states[*state as usize].push(act),
+            Step::RemoveOldest(field) => return Ok(Value::Entries(remove_oldest(access, *field).await?)),
+            Step::Clear(Field::Table) => access.fields().table.clear(),
+            Step::Clear(Field::PagedTable) => access.fields().paged.clear().await?,
+            Step::Clear(state) => access.fields().states[*state as usize].clear(ctx).await?,
+            Step::Save(state) => access.fields().states[*state as usize].save(ctx).await?,
+            Step::Read(field) => return Ok(Value::Entries(read(access.shared(), *field).await?)),
             Step::Invoke(via, script) => return self.invoke(*via, script, act).await,
             Step::Publish => ctx.topic(&NEWS).publish(ctx.key().to_string(), &(self.running.number, act))?,
             Step::SequenceId => {
@@ -175,7 +180,7 @@ impl<G: Actor> Interpreter<'_, G> {
         match via {
             Via::Call => callee().run(*method, call_name(script), act).await.map(Value::AnswerOf),
             Via::DetachedCall => {
-                let callee = self.memory.detached.entry(*grain).or_insert_with(|| callee().detach());
+                let callee = self.access.memory().detached.entry(*grain).or_insert_with(|| callee().detach());
                 callee.run(*method, call_name(script), act).await.map(Value::AnswerOf)
             }
             Via::Send => send(None),
@@ -194,7 +199,28 @@ impl<G: Actor> Interpreter<'_, G> {
     }
 }
 
-async fn read(fields: &Fields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
+impl<'a> Access<'a> {
+    fn shared(&self) -> SharedFields<'_> {
+        match self {
+            Self::Alone(Fields { states: [through, behind, manual], table, paged }, _) => {
+                SharedFields { states: [through, behind, manual], table, paged }
+            }
+            Self::Shared(fields) => *fields,
+        }
+    }
+
+    fn fields(&mut self) -> &mut Fields<'a> {
+        let Self::Alone(fields, _) = self else { unreachable!("a reader's script changes nothing") };
+        fields
+    }
+
+    fn memory(&mut self) -> &mut Memory {
+        let Self::Alone(_, memory) = self else { unreachable!("a reader's script remembers nothing") };
+        memory
+    }
+}
+
+async fn read(fields: SharedFields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
     Ok(match field {
         Field::Table => fields.table.iter().map(|(_, entry)| *entry).collect(),
         Field::PagedTable => {
@@ -204,8 +230,9 @@ async fn read(fields: &Fields<'_>, field: Field) -> Result<Vec<ActId>, PlatformE
     })
 }
 
-async fn remove_oldest(fields: &mut Fields<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
-    let Some(&oldest) = read(fields, field).await?.first() else { return Ok(Vec::new()) };
+async fn remove_oldest(access: &mut Access<'_>, field: Field) -> Result<Vec<ActId>, PlatformError> {
+    let Some(&oldest) = read(access.shared(), field).await?.first() else { return Ok(Vec::new()) };
+    let fields = access.fields();
     match field {
         Field::Table => _ = fields.table.remove(&(oldest as u64)),
         Field::PagedTable => _ = fields.paged.remove(&(oldest as u64)).await?,

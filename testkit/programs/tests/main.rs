@@ -1,11 +1,12 @@
 //! A test that writes programs (docs/proof.md, "Generated programs"). It uses only the public API.
 //!
-//! `generate` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
+//! `generate` or `contest` makes a `program` from a seed. `run` starts a cluster of `grains` under `faults`, in which the
 //! `interpreter` records a `history`. The `model` judges that, and `shrink` makes a failing program small.
 
 #![expect(clippy::unwrap_used, reason = "scenarios are functions that tests call")]
 
 mod campaign;
+mod contest;
 mod counts;
 mod faults;
 mod generate;
@@ -25,13 +26,18 @@ use millet_test_postgres::Server;
 
 #[test]
 fn generated_programs_keep_the_promises_in_memory() {
-    Campaign::run(0..16, None);
+    Campaign::run(generate::case, 0..16, None);
 }
 
 #[test]
 fn generated_programs_keep_the_promises_on_postgres() {
     let Some(server) = Server::start() else { return };
-    Campaign::run(17..18, Some(&server.url()));
+    Campaign::run(generate::case, 17..18, Some(&server.url()));
+}
+
+#[test]
+fn contests_keep_the_promises() {
+    Campaign::run(contest::case, 0..2, None);
 }
 
 #[test]

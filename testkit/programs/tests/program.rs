@@ -18,6 +18,8 @@ pub struct Case {
     pub incident: Option<Incident>,
     /// The first host is never crashed for a program's [`Fault`], so that it sees its peers die.
     pub has_survivor: bool,
+    /// Its requests overlap, and its store is slow.
+    pub is_contest: bool,
 }
 
 #[derive(Clone, PartialEq)]
@@ -68,6 +70,8 @@ pub enum Method {
     ReceiptTransaction,
     Alias,
     AliasTransaction,
+    /// A transaction with `&self`. Only contests have it, with reads and calls.
+    Reader,
 }
 
 /// A step that fails ends its turn with that error, as `?` does.
@@ -153,6 +157,8 @@ pub enum WriteFault {
     CrashAfter,
     LoseRequest,
     LoseAnswer,
+    /// Later writes can overtake it. That excuses no error.
+    Slow,
 }
 
 /// A fault of the whole cluster.
@@ -195,6 +201,10 @@ impl Kind {
         }
     }
 
+    pub fn is_hot(self) -> bool {
+        matches!(self, Self::Hot | Self::HotSharded)
+    }
+
     pub fn is_versioned(self) -> bool {
         matches!(self, Self::Leased | Self::Sharded)
     }
@@ -211,7 +221,7 @@ impl Method {
     ];
 
     pub fn is_transaction(self) -> bool {
-        Self::TRANSACTIONS.contains(&self)
+        self == Self::Reader || Self::TRANSACTIONS.contains(&self)
     }
 
     pub fn is_once(self) -> bool {
@@ -295,7 +305,7 @@ impl Case {
         let crashes = |program: &Program| {
             matches!(program.fault, Some(Fault::AtWrite(_, WriteFault::CrashBefore | WriteFault::CrashAfter)))
         };
-        program.fault.is_none()
+        matches!(program.fault, None | Some(Fault::AtWrite(_, WriteFault::Slow)))
             && self.incident.is_none()
             && self.deploy == Deploy::OneBuild
             && !self.programs.iter().any(crashes)

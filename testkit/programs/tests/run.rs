@@ -25,6 +25,8 @@ use crate::{
 
 /// Each request to the store takes this long, so that turns overlap with commits.
 const STORE_DELAY: Duration = Duration::from_millis(2);
+/// The same in a contest, where several turns must fit into one commit's time.
+const CONTEST_DELAY: Duration = Duration::from_millis(20);
 /// Between two looks at the cluster. Longer than any pause of a script, and than the write-behind interval.
 const TICK: Duration = Duration::from_millis(400);
 /// The first host has all shards until they are spread.
@@ -57,7 +59,7 @@ async fn run_in_cluster(case: &Case, postgres: Option<&str>) -> Outcome {
     let subscriber = cluster.get::<SubscriberService>(0);
     subscriber.subscribe().await.unwrap();
     pass(SPREAD).await;
-    cluster.slow_store(STORE_DELAY);
+    cluster.slow_store(if case.is_contest { CONTEST_DELAY } else { STORE_DELAY });
     faults.arm(&cluster, case).await;
 
     let (began, mut callers, mut writes) = (Instant::now(), Vec::new(), Vec::new());

@@ -145,11 +145,22 @@ const LONG: &[Step] = &[
     step("many-banks", "cargo xtask sim --seeds 1..41 --bank"),
     step("many-reshards", "cargo xtask sim --seeds 1..21 --aim reshard"),
     step("bank-reshards", "cargo xtask sim --seeds 1..11 --aim reshard --bank"),
+    step("many-rushes", "cargo xtask sim --seeds 1..21 --aim queue"),
     // A seed is 25 programs.
     step("many-programs", "MILLET_PROGRAMS=0..380 cargo test -p millet-programs in_memory -- --nocapture"),
     step(
         "postgres-programs",
         "MILLET_PROGRAMS=380..400 cargo test -p millet-programs on_postgres -- --nocapture",
+    ),
+    step("many-contests", "MILLET_PROGRAMS=0..64 cargo test -p millet-programs contests -- --nocapture"),
+    // Each names the rule that is off, and the check that must fail.
+    step(
+        "contest-controls",
+        r#"for control in Q1:Answer Q1Once:Answer Q1Plain:DirtyRead Q2:Answer Q6:Answer Q7:NeedlessEnd Q8:NeedlessEnd \
+            Q11:NeedlessEnd; do
+            MILLET_RULE_OFF=${control%:*} MILLET_SHRINK= MILLET_PROGRAMS=0..32 cargo test -p millet-programs contests 2>&1 |
+                grep "VIOLATED:.* ${control#*:} " || { echo "MISSED $control"; exit 1; }
+        done"#,
     ),
     step("tools", "cargo test --benches -p millet-workload -p millet-torture"),
     step("all-torture-controls", "cargo xtask torture --controls"),

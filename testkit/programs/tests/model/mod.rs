@@ -7,6 +7,7 @@
 
 mod data;
 mod messages;
+mod queue;
 mod requests;
 mod turns;
 
@@ -31,6 +32,10 @@ pub enum Rule {
     FailedSend,
     /// Without a fault, a correct program gets no error from the platform.
     NoSpuriousError,
+    /// Q7, Q8, Q11: without a fault, memory and store agree on versions, so no activation ends.
+    NeedlessEnd,
+    /// Q1: unless its grain is hot, a turn outside of transactions sees none that is then lost.
+    DirtyRead,
     /// G9: messages arrive once, in order, and not early. Reminders arrive at least once.
     Delivery,
     /// T16: only a message's own failures use up its tries.
@@ -92,7 +97,10 @@ pub fn check(case: &Case, program: &Program, history: &History, counts: &mut Cou
     model.answers_belong_to_their_request()?;
     model.repeats_get_the_first_answer()?;
     model.effect_keys_name_requests()?;
+    model.plain_turns_see_only_stored_transactions()?;
+    model.activations_last()?;
 
+    model.count_queued(counts);
     counts.add("model: program without excuse for errors", model.is_undisturbed().into());
     for turn in 0..history.turns.len() {
         let name = match model.fate(turn) {
