@@ -17,6 +17,7 @@ fn without_its_rule_each_test_fails() {
         ("Q1 Q1Plain", "q1_nothing_is_heard_"),
         ("Q2", "q2_a_grain_"),
         ("Q3", "q3_a_failure_"),
+        ("Q4", "q4_the_change_"),
         ("Q6", "q6_a_hand_over_"),
         ("Q7", "q7_a_commit_"),
         ("Q8", "q8_a_transaction_"),

@@ -10,6 +10,7 @@ mod history;
 mod hooks;
 mod hot;
 mod kinds;
+mod lost_holds;
 mod market;
 mod paged;
 mod queue;
