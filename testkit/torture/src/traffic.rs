@@ -37,6 +37,8 @@ const DEADLINE: Duration = Duration::from_secs(6);
 const RSS_BYTES: u64 = 512 * 1024 * 1024;
 /// Mean pause of a player, and between the messages of a stream.
 const PLAYER_PAUSE: Duration = Duration::from_millis(400);
+/// Mean pause of a caller of the rush. With the usual one, the shops fall behind and most calls time out.
+const RUSH_PAUSE: Duration = Duration::from_millis(800);
 /// Reading everything back, per pass.
 const READ_BACK: Duration = Duration::from_secs(60);
 
@@ -127,7 +129,8 @@ impl Traffic {
         }
         if hosts.has_bank() {
             let (ways, recorder, stop) = (ways.clone(), recorder.clone(), stopped.clone());
-            let (time, pause, is_rush) = (true_time()?, settings.pause, hosts == Hosts::Rush);
+            let (time, is_rush) = (true_time()?, hosts == Hosts::Rush);
+            let pause = if is_rush { RUSH_PAUSE } else { settings.pause };
             let (accounts, callers) = if is_rush { Bank::RUSH_SIZE } else { (1_000, 4) };
             let bank = Arc::new(Bank {
                 ways,

@@ -107,6 +107,7 @@ const CONTROLS: &[Control] = &[
     Control::rule("T9", Show::Bank("failover"), "B5 ", "an abort that restores nothing"),
     Control::rule("G11", Show::Bank("lease"), "B8 ", "a repeated request runs again"),
     Control::rule("Gate", Show::Bank("lease"), "B9 ", "a hot grain answers before its commit"),
+    Control::rule("Q1Once", Show::Bank("queue"), "B9 ", "a request is answered before its commit"),
     Control::rule("D6Revoke", Show::Aim("reshard"), "I1c ", "new shards while the old ones are held"),
     Control::rule("D6Floor", Show::Aim("reshard"), "I1a ", "a write under the floor of an old shard"),
     Control::part("load", "INVALID I2 ", "nobody calls"),

@@ -28,7 +28,7 @@ const HASTY_MS: u64 = 120;
 /// After this a caller goes on beside its open calls. Else all would soon wait for the same lost node.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The calls of a rush's round begin within this time, so that later ones meet the staged commits of earlier ones.
-const RUSH_MS: u64 = 300;
+const RUSH_MS: u64 = 400;
 /// Between two tries to subscribe or to read.
 pub(super) const AGAIN: Duration = Duration::from_millis(200);
 

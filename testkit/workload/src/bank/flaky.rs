@@ -27,7 +27,7 @@ use crate::Dice;
 /// The faults end so long after the last call, so that the recovery time has none.
 const AFTER_CALLS: Duration = Duration::from_secs(1);
 /// The longest delay of a commit, and of a page of rows.
-const DELAY_MS: u64 = 150;
+const DELAY_MS: u64 = 300;
 
 pub(super) struct FlakyStore {
     /// Without the cluster's id, which a new node has yet to learn.
@@ -95,9 +95,9 @@ impl StateStore for FlakyStore {
             sleep(self.delay()).await;
             match self.roll(100) {
                 // The request is lost, its answer is lost, or it arrives late.
-                0..5 => sleep(self.delay()).await,
-                5..7 => drop(client.commit(commit).await),
-                7..10 => {
+                0..8 => sleep(self.delay()).await,
+                8..10 => drop(client.commit(commit).await),
+                10..13 => {
                     let (client, delay) = (client.clone(), self.delay());
                     let late = async move {
                         sleep(delay).await;
@@ -114,7 +114,7 @@ impl StateStore for FlakyStore {
     /// A commit can be stored while an older page is on its way back.
     fn rows(&self, range: RowRange) -> BoxFuture<'_, Result<RowPage, StoreError>> {
         Box::pin(async move {
-            let is_late = self.strikes(&range.grain) && self.roll(4) == 0;
+            let is_late = self.strikes(&range.grain) && self.roll(2) == 0;
             let page = self.client().await?.rows(range).await;
             if is_late {
                 sleep(self.delay()).await;

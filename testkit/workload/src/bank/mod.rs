@@ -60,7 +60,7 @@ impl Bank {
     /// The first accounts get a large part of all orders, so that transactions conflict.
     pub const BUSY_ACCOUNTS: u64 = 12;
     /// The accounts and callers of a rush. More callers would mostly wait for locks.
-    pub const RUSH_SIZE: (u64, u64) = (24, 3);
+    pub const RUSH_SIZE: (u64, u64) = (36, 2);
 
     /// Gives a node the accounts and their topic. It must have a [`Host`](crate::Host) as a resource.
     #[must_use]

@@ -34,27 +34,33 @@ impl Orders {
         trees.into_iter().map(|legs| self.order(legs)).collect()
     }
 
-    /// Orders that all meet at one shop: purchases, a trade with another shop, readers of each kind, and plain changes.
+    /// Orders that all meet at one shop. Most are plain purchases, because the queue empties while others hold the shop.
     pub(super) fn rush(&mut self, now_ms: u64) -> Vec<Order> {
         let shop = self.dice.below(SHOPS);
         let other = (shop + 1 + self.dice.below(SHOPS - 1)) % SHOPS;
-        let [a, b, c] = [(); 3].map(|()| SHOPS + self.dice.below(self.accounts - SHOPS));
-        let mut upgrade = vec![read(c, 0, Via::Transaction), read(shop, 0, Via::Transaction)];
-        self.pay(&mut upgrade, read(shop, 0, Via::Transaction));
-        let change = vec![Leg { amount: Some(0), ..read(shop, 0, Via::Call) }];
-        let trees = [
-            self.transfer(a, shop, other, now_ms),
-            self.transfer(b, shop, other, now_ms),
-            self.transfer(shop, other, c, now_ms),
-            upgrade,
-            vec![read(other, 0, Via::Transaction), read(shop, 0, Via::Transaction)],
-            vec![read(shop, 0, Via::Transaction)],
-            vec![read(shop, 0, Via::Transaction)],
-            vec![read(shop, 0, Via::Call)],
-            change.clone(),
-        ];
-        let request = Order { legs: change, is_once: true, ..Order::default() };
-        trees.into_iter().map(|legs| self.order(legs)).chain([request]).collect()
+        let [first, buyers @ ..] = [(); 6].map(|()| SHOPS + self.dice.below(self.accounts - SHOPS));
+        let mut trees = Vec::from(buyers.map(|buyer| self.purchase(&[buyer], shop)));
+        // Two purchases make the shop send to one receiver, so merged commits must keep the order of sends.
+        trees[..2].iter_mut().for_each(|legs| self.pay(legs, read(SHOPS + shop, 1, Via::Send)));
+        trees.push(match self.dice.below(5) {
+            0 => self.transfer(first, shop, other, now_ms),
+            1 => self.transfer(shop, other, first, now_ms),
+            2 => self.purchase(&[first, other], shop),
+            3 => self.purchase(&[first, shop], shop),
+            _ => vec![read(other, 0, Via::Transaction), read(shop, 0, Via::Transaction)],
+        });
+        trees.push(vec![read(shop, 0, Via::Transaction)]);
+        trees.push(vec![read(shop, 0, Via::Call)]);
+        let legs = vec![Leg { amount: Some(0), ..read(shop, 0, Via::Call) }];
+        let change = Order { legs, is_once: self.dice.percent(70), ..Order::default() };
+        trees.into_iter().map(|legs| self.order(legs)).chain([change]).collect()
+    }
+
+    /// The first of these accounts reads the others, and pays the shop.
+    fn purchase(&mut self, accounts: &[u64], shop: u64) -> Vec<Leg> {
+        let mut legs = accounts.iter().map(|account| read(*account, 0, Via::Transaction)).collect();
+        self.pay(&mut legs, read(shop, 0, Via::Transaction));
+        legs
     }
 
     /// A change of each of the last hot accounts. Transactions seldom hold these, so they run on while their store is away.
