@@ -27,6 +27,8 @@ const BANK_CONTROLS: [(&str, &str, &str, &str); 4] = [
     ("G11", "reset_links", "5", "B8"),
     ("Gate", "isolate_worker", "30", "B9"),
 ];
+/// The same with the bank's rush, whose store makes the faults that matter.
+const RUSH_CONTROLS: [(&str, &str, &str, &str); 1] = [("Q2", "clock_jump", "20", "B9")];
 /// The same for the players, who are in every run.
 const PLAYER_CONTROLS: [(&str, &str, &str, &str); 2] =
     [("E19", "reset_links", "5", "C3"), ("C7Lent", "reset_links", "5", "C7")];
@@ -50,6 +52,7 @@ pub fn run(root: &Path, options: &[&str]) -> Result<bool> {
         ["--controls"] => (&CONTROLS[..], None),
         ["--controls", "--quick"] => (&CONTROLS[..1], None),
         ["--controls", "--bank"] | ["--bank", "--controls"] => (&BANK_CONTROLS[..], Some("--bank")),
+        ["--controls", "--rush"] | ["--rush", "--controls"] => (&RUSH_CONTROLS[..], Some("--rush")),
         ["--controls", "--players"] | ["--players", "--controls"] => (&PLAYER_CONTROLS[..], None),
         ["--controls", "--all"] | ["--all", "--controls"] => (&KIT_CONTROLS[..], Some("--all")),
         _ => return Ok(succeeds(command().args(options))?),

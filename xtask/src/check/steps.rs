@@ -167,6 +167,8 @@ const LONG: &[Step] = &[
     step("torture-player-controls", "cargo xtask torture --controls --players"),
     step("torture-bank", "cargo xtask torture --seconds 60 --bank"),
     step("torture-bank-controls", "cargo xtask torture --controls --bank"),
+    step("torture-rush", "cargo xtask torture --seconds 60 --rush --only clock_jump"),
+    step("torture-rush-controls", "cargo xtask torture --controls --rush"),
     step("torture-reshard", "cargo xtask torture --seconds 60 --bank --only reshard"),
     step("whole-bank", "cargo xtask bank --accounts 10000 --seconds 60"),
     step("whole-bad-deploy", "cargo xtask bad-deploy --players 10000 --json"),
