@@ -36,6 +36,8 @@ pub struct Failure {
     pub ran: Ran,
     /// The innermost failing grain, if the error names one.
     pub grain: Option<String>,
+    /// The other grain of a transaction. Its node may have taken the commit.
+    pub partner: Option<Target>,
     /// The node the call entered through, by position.
     pub ingress: usize,
     /// The grain itself said no: an answer, as far as the platform is concerned.
@@ -89,7 +91,7 @@ struct Outage {
     back: HashMap<Target, Duration>,
 }
 
-/// How many texts of errors are kept for the report.
+/// How many texts of errors are kept for the report. Survivors' errors have as much room again.
 const SAMPLES: usize = 20;
 
 impl Accounts {
@@ -163,12 +165,13 @@ impl Accounts {
         });
         let excused = self.outage.as_ref().is_some_and(|o| {
             let named = failure.grain.clone().unwrap_or_else(|| target.name());
-            o.owned_names.contains(&named) || (unknown && failure.ingress == o.victim)
+            let has_partner_there = failure.partner.is_some_and(|partner| o.owned.contains(&partner));
+            o.owned_names.contains(&named) || (unknown && (failure.ingress == o.victim || has_partner_there))
         });
         if !excused {
             self.survivor_errors += 1;
         }
-        if self.samples.len() < SAMPLES {
+        if self.samples.len() < if excused { SAMPLES } else { 2 * SAMPLES } {
             let whose = if excused { "victim" } else { "survivor" };
             self.samples.push(format!(
                 "{whose}: {} via node {}: {}",
@@ -297,6 +300,7 @@ mod tests {
         let mut f = Failure {
             ran: Ran::No,
             grain: Some("realm.Player/1".into()),
+            partner: None,
             ingress: 1,
             refused: false,
             text: String::new(),
@@ -306,6 +310,11 @@ mod tests {
         f.grain = Some("realm.Player/2".into());
         a.failed(Target::Player(2), &f);
         assert_eq!(a.survivor_errors, 1);
+        for (ran, partner, errors) in [(Ran::Unknown, 1, 1), (Ran::No, 1, 2), (Ran::Unknown, 3, 3)] {
+            let partner = Some(Target::Player(partner));
+            a.failed(Target::Player(2), &Failure { ran, partner, ..f.clone() });
+            assert_eq!(a.survivor_errors, errors, "only a doubt about the victim's commit is excused");
+        }
         a.answered(Target::Player(1), 20, 1, Duration::from_secs(5), Duration::from_secs(4));
         assert_eq!((a.failover_ms(), a.still_away()), (vec![4000], 0));
     }

@@ -10,7 +10,10 @@ use millet::client::{Client, Options};
 use millet::{CallError, ErrorKind, Key, Ran};
 use parking_lot::Mutex;
 
-use super::{accounts::Failure, cluster::Heard};
+use super::{
+    accounts::{Failure, Target},
+    cluster::Heard,
+};
 use crate::{gm, pb, rank};
 
 /// Every call's deadline: longer than a failover.
@@ -124,8 +127,11 @@ impl Calls {
         player: u64,
         r: pb::TransferRequest,
     ) -> Result<Answer<()>, Failure> {
+        let partner = Some(Target::Org(r.to));
         let r = pb::TransferRequest { to: self.first + r.to, ..r };
-        self.call::<pb::org::Transfer, _>(player, self.number(guild), || r, |o| (o.host_session, ())).await
+        self.call::<pb::org::Transfer, _>(player, self.number(guild), || r, |o| (o.host_session, ()))
+            .await
+            .map_err(|failure| Failure { partner, ..failure })
     }
     pub(crate) async fn settle(&self, guild: u64) -> Result<Answer<pb::OrgReply>, Failure> {
         self.call::<pb::org::Settle, _>(guild, self.number(guild), || pb::SettleRequest {}, |o| (0, o)).await
@@ -212,10 +218,10 @@ fn failure<E: std::fmt::Display>(error: &CallError<E>, ingress: usize) -> Failur
         CallError::Platform(p) => p.grain().map(ToString::to_string),
     };
     let refused = matches!(error, CallError::App(_));
-    Failure { ran: error.ran(), grain, ingress, refused, text: error.to_string() }
+    Failure { ran: error.ran(), grain, partner: None, ingress, refused, text: error.to_string() }
 }
 
 /// Stands for "ask again".
 pub fn not_yet() -> Failure {
-    Failure { ran: Ran::No, grain: None, ingress: 0, refused: true, text: "not yet".into() }
+    Failure { ran: Ran::No, grain: None, partner: None, ingress: 0, refused: true, text: "not yet".into() }
 }
