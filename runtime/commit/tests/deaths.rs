@@ -1,6 +1,6 @@
 //! Messages that end their process (T17).
 
-use std::{env, fs, path::Path};
+use std::{env, fs, path::Path, time::Duration};
 
 use millet::{
     Node,
@@ -85,6 +85,8 @@ async fn t17_a_message_that_no_death_has_met_costs_one_write() {
 
 /// Set in the nodes' processes: the file that says that the messages are through.
 const DONE: &str = "DEATHS_TEST_DONE";
+/// Only ends a test that hangs. It covers six restarts with their elections on a busy machine.
+const PATIENCE: Duration = Duration::from_secs(450);
 
 #[test]
 fn t17_three_real_nodes_die_at_most_six_times_and_name_the_message() {
@@ -119,7 +121,7 @@ fn t17_three_real_nodes_die_at_most_six_times_and_name_the_message() {
         }
         done.exists() || deaths > 6
     };
-    until("the message behind the deadly one has run", is_through, 90 * SECOND);
+    until("the message behind the deadly one has run", is_through, PATIENCE);
     let log = fs::read_to_string(&log).unwrap();
     assert!((1..=6).contains(&deaths), "{deaths} deaths:\n{log}");
     let parked = Vec::from_iter(log.lines().filter(|line| line.contains("a message was parked")));
@@ -138,7 +140,7 @@ async fn serve(done: &Path) {
         node.get::<ScriptService>(1).once(1, sends.clone()).await.is_ok()
             && node.get::<ScriptService>(3).log().await.is_ok_and(|log| log == [1])
     };
-    until_async("the messages are through", is_through, 90 * SECOND).await;
+    until_async("the messages are through", is_through, PATIENCE).await;
     fs::write(done, "").expect("the folder is there");
     std::future::pending().await
 }
