@@ -215,6 +215,29 @@ async fn t17_a_reminder_that_ends_another_node_is_parked() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn t17_a_reminder_is_parked_although_its_page_ends_before_each_death_is_seen() {
+    let (mut field, mut deaths) = (Field::start(1, 1).await, 0);
+    field.cluster.get::<MineService>(0).set("bad".into()).await.expect("set");
+    field.shared.lock().fault = Some(Fault::Turn);
+    for _ in 0..4_000 {
+        pass(SECOND / 10).await;
+        if field.parked_count() > 0 {
+            break;
+        }
+        let Some(node) = field.shared.lock().dying.take() else { continue };
+        deaths += 1;
+        assert!(deaths <= 6);
+        field.cluster.crash(node);
+        field.add_host().await;
+        pass(SECOND).await;
+        for page in millet_reminders::roots() {
+            field.cluster.node(0).runtime().deactivate(&page, SECOND).await;
+        }
+    }
+    assert_eq!(field.parked_count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn t14_a_reminder_that_calls_in_another_order_pays_once_for_each_time() {
     let Field { cluster, .. } = Field::start(0, 1).await;
     cluster.get::<MineService>(1).plan_wages(10 * SECOND).await.expect("set");

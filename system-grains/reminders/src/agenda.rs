@@ -137,6 +137,14 @@ impl Agenda {
         self.attempts.get(job).is_some_and(|attempt| attempt.is_in_doubt)
     }
 
+    /// The reminders of which a call may have ended its node.
+    pub fn in_doubt(&self) -> impl Iterator<Item = &Id> {
+        self.attempts.iter().filter_map(|(job, attempt)| match job {
+            Job::Remind(id) => attempt.is_in_doubt.then_some(id),
+            Job::Wake(_) => None,
+        })
+    }
+
     /// The reminders that are being called, or wait for their place.
     pub fn under_way(&self) -> impl Iterator<Item = &Id> {
         self.attempts.iter().filter_map(|(job, attempt)| match job {

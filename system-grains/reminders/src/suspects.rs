@@ -3,6 +3,7 @@
 //! After a node's death, a try is stored before it runs. A death during such a try counts against its reminder. After two
 //! it runs alone, and after two more it is parked. With the first death, and one that is seen late, that is six at most.
 
+use millet_runtime::commit::Deaths;
 use serde::{Deserialize, Serialize};
 
 const ALONE_AFTER_DEATHS: u32 = 2;
@@ -18,6 +19,8 @@ pub enum Verdict {
     /// Beside other calls.
     Shared,
     Alone,
+    /// Not yet: its page moved during a try that ran alone, and a death in that try may still be seen.
+    Pending,
     Parked,
 }
 
@@ -26,7 +29,7 @@ pub enum Verdict {
 pub enum Ending {
     /// The method has run, and its node lives.
     Harmless,
-    /// Nothing: the call was refused, or its page moves.
+    /// Nothing: the call was refused, or not made.
     Inconclusive,
     /// The call's node may have died. That is seen by this time.
     InDoubt { until_ms: u64 },
@@ -45,10 +48,43 @@ struct Suspect {
     since_ms: u64,
     until_ms: u64,
     is_running: bool,
+    /// When its page moved during a try. A death soon after counts, but a node's start does not: every deploy has those.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    moved_ms: Option<u64>,
     parked_series: Option<u64>,
     /// It is parked only until its import ends.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_paused: bool,
+}
+
+impl Suspect {
+    /// Counts the last death, if a try may have caused it.
+    fn count(&mut self, seen: Deaths, now_ms: u64) {
+        let (was_running, death_ms) = (std::mem::take(&mut self.is_running), seen.last_ms);
+        let was_lost = death_ms <= self.until_ms || (seen.count > 0 && self.has_moved_near(death_ms));
+        if death_ms > self.since_ms && (was_running || was_lost) {
+            self.deaths = self.deaths.saturating_add(1);
+            if was_running && was_lost {
+                // A retry waits for the failover, so it can end the page's node before the lost try is counted.
+                self.deaths = self.deaths.max(ALONE_AFTER_DEATHS);
+            }
+            (self.last_death_ms, self.since_ms, self.moved_ms) = (death_ms, death_ms, None);
+        } else if !is_recent(self.last_death_ms, now_ms) {
+            self.deaths = 0;
+        }
+        if !self.has_moved_near(now_ms) {
+            self.moved_ms = None;
+        }
+    }
+
+    fn has_moved_near(&self, at_ms: u64) -> bool {
+        self.moved_ms.is_some_and(|moved_ms| moved_ms.abs_diff(at_ms) < DEATH_SEEN_WITHIN_MS)
+    }
+
+    /// Whether a death in an earlier try may still be seen.
+    fn is_in_doubt(&self, now_ms: u64) -> bool {
+        now_ms <= self.until_ms || self.has_moved_near(now_ms)
+    }
 }
 
 /// Whether a death at this time still counts.
@@ -73,23 +109,17 @@ impl<I: Clone + PartialEq> Suspects<I> {
         self.0.iter().any(|(own, suspect)| own == id && suspect.is_paused)
     }
 
-    /// Comes before each try. `death_ms` is when the last death was seen.
-    pub fn judge(&mut self, id: &I, series: u64, death_ms: u64, now_ms: u64) -> Verdict {
+    /// Comes before each try.
+    pub fn judge(&mut self, id: &I, series: u64, seen: Deaths, now_ms: u64) -> Verdict {
         let Some(suspect) = self.find(id) else { return Verdict::Shared };
-        let was_running = std::mem::take(&mut suspect.is_running);
-        if death_ms > suspect.since_ms && (was_running || death_ms <= suspect.until_ms) {
-            suspect.deaths = suspect.deaths.saturating_add(1);
-            (suspect.last_death_ms, suspect.since_ms) = (death_ms, death_ms);
-        } else if !is_recent(suspect.last_death_ms, now_ms) {
-            suspect.deaths = 0;
-        }
+        suspect.count(seen, now_ms);
         match suspect.deaths {
-            0 if suspect.until_ms < now_ms => self.clear(id),
+            0 if !suspect.is_in_doubt(now_ms) => self.clear(id),
             0..ALONE_AFTER_DEATHS => {}
             ALONE_AFTER_DEATHS..PARKED_AFTER_DEATHS => {
                 // From here on, only a death during a try that runs alone counts.
                 suspect.until_ms = 0;
-                return Verdict::Alone;
+                return if suspect.moved_ms.is_some() { Verdict::Pending } else { Verdict::Alone };
             }
             PARKED_AFTER_DEATHS.. => {
                 *suspect = Suspect { parked_series: Some(series), ..Suspect::default() };
@@ -106,7 +136,7 @@ impl<I: Clone + PartialEq> Suspects<I> {
         }
         if let Some(suspect) = self.find(id).filter(|suspect| !suspect.is_running) {
             suspect.is_running = true;
-            if suspect.until_ms < now_ms {
+            if !suspect.is_in_doubt(now_ms) {
                 suspect.since_ms = now_ms;
             }
         }
@@ -119,6 +149,17 @@ impl<I: Clone + PartialEq> Suspects<I> {
             Ending::Harmless => self.clear(id),
             Ending::Inconclusive => {}
             Ending::InDoubt { until_ms } => suspect.until_ms = until_ms,
+        }
+    }
+
+    /// The page ends in good order, and will not learn how this try ends. If it has met a death, it stays marked as
+    /// running, so that it counts also on a node that started later.
+    pub fn hand_over(&mut self, id: &I, seen: Deaths, now_ms: u64) {
+        let Some(suspect) = self.find(id) else { return };
+        let has_met_death = seen.count > 0 && seen.last_ms > suspect.since_ms;
+        if suspect.is_running && !has_met_death {
+            suspect.is_running = false;
+            suspect.moved_ms = Some(now_ms);
         }
     }
 
@@ -154,10 +195,26 @@ impl<I> Default for Suspects<I> {
 mod tests {
     use super::{Verdict::*, *};
 
+    fn death(last_ms: u64) -> Deaths {
+        Deaths { count: 1, last_ms }
+    }
+
+    /// What a new node has seen.
+    fn start(last_ms: u64) -> Deaths {
+        Deaths { count: 0, last_ms }
+    }
+
+    /// A try that begins at this time, and whose page moves to a new node.
+    fn moves(suspects: &mut Suspects<()>, at_ms: u64) -> Verdict {
+        suspects.begin(&(), at_ms);
+        suspects.hand_over(&(), start(0), at_ms + 2);
+        suspects.judge(&(), 7, start(at_ms + 1), at_ms + 2)
+    }
+
     /// A try that begins at this time, and whose page dies.
     fn dies(suspects: &mut Suspects<()>, at_ms: u64) -> Verdict {
         suspects.begin(&(), at_ms);
-        suspects.judge(&(), 7, at_ms + 5, at_ms + 5)
+        suspects.judge(&(), 7, death(at_ms + 5), at_ms + 5)
     }
 
     #[test]
@@ -171,16 +228,53 @@ mod tests {
     }
 
     #[test]
+    fn t17_a_death_that_is_seen_after_the_page_has_moved_counts() {
+        let mut suspects = Suspects::default();
+        let verdicts = [10, 20, 30, 40]
+            .map(|ms| (moves(&mut suspects, ms), suspects.judge(&(), 7, death(ms + 5), ms + 5)));
+        assert_eq!(verdicts, [(Shared, Shared), (Shared, Alone), (Pending, Alone), (Pending, Parked)]);
+    }
+
+    #[test]
+    fn t17_a_death_just_before_a_move_counts_on_a_node_that_has_not_seen_it() {
+        let mut suspects = Suspects::default();
+        dies(&mut suspects, 10);
+        suspects.begin(&(), 20);
+        suspects.hand_over(&(), death(21), 23);
+        assert_eq!(suspects.judge(&(), 7, start(22), 23), Alone);
+    }
+
+    #[test]
+    fn t17_deploys_count_against_no_reminder() {
+        let mut suspects = Suspects::default();
+        assert_eq!([10, 20, 30, 40].map(|ms| moves(&mut suspects, ms)), [Shared; 4]);
+        assert_eq!([100_000, 100_010].map(|ms| dies(&mut suspects, ms)), [Shared, Alone]);
+        for ms in [200_000, 300_000, 400_000] {
+            assert_eq!(moves(&mut suspects, ms), Pending);
+            assert_eq!(suspects.judge(&(), 7, start(ms + 1), ms + 2 + DEATH_SEEN_WITHIN_MS), Alone);
+        }
+    }
+
+    #[test]
+    fn t17_a_lost_try_counts_although_its_retry_ends_the_node_of_the_page() {
+        let mut suspects = Suspects::default();
+        suspects.begin(&(), 10);
+        suspects.end(&(), Ending::InDoubt { until_ms: 100 });
+        assert_eq!(suspects.judge(&(), 7, death(5), 20), Shared);
+        assert_eq!([20, 30, 40].map(|ms| dies(&mut suspects, ms)), [Alone, Alone, Parked]);
+    }
+
+    #[test]
     fn t17_a_death_that_is_seen_after_a_refused_retry_counts_but_none_during_the_wait_to_run_alone() {
         let mut suspects = Suspects::default();
         dies(&mut suspects, 10);
         for (at_ms, ending) in [(20, Ending::InDoubt { until_ms: 100 }), (21, Ending::Inconclusive)] {
             suspects.begin(&(), at_ms);
             suspects.end(&(), ending);
-            assert_eq!(suspects.judge(&(), 7, 15, at_ms), Shared);
+            assert_eq!(suspects.judge(&(), 7, death(15), at_ms), Shared);
         }
-        assert_eq!([30, 40, 50, 60].map(|ms| suspects.judge(&(), 7, ms, ms)), [Alone; 4]);
-        assert_eq!(suspects.judge(&(), 7, 60, 30 + REMEMBERED_MS), Shared);
+        assert_eq!([30, 40, 50, 60].map(|ms| suspects.judge(&(), 7, death(ms), ms)), [Alone; 4]);
+        assert_eq!(suspects.judge(&(), 7, death(60), 30 + REMEMBERED_MS), Shared);
         assert!(suspects.is_empty());
     }
 }

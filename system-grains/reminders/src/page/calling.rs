@@ -78,6 +78,14 @@ impl Page {
                     page.go_on(ctx, id, begun);
                 }))
             }
+            Verdict::Pending => {
+                let (out, known_count) = (ctx.detached(), ctx.detached().deaths().count);
+                let waiting = async move { alone::sees_death(&out, known_count).await };
+                spawned(ctx.spawn(waiting, move |page, ctx, _| {
+                    page.agenda.done(&Job::Remind(id));
+                    page.run(ctx);
+                }))
+            }
             Verdict::Parked => {
                 self.agenda.done(&Job::Remind(id.clone()));
                 self.calls.note(Counted::Parked);
@@ -96,7 +104,7 @@ impl Page {
         // Asked first, because a mutable borrow of the table costs a save.
         let suspected = self.table.suspects.contains(id).then(|| self.table.row(id)).flatten();
         let Some(series) = suspected.map(|row| row.series) else { return Verdict::Shared };
-        self.table.suspects.judge(id, series, ctx.detached().deaths().last_ms, now_ms)
+        self.table.suspects.judge(id, series, ctx.detached().deaths(), now_ms)
     }
 
     fn go_on(&mut self, ctx: &Ctx<Self>, id: Id, begun: Result<(), String>) {
@@ -208,7 +216,7 @@ impl Page {
     }
 
     /// Returns whether the try was counted.
-    pub(super) fn end_try(&mut self, id: &Id, ending: Ending) -> bool {
+    fn end_try(&mut self, id: &Id, ending: Ending) -> bool {
         let is_counted = self.table.suspects.contains(id);
         if is_counted {
             self.table.suspects.end(id, ending);

@@ -16,8 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     agenda::{Agenda, Job},
     calls::Calls,
-    millis,
-    suspects::{self, Ending},
+    millis, suspects,
     table::{self, Change, Changed, Id, NEVER, Portable, Row, Table, Terms, Wanted},
 };
 
@@ -84,10 +83,18 @@ impl Grain for Page {
 
     millet_runtime::states!(table);
 
-    /// The next activation would take the calls under way for ones that a death has ended.
-    async fn deactivate(&mut self, _: &Ctx<Self>, _: EndReason) {
-        for id in Vec::from_iter(self.agenda.under_way().cloned()) {
-            self.end_try(&id, Ending::Inconclusive);
+    /// Tells the next activation which tries may have caused a death that is not counted yet (T17).
+    async fn deactivate(&mut self, ctx: &Ctx<Self>, _: EndReason) {
+        for id in self.agenda.in_doubt() {
+            if !self.table.suspects.contains(id) && self.table.row(id).is_some() {
+                self.table.suspects.begin(id, now_ms(ctx));
+            }
+        }
+        for id in self.agenda.under_way().chain(self.agenda.in_doubt()) {
+            // Asked first, because a mutable borrow of the table costs a save.
+            if self.table.suspects.contains(id) {
+                self.table.suspects.hand_over(id, ctx.detached().deaths(), now_ms(ctx));
+            }
         }
     }
 }
