@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 
 use millet_edge::{
     bans::{Ban, Refusal},
-    login::{Devices, Job, Login, Membership, Presence, Records, Rooms, Session, Values},
+    login::{Devices, Job, Login, Membership, PackedRecords, Presence, Rooms, Session, Values},
     protocol::{self, ConnectionId, StreamName},
     stream::{Image, Message, Position},
 };
@@ -47,7 +47,7 @@ impl Changed {
 
 /// The grain of one user.
 pub struct User {
-    record: Persistent<Records>,
+    record: Persistent<PackedRecords>,
     image: Persistent<Option<Box<Image>>>,
     /// Empty while the grain sleeps: the sessions then follow from `record`.
     devices: OnceLock<Box<Devices>>,
@@ -83,7 +83,7 @@ impl Grain for User {
     millet_runtime::states!(record, image);
 
     async fn activate(&mut self, ctx: &Ctx<Self>) -> Result<(), String> {
-        let devices = Box::new(Devices::new(&self.record));
+        let devices = Box::new(Devices::new(&self.record.unpack()));
         self.outlet.open(ctx, &mut self.image, 0).await?;
         for connection in devices.sessions().filter_map(Session::connection) {
             self.outlet.attach(ctx, connection.gateway);
@@ -103,7 +103,7 @@ impl Grain for User {
                 self.devices_mut().keep_grace(index, left.as_millis().try_into().ok());
             }
         }
-        let records = self.devices().records();
+        let records = PackedRecords::from(self.devices().records());
         if *self.record != records {
             *self.record = records;
         }
@@ -273,7 +273,7 @@ impl User {
     }
 
     fn devices(&self) -> &Devices {
-        self.devices.get_or_init(|| Box::new(Devices::at_rest(&self.record)))
+        self.devices.get_or_init(|| Box::new(Devices::at_rest(&self.record.unpack())))
     }
 
     fn devices_mut(&mut self) -> &mut Devices {
@@ -285,7 +285,7 @@ impl User {
     fn sleep_if_at_rest(&mut self) {
         if self.work.iter().all(Work::only_watches)
             && self.has_session()
-            && *self.devices() == Devices::at_rest(&self.record)
+            && *self.devices() == Devices::at_rest(&self.record.unpack())
         {
             self.devices.take();
         }
@@ -330,5 +330,15 @@ fn wall_ms(ctx: &Ctx<User>) -> u64 {
 impl HasOutlet for User {
     fn outlet(&mut self) -> &mut Outlet {
         &mut self.outlet
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// The allocator's next size would cost each session 128 bytes more.
+    #[test]
+    fn a_user_fits_into_512_bytes() {
+        let bytes = size_of::<super::User>();
+        assert!(bytes <= 512, "{bytes}");
     }
 }

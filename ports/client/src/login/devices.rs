@@ -4,6 +4,7 @@
 //! belongs to, and keeps what they share. A session is named by its index; 0 is the one without a class.
 
 mod export;
+pub(super) mod packed;
 
 use std::{collections::BTreeMap, iter::once, mem, sync::Arc};
 

@@ -16,6 +16,8 @@ use std::collections::VecDeque;
 
 use millet_core::sabotage;
 
+#[doc(hidden)]
+pub use self::devices::packed::PackedRecords;
 pub(crate) use self::record::Departure;
 pub use self::record::{
     Admit, Current, Departures, Hook, Kick, Login, Membership, Presence, Record, Rooms, SecretHash,

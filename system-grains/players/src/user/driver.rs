@@ -56,7 +56,7 @@ impl User {
             self.work.reserve_exact(count - self.work.len());
             self.work.resize_with(count, Work::default);
             if let Some(records) = self.devices_mut().unsaved() {
-                *self.record = records;
+                *self.record = records.into();
                 // A save that fails ends the activation, and its caller hears `Unknown`.
                 if self.record.save(ctx).await.is_err() {
                     return;
