@@ -9,7 +9,7 @@ use futures::{
 use millet_core::{BootTime, BoxFuture};
 use millet_edge::{
     login::{Done, Job},
-    protocol::context,
+    protocol::{ConnectionId, context},
 };
 use millet_runtime::Ctx;
 
@@ -19,28 +19,29 @@ use crate::{hooks::News, outlet::now, watches::Watch};
 /// What is under way for one session.
 #[derive(Default)]
 pub(super) struct Work {
-    running: Vec<(Job, Running)>,
+    /// The jobs that have a task.
+    running: Vec<(Job, AbortHandle)>,
+    /// [`Job::Watch`], which is an idle session's only job. A session has one at most.
+    watch: Option<(ConnectionId, Watch)>,
     /// A JOINED or LEFT whose job has ended in silence.
     news: Option<Box<News>>,
     /// When the grace period ends, while its job runs.
     grace_until: BootTime,
 }
 
-enum Running {
-    Task(AbortHandle),
-    Watch(Watch),
-}
-
 impl Work {
     pub(super) fn stop(&mut self, is_over: impl Fn(&Job) -> bool) {
-        self.running.extract_if(.., |(job, _)| is_over(job)).for_each(|(_, running)| match running {
-            Running::Task(handle) => handle.abort(),
-            Running::Watch(watch) => drop(watch),
-        });
+        self.running.extract_if(.., |(job, _)| is_over(job)).for_each(|(_, task)| task.abort());
+        self.watch.take_if(|(of, _)| is_over(&Job::Watch(*of)));
+    }
+
+    fn has(&self, job: &Job) -> bool {
+        self.running.iter().any(|(other, _)| other == job)
+            || self.watch.as_ref().is_some_and(|(of, _)| Job::Watch(*of) == *job)
     }
 
     pub(super) fn only_watches(&self) -> bool {
-        self.running.iter().all(|(job, _)| matches!(job, Job::Watch(_)))
+        self.running.is_empty()
     }
 
     pub(super) fn grace_left(&self, now: BootTime) -> Option<Duration> {
@@ -69,7 +70,7 @@ impl User {
                 let jobs = self.devices().session(index).jobs();
                 self.work[index].stop(|job| !jobs.contains(job));
                 for job in jobs {
-                    if self.work[index].running.iter().all(|(other, _)| *other != job) {
+                    if !self.work[index].has(&job) {
                         self.start(ctx, index, job);
                     }
                 }
@@ -82,7 +83,8 @@ impl User {
     fn start(&mut self, ctx: &Ctx<Self>, index: usize, job: Job) {
         if let Job::Watch(of) = job {
             let watch = self.shared.watches.watch(&ctx.detached(), self.outlet.name.clone(), of);
-            return self.work[index].running.push((job, Running::Watch(watch)));
+            self.work[index].watch = Some((of, watch));
+            return;
         }
         let record = self.devices.get().expect("a step wakes the grain").session(index).record();
         let grace = record.grace_left_ms.map_or(Duration::MAX, Duration::from_millis).min(self.shared.grace);
@@ -95,7 +97,7 @@ impl User {
             Some(news) => news.tell(ctx.detached(), ctx.key().to_string(), self.extra_context(index)).boxed(),
             None => jobs::work(ctx, &job, self, index, grace).map(|done| (done, None)).boxed(),
         });
-        let started = (job.clone(), Running::Task(handle.clone()));
+        let started = (job.clone(), handle.clone());
         let is_running = ctx.spawn_async(work, move |user, ctx, done| match done {
             Ok((done, news)) if !handle.is_aborted() => {
                 let kept = &mut user.work[index].news;
