@@ -57,6 +57,12 @@ pub(super) struct Deferred {
 #[derive(Default)]
 pub(super) struct Calls {
     count: u64,
+    /// `None` while the connection is idle.
+    lists: Option<Box<Lists>>,
+}
+
+#[derive(Default)]
+pub(super) struct Lists {
     waiting: VecDeque<Call>,
     pub(super) running: Vec<Call>,
     /// Calls whose outcome is unknown may start a turn until this time.
@@ -64,44 +70,54 @@ pub(super) struct Calls {
 }
 
 impl Calls {
+    pub(super) fn lists(&self) -> &Lists {
+        static EMPTY: Lists = Lists { waiting: VecDeque::new(), running: Vec::new(), unknown: Vec::new() };
+        self.lists.as_deref().unwrap_or(&EMPTY)
+    }
+
+    pub(super) fn lists_mut(&mut self) -> &mut Lists {
+        self.lists.get_or_insert_default()
+    }
+
     pub(super) fn may_start_turns(&self) -> bool {
-        !self.running.is_empty() || !self.unknown.is_empty()
+        !self.lists().running.is_empty() || !self.lists().unknown.is_empty()
     }
 
     pub(super) fn are_answered(&self) -> bool {
-        self.running.is_empty()
+        self.lists().running.is_empty()
     }
 
     pub(super) fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.lists().waiting.is_empty()
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let early =
-            self.running.iter().filter_map(|call| Some(call.deferred.as_ref()?.reply.as_ref()?.bytes()));
-        self.waiting.iter().chain(&self.running).map(|call| call.args.len()).chain(early).sum()
+        let Lists { waiting, running, .. } = self.lists();
+        let early = running.iter().filter_map(|call| Some(call.deferred.as_ref()?.reply.as_ref()?.bytes()));
+        waiting.iter().chain(running).map(|call| call.args.len()).chain(early).sum()
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.len() + self.running.len() + self.unknown.len() >= limits::CALLS
-            || self.bytes() >= limits::CALL_BYTES
+        let Lists { waiting, running, unknown } = self.lists();
+        waiting.len() + running.len() + unknown.len() >= limits::CALLS || self.bytes() >= limits::CALL_BYTES
     }
 
     /// Forgets calls that can no longer start, and tells when the next one cannot.
     pub(super) fn expire(&mut self, now: BootTime) -> BootTime {
-        let next = self.unknown.iter().map(|(_, deadline)| *deadline).min();
-        self.unknown.retain(|(_, deadline)| *deadline > now);
-        if !self.may_start_turns() && self.waiting.is_empty() {
-            // An idle connection keeps no buffers.
-            *self = Self { count: self.count, ..Self::default() };
+        let Some(lists) = &mut self.lists else { return BootTime::NEVER };
+        let next = lists.unknown.iter().map(|(_, deadline)| *deadline).min();
+        lists.unknown.retain(|(_, deadline)| *deadline > now);
+        if !self.may_start_turns() && !self.has_waiting() {
+            self.lists = None;
         }
         next.unwrap_or(BootTime::NEVER)
     }
 
     /// Notes whom the method of an open call has named.
     pub(super) fn name(&mut self, number: u64, user: String, device: Option<Arc<str>>) {
+        let running = &mut self.lists_mut().running;
         if let Some(call) =
-            self.running.iter_mut().find(|call| call.number == number && call.route.mark == ClientMark::Open)
+            running.iter_mut().find(|call| call.number == number && call.route.mark == ClientMark::Open)
         {
             call.named = Some((user, device));
         }
@@ -109,11 +125,10 @@ impl Calls {
 
     /// The oldest call whose grain has none under way.
     fn next(&mut self) -> Option<Call> {
-        let busy = || {
-            self.running.iter().map(|call| &call.target).chain(self.unknown.iter().map(|(grain, _)| grain))
-        };
-        let at = self.waiting.iter().position(|call| busy().all(|grain| *grain != call.target));
-        self.waiting.remove(at.filter(|_| self.running.len() < limits::CALLS_AT_ONCE)?)
+        let Lists { waiting, running, unknown } = self.lists.as_deref_mut()?;
+        let busy = || running.iter().map(|call| &call.target).chain(unknown.iter().map(|(grain, _)| grain));
+        let at = waiting.iter().position(|call| busy().all(|grain| *grain != call.target));
+        waiting.remove(at.filter(|_| running.len() < limits::CALLS_AT_ONCE)?)
     }
 }
 
@@ -138,20 +153,22 @@ impl Link {
             deadline: call.deadline,
             context: self.context(&call),
         };
-        debug_assert!(self.calls.running.len() < limits::CALLS_AT_ONCE, "running calls are bounded");
+        let running = &mut self.calls.lists_mut().running;
+        debug_assert!(running.len() < limits::CALLS_AT_ONCE, "running calls are bounded");
         debug_assert!(
-            self.calls.running.iter().all(|other| other.target != call.target),
+            running.iter().all(|other| other.target != call.target),
             "a grain has one call at a time (E7)"
         );
-        self.calls.running.push(call);
+        running.push(call);
         self.policy.figures.calls.fetch_add(1, Relaxed);
         Some(outgoing)
     }
 
     /// A call has ended.
     pub(crate) fn answered(&mut self, number: u64, outcome: Outcome, now: Now) {
-        let Some(at) = self.calls.running.iter().position(|call| call.number == number) else { return };
-        let call = self.calls.running.remove(at);
+        let running = &mut self.calls.lists_mut().running;
+        let Some(at) = running.iter().position(|call| call.number == number) else { return };
+        let call = running.remove(at);
         if call.has_strange_key && (call.named.is_none() || call.deferred.is_some() || outcome.is_err()) {
             self.policy.chose_key(self.address, now.boot);
         }
@@ -164,7 +181,7 @@ impl Link {
             && !call.route.codec.is_result_too_large(error.kind())
         {
             let margin = limits::CALL_SETTLED - limits::CALL_DEADLINE;
-            self.calls.unknown.push((call.target.clone(), call.deadline.after(margin)));
+            self.calls.lists_mut().unknown.push((call.target.clone(), call.deadline.after(margin)));
         }
         self.conclude_or_park(call, outcome, now);
     }
@@ -227,7 +244,7 @@ impl Link {
             Ok(args) => {
                 self.calls.count += 1;
                 let (number, deadline) = (self.calls.count, now.boot.after(limits::CALL_WAIT));
-                self.calls.waiting.push_back(Call {
+                self.calls.lists_mut().waiting.push_back(Call {
                     id,
                     number,
                     route,
@@ -247,7 +264,7 @@ impl Link {
 
     /// Our own clients know from the farewell that these have not run, and send them again.
     pub(super) fn refuse_waiting(&mut self, reason: Reason) {
-        for call in std::mem::take(&mut self.calls.waiting) {
+        for call in std::mem::take(&mut self.calls.lists_mut().waiting) {
             if !self.is_ours || call.id.is_none() {
                 self.fail(call.id, reason.json(), "no");
             }

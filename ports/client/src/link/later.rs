@@ -28,9 +28,9 @@ impl Link {
         Later { call: number, route, step, .. }: Later,
         now: Now,
     ) -> Result<(), NotTaken> {
-        let deferred = self.calls.running.iter().filter(|call| call.deferred.is_some()).count();
+        let deferred = self.calls.lists().running.iter().filter(|call| call.deferred.is_some()).count();
         let count = deferred + self.parked.as_ref().map_or(0, |parked| parked.0.len());
-        let running = self.calls.running.iter_mut().find(|call| call.number == number);
+        let running = self.calls.lists_mut().running.iter_mut().find(|call| call.number == number);
         match (step, running) {
             (_, Some(call)) if *call.route.name != route => return Err(NotTaken::OtherMethod),
             (LaterStep::Defer { .. }, None) => return Err(NotTaken::Gone),

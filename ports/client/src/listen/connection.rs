@@ -47,15 +47,13 @@ pub(super) struct Connection {
     inbox: Arc<Inbox>,
     link: Link,
     port: Port,
-    calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
-    login: Option<BoxFuture<'static, Refusal>>,
-    renewal: Option<BoxFuture<'static, ()>>,
+    requests: Option<Box<Requests>>,
     /// Ends when the grains' threads have caught up. To the client, that is a task which gets its turn late.
     backlog: Option<BoxFuture<'static, ()>>,
     /// The user's grain may know the connection, and has yet to be told of its end.
     owes_report: bool,
     ending: Option<Box<Ending>>,
-    subscriptions: Vec<Subscription>,
+    subscriptions: Box<[Subscription]>,
     watching: Option<Box<Watching>>,
     channels: Option<Channels>,
     /// The stream that is read first changes, so a busy one does not starve the others.
@@ -80,6 +78,14 @@ struct TaskGuard(Arc<Inbox>);
 enum Copies {
     All,
     Rooms,
+}
+
+/// A connection's calls to grains. An idle connection has none.
+#[derive(Default)]
+struct Requests {
+    calls: Vec<(u64, BoxFuture<'static, Outcome>)>,
+    login: Option<BoxFuture<'static, Refusal>>,
+    renewal: Option<BoxFuture<'static, ()>>,
 }
 
 /// What a connection needs only at its end.
@@ -107,13 +113,11 @@ impl Connection {
             inbox,
             link,
             port: Port::new(socket),
-            calls: Vec::new(),
-            login: None,
-            renewal: None,
+            requests: None,
             backlog: None,
             owes_report: false,
             ending: None,
-            subscriptions: Vec::new(),
+            subscriptions: Box::default(),
             watching: None,
             channels: None,
             first: 0,
@@ -174,6 +178,7 @@ impl Driver for Connection {
             is_busy |= self.make_calls(cx, now);
             self.log_in(cx);
             self.renew(cx);
+            self.requests.take_if(|it| it.calls.is_empty() && it.login.is_none() && it.renewal.is_none());
             self.pull(now);
             is_busy |= self.link.has_finished_rooms();
             let due = self.link.tick(now).min(self.link.snapshots_due(now));
@@ -288,34 +293,32 @@ impl Connection {
     /// True if a call has ended.
     fn make_calls(&mut self, cx: &mut Context<'_>, now: Now) -> bool {
         while let Some(call) = self.link.next_call(now) {
-            self.calls.push((call.number, self.hub.call(call)));
+            self.requests.get_or_insert_default().calls.push((call.number, self.hub.call(call)));
         }
-        let before = self.calls.len();
-        self.calls.retain_mut(|(number, call)| {
+        let Some(Requests { calls, .. }) = self.requests.as_deref_mut() else { return false };
+        let before = calls.len();
+        calls.retain_mut(|(number, call)| {
             call.poll_unpin(cx).map(|end| self.link.answered(*number, end, now)).is_pending()
         });
-        if self.calls.is_empty() {
-            // An idle connection keeps no buffers.
-            self.calls = Vec::new();
-        }
-        self.calls.len() < before
+        calls.len() < before
     }
 
     fn log_in(&mut self, cx: &mut Context<'_>) {
         if let (Some(login), Some(user)) = (self.link.take_login(), self.link.user()) {
-            self.login = Some(Box::pin(self.hub.clone().log_in(
+            self.requests.get_or_insert_default().login = Some(Box::pin(self.hub.clone().log_in(
                 StreamName::User(user.clone()).grain(),
                 login,
                 self.link.device().cloned(),
             )));
             self.owes_report = true;
         }
-        match (&mut self.login, self.link.stage(), self.link.user()) {
+        let Some(requests) = &mut self.requests else { return };
+        match (&mut requests.login, self.link.stage(), self.link.user()) {
             (None, ..) => {}
             (Some(login), Stage::Waiting, _) => {
                 if let Poll::Ready(farewell) = login.poll_unpin(cx) {
                     self.link.refused(farewell);
-                    (self.login, self.owes_report) = (None, false);
+                    (requests.login, self.owes_report) = (None, false);
                 }
             }
             (Some(_), Stage::Open, Some(user)) => {
@@ -323,18 +326,19 @@ impl Connection {
                     self.inbox.forwarded_for.get_or_init(|| self.link.address);
                 }
                 self.inbox.user.get_or_init(|| user.clone());
-                self.login = None;
+                requests.login = None;
             }
-            (Some(_), ..) => self.login = None,
+            (Some(_), ..) => requests.login = None,
         }
     }
 
     fn renew(&mut self, cx: &mut Context<'_>) {
         if let (Some(login), Some(user)) = (self.link.take_renewal(), self.link.user()) {
-            self.renewal =
+            self.requests.get_or_insert_default().renewal =
                 Some(Box::pin(self.hub.clone().renew(StreamName::User(user.clone()).grain(), login)));
         }
-        if self.renewal.take_if(|renewal| renewal.poll_unpin(cx).is_ready()).is_some() {
+        let Some(requests) = &mut self.requests else { return };
+        if requests.renewal.take_if(|renewal| renewal.poll_unpin(cx).is_ready()).is_some() {
             self.link.renewed();
         }
     }
@@ -342,7 +346,8 @@ impl Connection {
     fn subscribe(&mut self) {
         let number = self.link.id.number;
         let Some(names) = self.link.changed_streams() else { return };
-        let mut before: BTreeMap<_, _> = self.subscriptions.drain(..).map(Subscription::unread).collect();
+        let mut before: BTreeMap<_, _> =
+            std::mem::take(&mut self.subscriptions).into_iter().map(Subscription::unread).collect();
         let subscribe = |name| Feeds::subscribe(&self.hub, name, number, &self.inbox);
         self.subscriptions = names
             .map(|(name, is_member)| {
@@ -445,8 +450,8 @@ impl Drop for Connection {
 mod tests {
     /// The allocator's next size would cost each session 128 bytes more.
     #[test]
-    fn a_connection_fits_into_896_bytes() {
+    fn a_connection_fits_into_768_bytes() {
         let bytes = size_of::<super::Connection>();
-        assert!(bytes <= 896, "{bytes}");
+        assert!(bytes <= 768, "{bytes}");
     }
 }
