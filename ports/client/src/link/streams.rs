@@ -28,6 +28,14 @@ impl Link {
         })
     }
 
+    /// Replaces the streams' names with equal ones, so that a room's members share one allocation.
+    pub(crate) fn share_names<'a>(&mut self, names: impl Iterator<Item = &'a StreamName>) {
+        for (heard, name) in self.streams.list.iter_mut().zip(names) {
+            debug_assert!(heard.name == *name, "the names are in the order of the streams");
+            heard.name = name.clone();
+        }
+    }
+
     /// Whether [`Link::changed_streams`] will drop a room that was left.
     pub(crate) fn has_finished_rooms(&self) -> bool {
         // The login's answer comes before the gaps, and must not say that the client is done with their leaves.

@@ -354,6 +354,7 @@ impl Connection {
                 before.remove(name).unwrap_or_else(|| subscribe(name)).counted(is_member)
             })
             .collect();
+        self.link.share_names(self.subscriptions.iter().map(Subscription::name));
     }
 
     /// Takes messages only when the socket has taken the last ones: they wait in the copies (E16).

@@ -213,6 +213,10 @@ impl State {
 }
 
 impl Subscription {
+    pub(super) fn name(&self) -> &StreamName {
+        &self.feed.name
+    }
+
     /// For keeping it in a new list of streams, where its place may be another.
     pub(super) fn unread(mut self) -> (StreamName, Self) {
         self.seen = 0;
