@@ -26,7 +26,7 @@ pub enum Missed {
 pub enum Repeat {
     Never,
     EveryMs(u64),
-    Cron(Cron),
+    Cron(Box<Cron>),
 }
 
 /// One time of a reminder, and the rule for the others.
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn missed_times_get_no_call_one_or_all() {
-        let cron = Repeat::Cron(Cron { text: "0 * * * *".into(), zone: "UTC".into() });
+        let cron = Repeat::Cron(Box::new(Cron { text: "0 * * * *".into(), zone: "UTC".into() }));
         for hourly in [Repeat::EveryMs(HOUR)].iter().chain(cfg!(feature = "cron").then_some(&cron)) {
             assert_eq!(calls(hourly, Missed::All, 3 * HOUR + 61_000), [(1, 1), (2, 2), (3, 3)]);
             assert_eq!(calls(hourly, Missed::Once, 3 * HOUR + 61_000), [(3, 3)]);

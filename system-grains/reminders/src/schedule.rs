@@ -51,7 +51,7 @@ impl Schedule {
     /// names seconds. `millet-lite` needs its feature `cron` for this.
     pub fn cron(text: impl Into<String>, zone: impl Into<String>) -> Self {
         let cron = Cron { text: text.into(), zone: zone.into() };
-        Self::new(First::Cron(cron.clone()), Repeat::Cron(cron))
+        Self::new(First::Cron(cron.clone()), Repeat::Cron(Box::new(cron)))
     }
 
     /// After its first time, it is due so often: a second or more.
