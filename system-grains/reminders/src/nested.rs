@@ -22,6 +22,8 @@ impl ByCallee {
     }
 
     pub fn insert(&mut self, time: (u64, u64)) {
+        // The table is a fresh clone, whose capacity `push` would double.
+        self.0.reserve_exact(1);
         self.0.push(short(time));
     }
 
