@@ -127,3 +127,25 @@ impl Drop for Watch {
         unwatched.iter().for_each(|gateway| gateway.task.abort());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use millet_edge::budget::Budget;
+    use tokio::sync::oneshot;
+
+    use crate::Shared;
+
+    #[tokio::test]
+    async fn without_a_spawner_tasks_run_on_the_current_runtime() {
+        let shared = Shared::new(Duration::ZERO, Budget::new(0));
+        let spawner = &shared.watches.spawner;
+        let (task, task_ran) = oneshot::channel();
+        spawner.spawn("task", Box::pin(async move { task.send(std::thread::current().id()).unwrap() }));
+        assert_eq!(task_ran.await.unwrap(), std::thread::current().id());
+        let (work, work_ran) = oneshot::channel();
+        spawner.spawn_blocking("work", Box::new(move || work.send(std::thread::current().id()).unwrap()));
+        assert_ne!(work_ran.await.unwrap(), std::thread::current().id());
+    }
+}
