@@ -1,13 +1,13 @@
 //! One gRPC request with exactly these headers and bytes, and what came back.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use h2::client::SendRequest;
 use tokio::net::TcpStream;
 
-/// Nothing that is expected takes longer.
-pub const LIMIT: Duration = Duration::from_secs(20);
+use crate::abuse::timing::{LIMIT, LONG_DEADLINE, SILENCE, despite};
+
 pub const CHECK: &str = "/grpc.health.v1.Health/Check";
 pub const STRIKE: &str = "/arena.Duel/Strike";
 pub const WATCH: &str = "/arena.Duel/Watch";
@@ -57,20 +57,23 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    /// Connects and shakes hands.
+    /// Connects, and waits until the node has read the preface.
     pub async fn open(addr: SocketAddr) -> Result<Self, String> {
-        let opening = async {
+        let opening = despite(SILENCE, || async move {
             let io = TcpStream::connect(addr).await.map_err(|e| e.to_string())?;
             drop(io.set_nodelay(true));
-            h2::client::handshake(io).await.map_err(|e| e.to_string())
-        };
-        let (send, connection) =
-            tokio::time::timeout(LIMIT, opening).await.map_err(|_| "no connection in time")??;
-        let task = tokio::spawn(async move { drop(connection.await) });
-        Ok(Self { send, addr, task })
+            let (send, mut connection) = h2::client::handshake(io).await.map_err(|e| e.to_string())?;
+            let mut pings = connection.ping_pong().expect("taken once");
+            // Queued before the task starts, so that it goes out with the settings.
+            pings.send_ping(h2::Ping::opaque()).map_err(|e| e.to_string())?;
+            let opened = Self { send, addr, task: tokio::spawn(async move { drop(connection.await) }) };
+            std::future::poll_fn(|cx| pings.poll_pong(cx)).await.map_err(|e| e.to_string())?;
+            Ok(opened)
+        });
+        tokio::time::timeout(LIMIT, opening).await.map_err(|_| "no connection in time")?
     }
 
-    /// Calls and waits for the end.
+    /// Calls and waits for the end. The deadline is the longest, unless `headers` has one.
     pub async fn call(&self, path: &str, headers: &[(&str, &str)], body: Bytes) -> Answer {
         match tokio::time::timeout(LIMIT, self.exchange(path, headers, body)).await {
             Ok(Ok(answer)) => answer,
@@ -98,7 +101,9 @@ impl Connection {
     }
 
     async fn exchange(&self, path: &str, headers: &[(&str, &str)], body: Bytes) -> Result<Answer, h2::Error> {
-        let (response, mut stream) = self.begin(path, headers, body.is_empty()).await?;
+        let deadline = headers.iter().all(|(k, _)| *k != LONG_DEADLINE.0).then_some(LONG_DEADLINE);
+        let headers = [headers, deadline.as_slice()].concat();
+        let (response, mut stream) = self.begin(path, &headers, body.is_empty()).await?;
         if !body.is_empty() {
             // Refused streams are reset while we send; the answer is there all the same.
             drop(stream.send_data(body, true));

@@ -13,7 +13,6 @@ use std::{
 use millet_core::{NodeId, SessionId};
 use millet_testkit::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::sync::watch;
 
 /// A running node; it ends with the value.
 pub struct Target {
@@ -24,8 +23,6 @@ pub struct Target {
     pub node: NodeId,
     pub session: SessionId,
     pub cluster: String,
-    /// Changes whenever the admin port has answered the other client.
-    pub admin_served: watch::Sender<()>,
     _dir: tempfile::TempDir,
 }
 
@@ -53,7 +50,6 @@ impl Target {
             node: NodeId(number(node)),
             session: SessionId(number(session)),
             cluster: cluster.to_owned(),
-            admin_served: watch::Sender::new(()),
             _dir: dir,
         }
     }

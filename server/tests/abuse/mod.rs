@@ -6,14 +6,17 @@
 
 mod call;
 mod child;
+mod gate;
+mod lane;
 mod node;
 mod others;
 mod raw;
 mod rows;
 mod table;
+mod timing;
 mod tunnel;
 
-use std::env;
+use std::{env, panic};
 
 /// The row that `cargo xtask abuse --only` names.
 const ONLY: &str = "MILLET_TEST_ABUSE_ROW";
@@ -38,7 +41,7 @@ fn bears(rows: &[&str], is_tls: bool) {
         return node::run(&dir, is_tls);
     }
     // It raises the limit of open files, and opens thousands.
-    if millet_testkit::ran_in_own_process() {
+    if ran_in_own_process() {
         return;
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
@@ -47,4 +50,15 @@ fn bears(rows: &[&str], is_tls: bool) {
         Ok(only) => runtime.block_on(table::run(&[&only], is_tls)),
         Err(_) => runtime.block_on(table::run(rows, is_tls)),
     }
+}
+
+/// A failure's message has the whole table, so this repeats the failed rows in a panic of one line.
+fn ran_in_own_process() -> bool {
+    panic::catch_unwind(millet_testkit::ran_in_own_process).unwrap_or_else(|failure| {
+        let printed = failure.downcast_ref::<String>().map_or("", String::as_str);
+        match printed.lines().find(|line| line.contains(table::ROWS_FAILED)) {
+            Some(summary) => panic!("{summary}"),
+            None => panic::resume_unwind(failure),
+        }
+    })
 }

@@ -1,9 +1,10 @@
-//! The child: one node with all three ports and a grain that can be slow. Says where it listens and who
+//! The child: one node with all three ports and a grain whose turns can wait. Says where it listens and who
 //! it is, then runs until its standard input ends, so that it never outlives the program that started it.
 
-use std::{io::Read as _, time::Duration};
+use std::io::Read as _;
 
 use millet::{Node, prelude::*};
+use millet_core::limits::SESSION_TTL_MAX;
 
 /// As a user's crate has it.
 pub mod arena {
@@ -12,8 +13,7 @@ pub mod arena {
 
 use arena::{Duel, DuelGrain, Report, StrikeRequest};
 
-/// Adds twice what it is told, with time between the two for `seal` times 10 ms: a turn that was torn
-/// leaves an odd total.
+/// Adds twice what it is told, and may wait at a gate between the two: a turn that was torn leaves an odd total.
 struct Ring {
     total: u64,
 }
@@ -29,11 +29,9 @@ impl DuelGrain for Ring {
     async fn strike(&mut self, _: &Ctx<Self>, req: StrikeRequest) -> Result<Report, Refusal> {
         let force = u64::try_from(req.force).map_err(|_| Refusal::invalid("force: negative"))?;
         self.total += force;
-        let wait = Duration::from_millis(10) * req.seal.first().copied().unwrap_or(0).into();
-        // tidy: sleep: the turn is slow on purpose
-        tokio::time::sleep(wait).await;
+        let text = crate::abuse::gate::obey(&req.seal).await.into();
         self.total += force;
-        Ok(Report { text: String::new(), total: self.total })
+        Ok(Report { text, total: self.total })
     }
     async fn watch(&self, _: &Ctx<Self>, (): ()) -> Result<Report, Refusal> {
         Ok(Report { text: "seen".into(), total: self.total })
@@ -76,6 +74,7 @@ pub fn run(dir: &str, is_tls: bool) {
 async fn serve(dir: &str, is_tls: bool) {
     // A flood delays keepalives for as long as the node takes to read it, which depends on the machine.
     let mut config = crate::cluster::steady();
+    config.cluster.session_ttl_ms = SESSION_TTL_MAX.as_secs() * 1_000;
     config.node.data_dir = dir.to_owned();
     config.node.peer_listen = "127.0.0.1:0".into();
     config.node.api_listen = "127.0.0.1:0".into();

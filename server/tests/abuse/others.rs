@@ -2,15 +2,16 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
-use tokio::sync::watch;
+use tokio::{sync::watch, task::JoinSet};
+use tokio_util::sync::CancellationToken;
 
 use crate::abuse::{
     call::{Connection, good, is_served},
     child::Target,
+    timing::{LIMIT, SILENCE},
 };
 
 /// Between two calls of one of them.
@@ -19,74 +20,77 @@ const PACE: Duration = Duration::from_millis(10);
 /// What they have seen.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
-    pub served: usize,
+    /// Calls answered, by port.
+    pub served: [usize; 3],
     pub errors: Vec<String>,
     pub slowest: Duration,
 }
 
-/// They call until the value is dropped.
+/// They call until [`Others::end`].
 pub struct Others {
-    seen: Arc<Mutex<Seen>>,
-    tasks: tokio::task::JoinSet<()>,
+    seen: watch::Receiver<Seen>,
+    stop: CancellationToken,
+    tasks: JoinSet<()>,
 }
 
 impl Others {
-    /// Starts one on each port.
-    pub fn start(target: &Target) -> Self {
-        let seen = Arc::new(Mutex::new(Seen::default()));
-        let mut tasks = tokio::task::JoinSet::new();
-        for (port, addr) in target.ports() {
-            let answered = (addr == target.admin).then(|| target.admin_served.clone());
-            tasks.spawn(calls(port, addr, seen.clone(), answered));
+    /// Starts one on each port, and waits until each has had so many answers, or one has failed.
+    pub async fn start(target: &Target, answers: usize) -> Self {
+        let (notes, mut seen) = watch::channel(Seen::default());
+        let (mut tasks, stop) = (JoinSet::new(), CancellationToken::new());
+        for (n, (port, addr)) in target.ports().into_iter().enumerate() {
+            let (notes, stop) = (notes.clone(), stop.clone());
+            tasks.spawn(async move {
+                let served = |took| {
+                    notes.send_modify(|seen| {
+                        seen.served[n] += 1;
+                        seen.slowest = seen.slowest.max(took);
+                    });
+                };
+                if let Err(why) = calls(port, addr, stop, served).await {
+                    notes.send_modify(|seen| seen.errors.push(format!("{port}: {why}")));
+                }
+            });
         }
-        Self { seen, tasks }
+        drop(
+            seen.wait_for(|seen| !seen.errors.is_empty() || seen.served.iter().all(|n| *n >= answers)).await,
+        );
+        Self { seen, stop, tasks }
     }
 
-    /// Calls answered so far.
-    pub fn seen_served(&self) -> usize {
-        self.seen.lock().expect("no panic holds it").served
-    }
-
-    /// Ends them; what they have seen.
-    pub async fn end(mut self) -> Seen {
-        self.tasks.shutdown().await;
-        self.seen.lock().expect("no panic holds it").clone()
+    /// Waits for their calls in flight; what they have seen.
+    pub async fn end(self) -> Seen {
+        self.stop.cancel();
+        self.tasks.join_all().await;
+        self.seen.borrow().clone()
     }
 }
 
 async fn calls(
     port: &'static str,
     addr: SocketAddr,
-    seen: Arc<Mutex<Seen>>,
-    answered: Option<watch::Sender<()>>,
-) {
-    let note = |result: Result<Duration, String>| {
-        let mut seen = seen.lock().expect("no panic holds it");
-        match result {
-            Ok(took) => {
-                seen.served += 1;
-                seen.slowest = seen.slowest.max(took);
-            }
-            Err(why) => seen.errors.push(format!("{port}: {why}")),
-        }
-    };
-    let connection = match Connection::open(addr).await {
-        Ok(connection) => connection,
-        Err(why) => return note(Err(why)),
-    };
+    stop: CancellationToken,
+    served: impl Fn(Duration),
+) -> Result<(), String> {
     let (path, headers, message) = good(port);
+    let (mut last_served, mut was_stalled) = (Instant::now(), false);
+    let mut connection = Connection::open(addr).await?;
     loop {
         let start = Instant::now();
         let answer = connection.call(path, headers, message.clone()).await;
-        let served = is_served(port, &answer);
-        note(if served { Ok(start.elapsed()) } else { Err(answer.short()) });
-        if !served {
-            return;
+        was_stalled |= last_served.elapsed() >= SILENCE;
+        if is_served(port, &answer) {
+            served(start.elapsed());
+            last_served = start;
+        } else if answer.code.is_none() && was_stalled && last_served.elapsed() < LIMIT {
+            // The node pings only after such a stall, and closes the connection if it reads the pong late.
+            (connection, was_stalled) = (Connection::open(addr).await?, false);
+            continue;
+        } else {
+            return Err(answer.short());
         }
-        if let Some(answered) = &answered {
-            answered.send_replace(());
+        if tokio::time::timeout(PACE, stop.cancelled()).await.is_ok() {
+            return Ok(());
         }
-        // tidy: sleep: the pace of a client
-        tokio::time::sleep(PACE).await;
     }
 }

@@ -1,20 +1,22 @@
 //! HTTP/2 by hand: frames as no library would send them.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
-    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::{
         TcpStream,
         tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
+    sync::watch,
     task::JoinHandle,
 };
+
+use crate::abuse::timing::{LIMIT, SILENCE, despite};
 
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub const DATA: u8 = 0;
@@ -28,6 +30,9 @@ pub const WINDOW: u8 = 8;
 pub const CONTINUATION: u8 = 9;
 pub const END_STREAM: u8 = 1;
 pub const END_HEADERS: u8 = 4;
+const ACK: u8 = 1;
+/// The payload of the ping of [`Raw::is_kept`].
+const PROBE: &[u8] = b"is kept?";
 
 /// Encodes one HTTP/2 frame.
 pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -81,6 +86,11 @@ pub struct Heard {
     pub goaway: Option<(u32, String)>,
     /// The connection has ended, and how.
     pub closed: Option<String>,
+    /// The streams on which a message came.
+    pub answered: BTreeSet<u32>,
+    /// The payloads of its pings.
+    pings: Vec<Vec<u8>>,
+    probes_answered: usize,
 }
 
 impl Heard {
@@ -90,12 +100,32 @@ impl Heard {
         let end = self.closed.as_deref().unwrap_or("open");
         format!("{}{end}", goaway.unwrap_or_default())
     }
+
+    fn note(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+        *self.frames.entry(kind).or_default() += 1;
+        match (kind, payload) {
+            (RST, &[a, b, c, d]) => {
+                *self.resets.entry(u32::from_be_bytes([a, b, c, d])).or_default() += 1;
+            }
+            (GOAWAY, [_, _, _, _, a, b, c, d, text @ ..]) => {
+                let code = u32::from_be_bytes([*a, *b, *c, *d]);
+                self.goaway = Some((code, String::from_utf8_lossy(text).into_owned()));
+            }
+            (DATA, [_, ..]) => {
+                self.answered.insert(stream);
+            }
+            (PING, _) if flags & ACK == 0 => self.pings.push(payload.to_vec()),
+            (PING, PROBE) => self.probes_answered += 1,
+            _ => {}
+        }
+    }
 }
 
 /// A connection after its preface.
 pub struct Raw {
     write: OwnedWriteHalf,
-    heard: Arc<Mutex<Heard>>,
+    heard: watch::Receiver<Heard>,
+    pings_answered: usize,
     reader: JoinHandle<()>,
 }
 
@@ -106,11 +136,14 @@ impl Drop for Raw {
 }
 
 impl Raw {
-    /// Connects and says the preface and empty settings; answers nothing.
+    /// Connects, and waits until the node has read the preface and empty settings.
     pub async fn open(addr: SocketAddr) -> Result<Self, String> {
-        let mut raw = Self::bare(addr).await?;
-        raw.send(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await?;
-        Ok(raw)
+        despite(SILENCE, || async move {
+            let mut raw = Self::bare(addr).await?;
+            raw.send(&[PREFACE, &frame(SETTINGS, 0, 0, &[])].concat()).await?;
+            if raw.is_kept().await { Ok(raw) } else { Err(format!("{} at its preface", raw.heard().short())) }
+        })
+        .await
     }
 
     /// Connects and says nothing.
@@ -118,14 +151,14 @@ impl Raw {
         let io = TcpStream::connect(addr).await.map_err(|e| e.to_string())?;
         drop(io.set_nodelay(true));
         let (read, write) = io.into_split();
-        let heard = Arc::new(Mutex::new(Heard::default()));
-        let reader = tokio::spawn(listen(read, heard.clone()));
-        Ok(Self { write, heard, reader })
+        let (notes, heard) = watch::channel(Heard::default());
+        let reader = tokio::spawn(listen(read, notes));
+        Ok(Self { write, heard, pings_answered: 0, reader })
     }
 
     /// Sends bytes as they are.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), String> {
-        let sending = tokio::time::timeout(super::call::LIMIT, self.write.write_all(bytes));
+        let sending = tokio::time::timeout(LIMIT, self.write.write_all(bytes));
         sending.await.map_err(|_| "nobody reads".to_owned())?.map_err(|e| e.to_string())
     }
 
@@ -145,47 +178,53 @@ impl Raw {
     }
 
     pub fn heard(&self) -> Heard {
-        self.heard.lock().expect("no panic holds it").clone()
+        self.heard.borrow().clone()
     }
 
-    /// Waits until the other side has closed, or the time is over.
+    /// Waits until the other side has closed, or the time is over. Answers no ping.
     pub async fn closed(&self, within: Duration) -> Heard {
-        self.until(within, |_| false).await
+        let mut heard = self.heard.clone();
+        drop(tokio::time::timeout(within, heard.wait_for(|heard| heard.closed.is_some())).await);
+        self.heard()
     }
 
-    /// The same, or until enough was heard.
-    pub async fn until(&self, within: Duration, enough: impl Fn(&Heard) -> bool) -> Heard {
+    /// Answers pings until enough was heard, the other side has closed, or [`LIMIT`] is over.
+    pub async fn until(&mut self, enough: impl Fn(&Heard) -> bool) -> Heard {
         let waiting = async {
-            while self.heard().closed.is_none() && !enough(&self.heard()) {
-                // tidy: sleep: between two looks of a bounded wait
-                tokio::time::sleep(Duration::from_millis(5)).await;
+            loop {
+                let heard = self.heard.borrow_and_update().clone();
+                for ping in &heard.pings[self.pings_answered..] {
+                    drop(self.send(&frame(PING, ACK, 0, ping)).await);
+                }
+                self.pings_answered = heard.pings.len();
+                if heard.closed.is_some() || enough(&heard) || self.heard.changed().await.is_err() {
+                    return;
+                }
             }
         };
-        drop(tokio::time::timeout(within, waiting).await);
+        drop(tokio::time::timeout(LIMIT, waiting).await);
         self.heard()
+    }
+
+    /// Whether the node keeps the connection after all that was sent: it answers a ping behind that, or never closes.
+    pub async fn is_kept(&mut self) -> bool {
+        let before = self.heard().probes_answered;
+        drop(self.send(&frame(PING, 0, 0, PROBE)).await);
+        let heard = self.until(|heard| heard.probes_answered > before).await;
+        heard.probes_answered > before || heard.closed.is_none()
     }
 }
 
-async fn listen(mut read: OwnedReadHalf, heard: Arc<Mutex<Heard>>) {
+async fn listen(read: OwnedReadHalf, heard: watch::Sender<Heard>) {
+    let mut read = BufReader::new(read);
     let ended = async {
         loop {
             let mut head = [0; 9];
             read.read_exact(&mut head).await?;
-            let [a, b, c, kind, ..] = head;
+            let [a, b, c, kind, flags, stream @ ..] = head;
             let mut payload = vec![0; u32::from_be_bytes([0, a, b, c]) as usize];
             read.read_exact(&mut payload).await?;
-            let mut heard = heard.lock().expect("no panic holds it");
-            *heard.frames.entry(kind).or_default() += 1;
-            match (kind, payload.as_slice()) {
-                (RST, &[a, b, c, d]) => {
-                    *heard.resets.entry(u32::from_be_bytes([a, b, c, d])).or_default() += 1;
-                }
-                (GOAWAY, [_, _, _, _, a, b, c, d, text @ ..]) => {
-                    let code = u32::from_be_bytes([*a, *b, *c, *d]);
-                    heard.goaway = Some((code, String::from_utf8_lossy(text).into_owned()));
-                }
-                _ => {}
-            }
+            heard.send_modify(|heard| heard.note(kind, flags, u32::from_be_bytes(stream), &payload));
         }
     };
     let result: std::io::Result<()> = ended.await;
@@ -193,5 +232,5 @@ async fn listen(mut read: OwnedReadHalf, heard: Arc<Mutex<Heard>>) {
         Err(e) if e.kind() == std::io::ErrorKind::ConnectionReset => "reset",
         _ => "closed",
     };
-    heard.lock().expect("no panic holds it").closed = Some(why.to_owned());
+    heard.send_modify(|heard| heard.closed = Some(why.to_owned()));
 }

@@ -9,9 +9,14 @@ use crate::abuse::{
     child::Target,
     others::Others,
     rows::{self, Row},
+    timing::{KEEPALIVE, despite},
 };
 
-/// What a row may cost the node.
+/// Marks the line that names the failed rows.
+pub const ROWS_FAILED: &str = "rows failed";
+/// The run ends after so many failed rows, because each may wait for minutes.
+const MOST_FAILURES: usize = 3;
+/// What a row may cost the node, in KiB.
 const GROWTH: u64 = 64 * 1024;
 /// Open files that the largest row needs in either process, with room.
 const FILES: u64 = 8192;
@@ -38,41 +43,37 @@ pub async fn run(only: &[&str], is_tls: bool) {
         panic!("no row {}; rows are {}", only.join(", "), names.join(", "));
     }
     let mut target = Target::start(is_tls);
-    warm(&target).await;
+    // First calls take memory that stays: not the attack's.
+    Others::start(&target, 33).await.end().await;
     let mut lines = Vec::new();
-    for row in quick {
-        lines.extend(group(&mut target, vec![row]).await);
-    }
-    if !patient.is_empty() {
-        // Rows that mostly wait, wait together.
-        lines.extend(group(&mut target, patient).await);
+    // Rows that mostly wait, wait together.
+    for rows in quick.into_iter().map(|row| vec![row]).chain([patient]) {
+        if !rows.is_empty() && failures(&lines).count() < MOST_FAILURES {
+            lines.extend(group(&mut target, rows).await);
+        }
     }
     print(&lines);
-    let failed = lines.iter().filter(|l| l.seen.is_err()).count();
+    let failed: Vec<_> = failures(&lines).collect();
     let tls = if is_tls { " --tls" } else { "" };
     assert!(
-        failed == 0,
-        "{failed} of {} rows failed; one alone: cargo xtask abuse{tls} --only ROW",
-        lines.len()
+        failed.is_empty(),
+        "{} of the first {} {ROWS_FAILED}: {}\none alone: cargo xtask abuse{tls} --only ROW",
+        failed.len(),
+        lines.len(),
+        failed.join(", ").replace('\n', " "),
     );
 }
 
-/// First calls take memory that stays: not the attack's.
-async fn warm(target: &Target) {
-    let others = Others::start(target);
-    millet_testkit::until_async(
-        "the node serves",
-        async || others.seen_served() >= 100,
-        crate::abuse::call::LIMIT,
-    )
-    .await;
-    others.end().await;
+/// The failed rows, each with its reasons.
+fn failures(lines: &[Line]) -> impl Iterator<Item = String> {
+    lines.iter().filter_map(|line| Some(format!("{} ({})", line.name, line.seen.as_ref().err()?)))
 }
 
 /// Runs rows at the same time; what is judged of the whole node is judged once for all of them.
 async fn group(target: &mut Target, rows: Vec<Row>) -> Vec<Line> {
     let memory = target.watch();
-    let others = Others::start(target);
+    // A full admin port first closes the connections that have never asked.
+    let others = Others::start(target, 1).await;
     let shared: &Target = target;
     let runs = rows.iter().map(|row| async move {
         let start = Instant::now();
@@ -89,8 +90,8 @@ async fn group(target: &mut Target, rows: Vec<Row>) -> Vec<Line> {
     if growth > GROWTH {
         wrong.push(format!("memory grew by {} MiB", growth / 1024));
     }
-    if seen.served == 0 || !seen.errors.is_empty() {
-        wrong.push(format!("others: {} served, errors {:?}", seen.served, seen.errors));
+    if !seen.errors.is_empty() {
+        wrong.push(format!("others: {:?} served, errors {:?}", seen.served, seen.errors));
     }
     wrong.extend(accepts);
     let line = |(row, result): (Row, Result<_, _>)| {
@@ -100,7 +101,7 @@ async fn group(target: &mut Target, rows: Vec<Row>) -> Vec<Line> {
         };
         let judged = match seen_by_row {
             Ok(text) if wrong.is_empty() => Ok(text),
-            Ok(text) => Err(format!("{text}; {}", wrong.join("; "))),
+            Ok(text) => Err(format!("{}; {text}", wrong.join("; "))),
             Err(text) => Err([vec![text], wrong.clone()].concat().join("; ")),
         };
         Line { name: row.name, expected: row.expected, seen: judged, growth, slowest: seen.slowest, took }
@@ -112,16 +113,13 @@ async fn group(target: &mut Target, rows: Vec<Row>) -> Vec<Line> {
 async fn accepts(target: &Target) -> Vec<String> {
     let mut wrong = Vec::new();
     for (port, addr) in target.ports() {
-        let (path, headers, message) = good(port);
-        match Connection::open(addr).await {
-            Ok(connection) => {
-                let answer = connection.call(path, headers, message).await;
-                if !is_served(port, &answer) {
-                    wrong.push(format!("afterwards {port} answers {}", answer.short()));
-                }
-            }
-            Err(why) => wrong.push(format!("afterwards {port} does not accept: {why}")),
-        }
+        let calling = despite(KEEPALIVE, || async move {
+            let (path, headers, message) = good(port);
+            let connection = Connection::open(addr).await.map_err(|why| format!("does not accept: {why}"))?;
+            let answer = connection.call(path, headers, message).await;
+            if is_served(port, &answer) { Ok(()) } else { Err(format!("answers {}", answer.short())) }
+        });
+        wrong.extend(calling.await.err().map(|why| format!("afterwards {port} {why}")));
     }
     wrong
 }

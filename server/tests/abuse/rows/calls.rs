@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tonic::Code::{
-    DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, Ok as Fine, Unimplemented,
-};
+use millet_core::limits::DEFAULT_DEADLINE;
+use millet_testkit::SLOWDOWN;
+use tonic::Code::{DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, Unimplemented};
 
 use super::{Row, answered, row};
 use crate::abuse::{
-    call::{CHECK, Connection, KEY, LIMIT, STATUS, STRIKE, WATCH, framed, good, read},
+    call::{CHECK, Connection, KEY, STATUS, STRIKE, framed, good, read},
     child::Target,
+    gate::{Gate, WHOLE_TURN, total},
+    timing::{LIMIT, LONG_DEADLINE, before},
 };
 
 pub fn rows() -> Vec<Row> {
@@ -143,40 +145,25 @@ async fn other_cluster(target: &Target) -> Result<String, String> {
     answered(&connection, "peer", answer, &[FailedPrecondition], "check the address").await
 }
 
-/// What the turns of a grain have added up, once those before have ended.
-pub async fn total(target: &Target, key: &str) -> Result<u64, String> {
-    let connection = Connection::open(target.api).await?;
-    let answer = connection.call(WATCH, &[("millet-key", key)], framed(&[])).await;
-    if !answer.is_ok() {
-        return Err(answer.short());
-    }
-    // Report: text (1), total (2).
-    let number = answer.message.iter().skip_while(|b| **b != 0x10).skip(1);
-    Ok(number.take(9).enumerate().fold(0, |sum, (n, byte)| sum | (u64::from(byte & 0x7f) << (7 * n))))
-}
-
-/// The total of a grain whose caller went away: whole turns add twice, torn ones once. `None` if no turn had started, as
-/// where the disk is slow and the grain was not active yet.
-async fn whole(target: &Target, key: &str) -> Result<Option<String>, String> {
+/// Lets the turn go on whose caller went away; it must run to its end.
+async fn whole(target: &Target, gate: Gate, key: &str) -> Result<String, String> {
+    gate.open(target).await?;
     match total(target, key).await? {
-        0 => Ok(None),
-        total if total % 6 == 0 => Ok(Some(format!("total {total}"))),
-        total => Err(format!("total {total}: a torn turn")),
+        WHOLE_TURN => Ok(format!("total {WHOLE_TURN}")),
+        total => Err(format!("total {total}: not one whole turn")),
     }
 }
-
-/// `force` 3, `seal` 70: a turn of 700 ms.
-pub const SLOW: &[u8] = &[0x08, 3, 0x12, 1, 70];
-/// So often a call is made whose turn must have started when it ends.
-const ATTEMPTS: usize = 10;
 
 async fn deadline(target: &Target) -> Result<String, String> {
-    let connection = Connection::open(target.api).await?;
-    let headers = [("millet-key", "16"), ("grpc-timeout", "100m")];
-    for _ in 0..ATTEMPTS {
-        let answer = connection.call(STRIKE, &headers, framed(SLOW)).await;
+    let (connection, gate) = (Connection::open(target.api).await?, Gate::unused());
+    let key = gate.key(0).to_string();
+    // The deadline grows until the turn starts before it.
+    for deadline in ["100m", "300m", "1S", "3S", "10S", "30S"] {
+        let headers = [("millet-key", key.as_str()), ("grpc-timeout", deadline)];
+        let answer = connection.call(STRIKE, &headers, framed(&gate.waiting())).await;
         let seen = answered(&connection, "api", answer, &[DeadlineExceeded], "").await?;
-        if let Some(total) = whole(target, "16").await? {
+        if gate.is_reached(target).await? {
+            let total = whole(target, gate, &key).await?;
             return Ok(format!("{seen}, {total}"));
         }
     }
@@ -184,37 +171,18 @@ async fn deadline(target: &Target) -> Result<String, String> {
 }
 
 async fn reset(target: &Target) -> Result<String, String> {
-    let connection = Connection::open(target.api).await?;
-    for _ in 0..ATTEMPTS {
-        let (response, mut stream) =
-            connection.begin(STRIKE, &[("millet-key", "17")], false).await.map_err(|e| e.to_string())?;
-        stream.send_data(framed(SLOW), true).map_err(|e| e.to_string())?;
-        busy(target, "17").await?;
-        stream.send_reset(h2::Reason::CANCEL);
-        drop(response);
-        if let Some(total) = whole(target, "17").await? {
-            return Ok(total);
-        }
-    }
-    Err("no turn started before the reset".into())
-}
-
-/// A call to the same grain waits in its mailbox until the deadline: the turn is running. One that is
-/// answered overtook the turn on its own connection, and asks again.
-pub async fn busy(target: &Target, key: &str) -> Result<(), String> {
-    let connection = Connection::open(target.api).await?;
-    let headers = [("millet-key", key), ("grpc-timeout", "200m")];
-    let asking = async {
-        loop {
-            let answer = connection.call(WATCH, &headers, framed(&[])).await;
-            match answer.code {
-                Some(DeadlineExceeded) => return Ok(()),
-                Some(Fine) => tokio::task::yield_now().await,
-                _ => return Err(answer.short()),
-            }
-        }
-    };
-    tokio::time::timeout(LIMIT, asking).await.map_err(|_| "the grain was never busy".to_owned())?
+    let (connection, gate) = (Connection::open(target.api).await?, Gate::unused());
+    let key = gate.key(0).to_string();
+    let headers = [("millet-key", key.as_str()), LONG_DEADLINE];
+    let (_response, mut stream) =
+        connection.begin(STRIKE, &headers, false).await.map_err(|e| e.to_string())?;
+    stream.send_data(framed(&gate.waiting()), true).map_err(|e| e.to_string())?;
+    gate.reached(target).await?;
+    stream.send_reset(h2::Reason::CANCEL);
+    // The node has read the reset when it answers a later call.
+    let (path, headers, message) = good("api");
+    let later = connection.call(path, headers, message).await;
+    if later.is_ok() { whole(target, gate, &key).await } else { Err(later.short()) }
 }
 
 /// One byte a second, for longer than the deadline.
@@ -250,9 +218,9 @@ async fn trickle(
 }
 
 async fn slow_body(target: &Target) -> Result<String, String> {
-    trickle(target, Some("2S"), Duration::from_secs(4)).await
+    before(DEFAULT_DEADLINE, || trickle(target, Some("2S"), LIMIT)).await
 }
 
 async fn slow_body_default(target: &Target) -> Result<String, String> {
-    trickle(target, None, Duration::from_secs(12)).await
+    trickle(target, None, DEFAULT_DEADLINE * SLOWDOWN).await
 }

@@ -6,27 +6,29 @@ use std::{
 };
 
 use futures::future::{join_all, try_join_all};
+use millet_testkit::SLOWDOWN;
 
 use super::{Row, row};
 use crate::abuse::{
-    call::{Connection, KEY, LIMIT, STRIKE, good},
+    call::{Connection, KEY, STRIKE, good},
     child::Target,
     raw::{HEADERS, PREFACE, Raw, frame, request},
+    timing::{KEEPALIVE, LIMIT, SILENCE, before},
 };
 
 pub fn rows() -> Vec<Row> {
     vec![
         row!("garbage", "closed at once", garbage),
         row!("http1", "closed at once", http1),
-        row!("slow-get", "closed within 7 s", patient slow_get),
+        row!("slow-get", "closed for silence", patient slow_get),
         row!("tls", "closed at once", tls),
         // Not with the patient ones: while it lasts, the admin port has no room for them.
-        row!("silent", "2,000 closed within 7 s", silent),
+        row!("silent", "2,000 closed for silence", silent),
         row!("seats", "500 answer pings, newcomers served", seats),
-        row!("slow-preface", "closed within 7 s", patient slow_preface),
-        row!("preface-only", "closed within 12 s", patient preface_only),
-        row!("half-open-peer", "closed within 12 s", patient half_open),
-        row!("slow-headers", "closed within 12 s", patient slow_headers),
+        row!("slow-preface", "closed for silence", patient slow_preface),
+        row!("preface-only", "closed by the keepalive", patient preface_only),
+        row!("half-open-peer", "closed by the keepalive", patient half_open),
+        row!("slow-headers", "closed by the keepalive", patient slow_headers),
     ]
 }
 
@@ -45,24 +47,27 @@ async fn say(target: &Target, bytes: &[u8], within: Duration) -> Result<String, 
     Ok(try_join_all(runs).await?.join(" | "))
 }
 
-const AT_ONCE: Duration = Duration::from_secs(2);
+/// Each port must close for what was said, not for the silence after it.
+async fn refused(target: &Target, bytes: &[u8]) -> Result<String, String> {
+    before(SILENCE, || say(target, bytes, LIMIT)).await
+}
 
 async fn garbage(target: &Target) -> Result<String, String> {
-    say(target, &[0, 255, 1, 254].repeat(64), AT_ONCE).await
+    refused(target, &[0, 255, 1, 254].repeat(64)).await
 }
 
 async fn http1(target: &Target) -> Result<String, String> {
-    say(target, b"GET / HTTP/1.1\r\nhost: abuse\r\n\r\n", AT_ONCE).await
+    refused(target, b"GET / HTTP/1.1\r\nhost: abuse\r\n\r\n").await
 }
 
 /// The admin port takes a GET; not one whose head never ends.
 async fn slow_get(target: &Target) -> Result<String, String> {
-    say(target, b"GET /metrics HTTP/1.1\r\nhost: ab", Duration::from_secs(7)).await
+    say(target, b"GET /metrics HTTP/1.1\r\nhost: ab", SILENCE * SLOWDOWN).await
 }
 
 async fn tls(target: &Target) -> Result<String, String> {
     // A record of a handshake, version 3.1, 512 bytes: a client hello.
-    say(target, &[&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &[7; 506]].concat(), AT_ONCE).await
+    refused(target, &[&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3][..], &[7; 506]].concat()).await
 }
 
 pub async fn all_closed(sockets: Vec<Raw>, within: Duration) -> Result<String, String> {
@@ -82,18 +87,15 @@ async fn silent(target: &Target) -> Result<String, String> {
     for some in addrs.chunks(100) {
         sockets.extend(try_join_all(some.iter().map(|addr| Raw::bare(*addr))).await?);
     }
-    all_closed(sockets, Duration::from_secs(7)).await
+    all_closed(sockets, SILENCE * SLOWDOWN).await
 }
 
 /// More connections than the admin port takes: quiet, and well behaved otherwise. Whoever comes then is a probe.
 async fn seats(target: &Target) -> Result<String, String> {
-    // Who has never asked gives way first, so the other client must have been answered once.
-    if tokio::time::timeout(LIMIT, target.admin_served.subscribe().changed()).await.is_err() {
-        return Err("the other client is not served".into());
-    }
     let mut held = Vec::new();
-    for _ in 0..5 {
-        held.extend(try_join_all((0..100).map(|_| Connection::open(target.admin))).await?);
+    // Few at once: a TLS handshake has a time limit, and waits for the others.
+    for _ in 0..50 {
+        held.extend(try_join_all((0..10).map(|_| Connection::open(target.admin))).await?);
     }
     let (path, headers, message) = good("admin");
     for n in 0..20 {
@@ -108,25 +110,20 @@ async fn seats(target: &Target) -> Result<String, String> {
 async fn slow_preface(target: &Target) -> Result<String, String> {
     let runs = target.ports().map(|(port, addr)| async move {
         let mut raw = Raw::bare(addr).await?;
-        for byte in &PREFACE[..8] {
-            if raw.heard().closed.is_some() {
-                break;
-            }
+        // No pause is long enough for the timer, so it must count from the connection's start.
+        for byte in &PREFACE[..PREFACE.len() - 1] {
             drop(raw.send(&[*byte]).await);
-            // tidy: sleep: a byte a second is the attack
-            tokio::time::sleep(Duration::from_millis(900)).await;
+            if raw.closed(SILENCE / 3).await.closed.is_some() {
+                return Ok(format!("{port} closed"));
+            }
         }
-        let heard = raw.heard();
-        if heard.closed.is_some() { Ok(format!("{port} closed")) } else { Err(format!("{port} is open")) }
+        Err(format!("{port} is open"))
     });
     Ok(try_join_all(runs).await?.join(" | "))
 }
 
-/// Twice the keepalive, and some for the look.
-const KEEPALIVE: Duration = Duration::from_secs(12);
-
 async fn preface_only(target: &Target) -> Result<String, String> {
-    say(target, PREFACE, KEEPALIVE).await
+    say(target, PREFACE, KEEPALIVE * SLOWDOWN).await
 }
 
 /// Shakes hands, then answers no ping.
@@ -135,7 +132,7 @@ async fn half_open(target: &Target) -> Result<String, String> {
     for (_, addr) in target.ports() {
         sockets.push(Raw::open(addr).await?);
     }
-    all_closed(sockets, KEEPALIVE).await
+    all_closed(sockets, KEEPALIVE * SLOWDOWN).await
 }
 
 /// A header block that never ends: no other frame may come between.
@@ -146,5 +143,5 @@ async fn slow_headers(target: &Target) -> Result<String, String> {
         raw.send(&frame(HEADERS, 0, 1, &request(STRIKE, &[KEY]))).await?;
         sockets.push(raw);
     }
-    all_closed(sockets, KEEPALIVE).await
+    all_closed(sockets, KEEPALIVE * SLOWDOWN).await
 }

@@ -1,21 +1,23 @@
 //! Frames between nodes, forged: whoever reaches the peer port can say that it is a node.
 
-use std::time::Duration;
-
-use futures::stream;
-use millet_proto::wire::{self, PeerFrame, peer_client::PeerClient};
-use tonic::{
-    Code, Streaming,
-    transport::{Channel, Endpoint},
-};
+use millet_proto::wire::{self, PeerFrame};
+use millet_testkit::SLOWDOWN;
+use prost::Message;
+use tonic::Code;
 
 use super::{Row, row};
-use crate::abuse::{call::LIMIT, child::Target};
+use crate::abuse::{
+    call::{Answer, Connection, framed, read},
+    child::Target,
+    gate::Gate,
+    lane::{LANE, Lane, NOW_MS, greeting},
+    timing::{SILENCE, despite},
+};
 
 pub fn rows() -> Vec<Row> {
     vec![
         row!("lane-no-hello", "INVALID_ARGUMENT", no_hello),
-        row!("lane-silent", "DEADLINE_EXCEEDED within 7 s", patient silent),
+        row!("lane-silent", "DEADLINE_EXCEEDED", patient silent),
         row!("lane-protocol", "refused with both ranges", protocol),
         row!("lane-cluster", "refused, shown in short", cluster),
         row!("lane-stranger", "refused: unknown session", stranger),
@@ -30,12 +32,6 @@ pub fn rows() -> Vec<Row> {
         row!("lane-ping-flood", "answers bounded, lane kept", pings),
         row!("batch-empty-ops", "RESOURCE_EXHAUSTED or INVALID_ARGUMENT", batch),
     ]
-}
-
-async fn dial(target: &Target) -> Result<PeerClient<Channel>, String> {
-    let endpoint = Endpoint::from_shared(format!("http://{}", target.peer)).map_err(|e| e.to_string())?;
-    let channel = endpoint.connect().await.map_err(|e| e.to_string())?;
-    Ok(PeerClient::new(channel).max_encoding_message_size(64 << 20).max_decoding_message_size(64 << 20))
 }
 
 fn hello(target: &Target, lane: u32) -> wire::Hello {
@@ -56,77 +52,61 @@ fn hello(target: &Target, lane: u32) -> wire::Hello {
     }
 }
 
-fn greeting(hello: wire::Hello) -> PeerFrame {
-    PeerFrame { hello: Some(hello), ..PeerFrame::default() }
+fn calling(call: wire::Call) -> PeerFrame {
+    PeerFrame { calls: vec![call], ..PeerFrame::default() }
 }
 
-/// A lane that is closed for what was said on it closes within this.
-const AT_ONCE: Duration = Duration::from_secs(3);
-
-/// A lane in our hands.
-struct Lane {
-    send: futures::channel::mpsc::Sender<PeerFrame>,
-    answers: Streaming<PeerFrame>,
+/// Encodes `base` with the repeated element of `one` so many times. Protobuf merges concatenated messages, and an
+/// unoptimized encoder would be slow.
+fn repeated<M: Message>(base: M, one: M, count: usize) -> Vec<u8> {
+    [base.encode_to_vec(), one.encode_to_vec().repeat(count)].concat()
 }
 
-impl Lane {
-    async fn open(
-        client: &mut PeerClient<Channel>,
-        hello: wire::Hello,
-    ) -> Result<(Self, wire::Hello), String> {
-        let (mut send, frames) = futures::channel::mpsc::channel(16);
-        send.try_send(greeting(hello)).map_err(|e| e.to_string())?;
-        let answer = tokio::time::timeout(LIMIT, client.lane(frames)).await.map_err(|_| "no answer")?;
-        let mut lane = Self { send, answers: answer.map_err(|s| s.to_string())?.into_inner() };
-        let first = lane.next().await?.ok_or("the lane ended before its hello")?;
-        Ok((lane, first.hello.ok_or("no hello")?))
-    }
-
-    /// The next frame; `None` when the lane has ended.
-    async fn next(&mut self) -> Result<Option<PeerFrame>, String> {
-        let next = tokio::time::timeout(LIMIT, self.answers.message()).await;
-        next.map_err(|_| "the lane is silent")?.map_err(|s| s.to_string())
-    }
-
-    async fn say(&mut self, frame: PeerFrame) -> Result<(), String> {
-        std::future::poll_fn(|cx| self.send.poll_ready(cx)).await.map_err(|e| e.to_string())?;
-        self.send.start_send(frame).map_err(|e| e.to_string())
-    }
-
-    /// Reads until the lane ends, well before it would for want of pongs.
-    async fn ended(&mut self) -> Result<(), String> {
-        let ending = async { while let Ok(Some(_)) = self.next().await {} };
-        tokio::time::timeout(AT_ONCE, ending).await.map_err(|_| "the lane is kept".to_owned())
-    }
+/// Encodes a frame whose only field is an empty message, with `message` in its place.
+fn filled(frame: PeerFrame, message: &[u8]) -> Vec<u8> {
+    let mut out = frame.encode_to_vec();
+    assert_eq!(out.pop(), Some(0), "the length of the empty message");
+    prost::encode_length_delimiter(message.len(), &mut out).expect("a vector grows");
+    out.extend_from_slice(message);
+    out
 }
 
-/// A control lane whose pings are answered, so that deadlines are bounded.
-async fn control(target: &Target, client: &mut PeerClient<Channel>) -> Result<Lane, String> {
-    let (mut lane, theirs) = Lane::open(client, hello(target, 0)).await?;
-    if let Some(refused) = theirs.refused {
-        return Err(format!("refused: {}", refused.text));
-    }
-    let mut frame = lane.next().await?.ok_or("the control lane ended")?;
-    while frame.pings.is_empty() {
-        frame = lane.next().await?.ok_or("the control lane ended")?;
-    }
-    let pongs = frame.pings.iter().map(|p| wire::Pong { nonce: p.nonce, now_ms: 1_000_000 }).collect();
-    // Ours is answered after the pongs before it were heard.
-    let pings = vec![wire::Ping { nonce: 1 }];
-    lane.say(PeerFrame { pongs, pings, ..PeerFrame::default() }).await?;
-    while lane.next().await?.ok_or("the control lane ended")?.pongs.is_empty() {}
-    Ok(lane)
+async fn accepted(target: &Target, number: u32) -> Result<Lane, String> {
+    let (lane, theirs) = Lane::open(target.peer, hello(target, number)).await?;
+    theirs.refused.map_or(Ok(lane), |refused| Err(format!("refused: {}", refused.text)))
 }
 
-/// A call lane beside a good control lane.
-async fn calls(target: &Target) -> Result<(Lane, Lane), String> {
-    let mut client = dial(target).await?;
-    let control = control(target, &mut client).await?;
-    let (lane, theirs) = Lane::open(&mut client, hello(target, 1)).await?;
-    match theirs.refused {
-        Some(refused) => Err(format!("refused: {}", refused.text)),
-        None => Ok((control, lane)),
-    }
+/// Runs `row` on a call lane. The control lane beside it answers pings and must last, so no timer closes the call lane.
+async fn on_call_lane<F>(target: &Target, row: impl Fn(Lane) -> F) -> Result<String, String>
+where
+    F: Future<Output = Result<String, String>>,
+{
+    despite(SILENCE, || async {
+        let mut control = accepted(target, 0).await?;
+        control.round_trip().await?;
+        let answering = async { while let Ok(Some(_)) = control.next().await {} };
+        let running = async {
+            let lane = accepted(target, 1).await?;
+            row(lane).await
+        };
+        let seen = tokio::select! {
+            seen = running => seen?,
+            () = answering => return Err("the control lane ended".into()),
+        };
+        control.round_trip().await?;
+        Ok(seen)
+    })
+    .await
+}
+
+/// The node must close a call lane for this frame.
+async fn closes(target: &Target, frame: &[u8]) -> Result<String, String> {
+    on_call_lane(target, |mut lane| async move {
+        lane.say_encoded(frame);
+        lane.ended().await?;
+        Ok("lane closed".into())
+    })
+    .await
 }
 
 /// A call that the grain would answer; its deadline is far.
@@ -139,7 +119,7 @@ fn good(id: u64) -> wire::Call {
         }),
         method: millet_core::MethodId::of("Watch").0,
         request: vec![7; 16].into(),
-        deadline_ms: 1_005_000,
+        deadline_ms: NOW_MS + 60_000,
         ..wire::Call::default()
     }
 }
@@ -155,40 +135,39 @@ async fn answer(lane: &mut Lane, id: u64) -> Result<wire::outcome::Kind, String>
     }
 }
 
-async fn first(target: &Target, frame: PeerFrame) -> Result<Code, String> {
-    let answer = tokio::time::timeout(LIMIT, dial(target).await?.lane(stream::iter([frame]))).await;
-    match answer.map_err(|_| "no answer")? {
-        Ok(mut lane) => match lane.get_mut().message().await {
-            Ok(_) => Err("taken".into()),
-            Err(s) => Ok(s.code()),
-        },
-        Err(s) => Ok(s.code()),
-    }
+/// Sends one message to a method of the peer port.
+async fn fails(target: &Target, path: &str, message: &[u8], expected: &[Code]) -> Result<String, String> {
+    despite(SILENCE, || async {
+        let connection = Connection::open(target.peer).await?;
+        expect(&connection.call(path, &[], framed(message)).await, expected)
+    })
+    .await
 }
 
-fn expect(code: Code, expected: &[Code]) -> Result<String, String> {
-    if expected.contains(&code) {
-        Ok(format!("{code:?}"))
+fn expect(answer: &Answer, expected: &[Code]) -> Result<String, String> {
+    if answer.code.is_some_and(|code| expected.contains(&code)) {
+        Ok(answer.short())
     } else {
-        Err(format!("{code:?}, expected {expected:?}"))
+        Err(format!("{}, expected {expected:?}", answer.short()))
     }
 }
 
 async fn no_hello(target: &Target) -> Result<String, String> {
-    let frame = PeerFrame { calls: vec![good(1)], ..PeerFrame::default() };
-    expect(first(target, frame).await?, &[Code::InvalidArgument])
+    fails(target, LANE, &calling(good(1)).encode_to_vec(), &[Code::InvalidArgument]).await
 }
 
 async fn silent(target: &Target) -> Result<String, String> {
-    let mut client = dial(target).await?;
-    let opening = client.lane(stream::pending());
-    let answer = tokio::time::timeout(Duration::from_secs(7), opening).await.map_err(|_| "open after 7 s")?;
-    expect(answer.err().map_or(Code::Ok, |s| s.code()), &[Code::DeadlineExceeded])
+    let connection = Connection::open(target.peer).await?;
+    let (response, _stream) = connection.begin(LANE, &[], false).await.map_err(|e| e.to_string())?;
+    // Shorter than the minute after which every request gets this answer.
+    let answer =
+        tokio::time::timeout(SILENCE * SLOWDOWN, read(response)).await.map_err(|_| "the lane is kept")?;
+    expect(&answer.map_err(|e| e.to_string())?, &[Code::DeadlineExceeded])
 }
 
 /// A refusal's text.
 async fn refused(target: &Target, hello: wire::Hello, wanted: &str) -> Result<String, String> {
-    let (mut lane, theirs) = Lane::open(&mut dial(target).await?, hello).await?;
+    let (mut lane, theirs) = despite(SILENCE, || Lane::open(target.peer, hello.clone())).await?;
     let text = theirs.refused.ok_or("taken")?.text;
     lane.ended().await?;
     if text.contains(wanted) && text.len() < 512 {
@@ -218,18 +197,22 @@ async fn no_control(target: &Target) -> Result<String, String> {
 
 async fn huge_hello(target: &Target) -> Result<String, String> {
     let cluster = greeting(wire::Hello { cluster: "c".repeat(4 << 20), ..hello(target, 0) });
-    let features = greeting(wire::Hello { features: vec![String::new(); 1 << 20], ..hello(target, 0) });
-    for frame in [cluster, features] {
-        expect(first(target, frame).await?, &[Code::InvalidArgument, Code::ResourceExhausted])?;
+    let feature = wire::Hello { features: vec![String::new()], ..Default::default() };
+    let features = filled(greeting(wire::Hello::default()), &repeated(hello(target, 0), feature, 1 << 20));
+    for frame in [cluster.encode_to_vec(), features] {
+        fails(target, LANE, &frame, &[Code::InvalidArgument, Code::ResourceExhausted]).await?;
     }
     Ok("both refused".into())
 }
 
 async fn replies(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
+    on_call_lane(target, unknown_replies).await
+}
+
+async fn unknown_replies(mut lane: Lane) -> Result<String, String> {
     let replies = (0..1000).map(|id| wire::CallReply { id, outcome: None }).collect();
-    lane.say(PeerFrame { replies, credit: u32::MAX, ..PeerFrame::default() }).await?;
-    lane.say(PeerFrame { calls: vec![good(1)], ..PeerFrame::default() }).await?;
+    lane.say(PeerFrame { replies, credit: u32::MAX, ..PeerFrame::default() });
+    lane.say(calling(good(1)));
     match answer(&mut lane, 1).await? {
         wire::outcome::Kind::Ok(_) => Ok("dropped, the next call answered".into()),
         other => Err(format!("{other:?}")),
@@ -237,7 +220,10 @@ async fn replies(target: &Target) -> Result<String, String> {
 }
 
 async fn forged(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
+    on_call_lane(target, forged_calls).await
+}
+
+async fn forged_calls(mut lane: Lane) -> Result<String, String> {
     let grain = |ty: &str, kind| Some(wire::GrainId { r#type: ty.into(), key: Some(wire::Key { kind }) });
     let text = |t: &str| Some(wire::key::Kind::Text(t.into()));
     let frames = vec![wire::ChainFrame::default(); 33];
@@ -245,7 +231,7 @@ async fn forged(target: &Target) -> Result<String, String> {
     let ahead = wire::Grant { generation: u32::MAX, index: u64::MAX };
     // A higher grant ends the activation, as it should: not that of the grain which others call meanwhile.
     let own = wire::Call { target: grain("arena.Duel", Some(wire::key::Kind::Int(500))), ..good(98) };
-    lane.say(PeerFrame { calls: vec![own.clone()], ..PeerFrame::default() }).await?;
+    lane.say(calling(own.clone()));
     if !matches!(answer(&mut lane, 98).await?, wire::outcome::Kind::Ok(_)) {
         return Err("the grain of this row does not answer".into());
     }
@@ -267,12 +253,12 @@ async fn forged(target: &Target) -> Result<String, String> {
     ];
     let mut taken = Vec::new();
     for (id, call) in (1..).zip(bad) {
-        lane.say(PeerFrame { calls: vec![wire::Call { id, ..call }], ..PeerFrame::default() }).await?;
+        lane.say(calling(wire::Call { id, ..call }));
         if let wire::outcome::Kind::Ok(_) = answer(&mut lane, id).await? {
             taken.push(id);
         }
     }
-    lane.say(PeerFrame { calls: vec![good(99)], ..PeerFrame::default() }).await?;
+    lane.say(calling(good(99)));
     match answer(&mut lane, 99).await? {
         wire::outcome::Kind::Ok(_) if taken.is_empty() => Ok("14 refused, the next call answered".into()),
         other => Err(format!("taken: {taken:?}, then {other:?}")),
@@ -281,24 +267,25 @@ async fn forged(target: &Target) -> Result<String, String> {
 
 /// More calls than the credit that the listener gave.
 async fn over_credit(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
-    // Exclusive and slow, and no mailbox gets full: a call that is refused is answered and not in flight.
-    let call = |id| wire::Call {
-        method: millet_core::MethodId::of("Strike").0,
-        args: vec![0x08, 3, 0x12, 1, 100].into(),
-        ..good(id)
+    on_call_lane(target, held_calls).await
+}
+
+async fn held_calls(mut lane: Lane) -> Result<String, String> {
+    // No turn ends and no mailbox gets full: a call that is answered or refused is not in flight.
+    let gate = Gate::unused();
+    let held =
+        wire::Call { method: millet_core::MethodId::of("Strike").0, args: gate.waiting().into(), ..good(0) };
+    let call = |id: u64| {
+        let key = Some(wire::Key { kind: Some(wire::key::Kind::Int(gate.key(id % 40))) });
+        wire::Call { id, target: Some(wire::GrainId { r#type: "arena.Duel".into(), key }), ..held.clone() }
     };
-    let keys = |id: u64| {
-        Some(wire::GrainId {
-            r#type: "arena.Duel".into(),
-            key: Some(wire::Key { kind: Some(wire::key::Kind::Int(1_000 + id % 40)) }),
-        })
-    };
-    for frame in 0..40u64 {
-        let calls = (0..1000).map(|n| frame * 1000 + n).map(|id| wire::Call { target: keys(id), ..call(id) });
-        if lane.say(PeerFrame { calls: calls.collect(), ..PeerFrame::default() }).await.is_err() {
-            break;
-        }
+    for frame in 0..20 {
+        lane.say(PeerFrame {
+            calls: (0..1000).map(|n| call(frame * 1000 + n)).collect(),
+            ..PeerFrame::default()
+        });
+        // Lets the control lane answer pings.
+        tokio::task::yield_now().await;
     }
     lane.ended().await?;
     Ok("lane closed".into())
@@ -306,61 +293,38 @@ async fn over_credit(target: &Target) -> Result<String, String> {
 
 /// Two bytes a call on the wire, hundreds in memory.
 async fn empty_calls(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
-    drop(lane.say(PeerFrame { calls: vec![wire::Call::default(); 400_000], ..PeerFrame::default() }).await);
-    lane.ended().await?;
-    Ok("lane closed".into())
+    closes(target, &repeated(PeerFrame::default(), calling(wire::Call::default()), 400_000)).await
 }
 
 async fn nested(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
-    let chain = vec![wire::ChainFrame::default(); 1_500_000];
-    drop(lane.say(PeerFrame { calls: vec![wire::Call { chain, ..good(1) }], ..PeerFrame::default() }).await);
-    lane.ended().await?;
-    Ok("lane closed".into())
+    let one = wire::Call { chain: vec![wire::ChainFrame::default()], ..Default::default() };
+    closes(target, &filled(calling(wire::Call::default()), &repeated(good(1), one, 1_500_000))).await
 }
 
 async fn over_limit(target: &Target) -> Result<String, String> {
-    let (_control, mut lane) = calls(target).await?;
-    let args = vec![0; 9 << 20].into();
-    drop(lane.say(PeerFrame { calls: vec![wire::Call { args, ..good(1) }], ..PeerFrame::default() }).await);
-    lane.ended().await?;
-    Ok("lane closed".into())
+    closes(target, &calling(wire::Call { args: vec![0; 9 << 20].into(), ..good(1) }).encode_to_vec()).await
 }
 
 async fn pings(target: &Target) -> Result<String, String> {
-    let mut client = dial(target).await?;
-    let mut lane = control(target, &mut client).await?;
-    let mut answered = 0;
-    for _ in 0..200 {
-        let pings = (0..500).map(|nonce| wire::Ping { nonce }).collect();
-        lane.say(PeerFrame { pings, ..PeerFrame::default() }).await?;
+    let pings = (0..500).map(|nonce| wire::Ping { nonce }).collect();
+    let frame = PeerFrame { pings, ..PeerFrame::default() }.encode_to_vec();
+    let flooding = despite(SILENCE, || async {
+        let mut lane = accepted(target, 0).await?;
+        lane.round_trip().await?;
+        (0..200).for_each(|_| lane.say_encoded(&frame));
+        lane.round_trip().await
+    });
+    // The node answers at most 16 pings of a frame.
+    match flooding.await? {
+        answered @ ..10_000 => Ok(format!("{answered} of 100,000 answered, lane kept")),
+        answered => Err(format!("{answered} of 100,000 answered")),
     }
-    // Surplus pings are dropped, so that the last one is sent until it is answered.
-    let asking = async {
-        loop {
-            lane.say(PeerFrame { pings: vec![wire::Ping { nonce: 9_999_999 }], ..PeerFrame::default() })
-                .await?;
-            let heard = lane.next().await?.ok_or("the lane ended")?;
-            answered += heard.pongs.len();
-            if heard.pongs.iter().any(|p| p.nonce == 9_999_999) {
-                return Ok::<_, String>(());
-            }
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(3), asking)
-        .await
-        .map_err(|_| "pings are not answered any more")??;
-    Ok(format!("{answered} of 100,000 answered, lane kept"))
 }
 
 /// As empty calls, at the metadata store.
 async fn batch(target: &Target) -> Result<String, String> {
-    let endpoint = Endpoint::from_shared(format!("http://{}", target.peer)).map_err(|e| e.to_string())?;
-    let channel = endpoint.connect().await.map_err(|e| e.to_string())?;
-    let mut meta = wire::meta_client::MetaClient::new(channel);
-    let ops = vec![wire::MetaOp::default(); 1_500_000];
-    let request = wire::MetaBatchRequest { cluster: target.cluster.clone(), ops, ..Default::default() };
-    let answer = meta.batch(request).await;
-    expect(answer.err().map_or(Code::Ok, |s| s.code()), &[Code::ResourceExhausted, Code::InvalidArgument])
+    let base = wire::MetaBatchRequest { cluster: target.cluster.clone(), ..Default::default() };
+    let one = wire::MetaBatchRequest { ops: vec![wire::MetaOp::default()], ..Default::default() };
+    let expected = [Code::ResourceExhausted, Code::InvalidArgument];
+    fails(target, "/millet.v1.Meta/Batch", &repeated(base, one, 1_500_000), &expected).await
 }
