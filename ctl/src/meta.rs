@@ -2,6 +2,7 @@
 
 use std::{
     fmt::Write as _,
+    num::NonZeroUsize,
     path::PathBuf,
     time::{Duration, Instant},
 };
@@ -109,8 +110,12 @@ pub enum Command {
     /// Writes everything the cluster holds to a file that only its owner may read, while it runs, and checks
     /// the file.
     Backup {
-        /// The file; it may not exist.
+        /// The file; it may not exist. With --keep, a folder that exists.
         file: PathBuf,
+        /// For a schedule: adds a file to the folder. Once that is checked, deletes all but the last COUNT that were
+        /// made there in this way of the same cluster.
+        #[arg(long, value_name = "COUNT", value_parser = keep)]
+        keep: Option<NonZeroUsize>,
     },
     /// A hash of the replicated state at each member. Exits with 1 if those at one revision differ.
     Hash,
@@ -152,6 +157,10 @@ fn group(text: &str) -> Result<u32, String> {
     }
 }
 
+fn keep(text: &str) -> Result<NonZeroUsize, String> {
+    text.parse().map_err(|_| "give a number of files, 1 or more: the new backup counts".into())
+}
+
 const HASHES: &[Column<StateHash>] = &[
     col("MEMBER", |h| h.member.to_string()),
     col("ADDR", |h| h.addr.clone()),
@@ -181,7 +190,7 @@ pub(crate) async fn run(command: &Command, session: &Session) -> Result<Answer, 
                     .exit(Exit::Failed),
             })
         }
-        Command::Backup { file } => backup(session, file).await,
+        Command::Backup { file, keep } => backup(session, file, *keep).await,
         Command::Transfer { group, from, to, spread, once } => {
             let operation_id = once.id(session)?;
             let (group, from, to, spread) = (*group, *from, *to, *spread);

@@ -30,6 +30,12 @@ impl NewFile {
         Ok((Self(path), out))
     }
 
+    /// Whether [`Self::create`] makes such a name for a file called `file`.
+    pub fn is_part_of(name: &str, file: &str) -> bool {
+        let fresh = name.strip_prefix(file).and_then(|rest| rest.strip_prefix('.')?.strip_suffix(".part"));
+        fresh.is_some_and(|fresh| fresh.len() == 16 && fresh.bytes().all(|b| b.is_ascii_hexdigit()))
+    }
+
     /// Gives it its name. Unlike a rename, a link fails if something has come there meanwhile.
     pub fn place(self, file: &Path) -> io::Result<()> {
         fs::hard_link(&self.0, file)?;

@@ -32,6 +32,8 @@ use crate::{
 const CONNECT: Duration = Duration::from_secs(3);
 /// For the answer to a question: a node asks all others, and gives up on each much earlier.
 pub const READ: Duration = Duration::from_secs(10);
+/// After so much silence a request without a deadline pings its node, and waits as long for the answer.
+const PING: Duration = Duration::from_secs(30);
 /// A list of 10,000 grains takes 3 MB; the state of one grain may be 8.
 const ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
@@ -87,6 +89,11 @@ impl Session {
 
     /// A connection to the first admin listener that answers.
     pub(crate) async fn channel(&self) -> Result<Link, Trouble> {
+        self.connect(&self.admin, |endpoint| endpoint).await
+    }
+
+    /// The same among `chosen`, which are some of the admin listeners.
+    async fn connect(&self, chosen: &str, configure: fn(Endpoint) -> Endpoint) -> Result<Link, Trouble> {
         const NEXT: &str =
             "name admin listeners of nodes (node.admin_listen) with --admin, MILLET_ADMIN or a context";
         let Place { addresses, authority, token, .. } = &self.places.admin;
@@ -95,7 +102,7 @@ impl Session {
         let show = self.show()?;
         input::addresses(addresses).map_err(|what| Trouble::usage(what, NEXT))?;
         let mut tried = Vec::new();
-        for addr in input::each(addresses) {
+        for addr in input::each(chosen) {
             let bad =
                 |e: &dyn std::fmt::Display| Trouble::usage(format!("{addr:?} is no address: {e}"), NEXT);
             let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|e| bad(&e))?;
@@ -103,7 +110,7 @@ impl Session {
                 let exposed = BadAddress::Exposed { address: addr.to_owned() };
                 return Err(self.explain(Trouble::usage(exposed.to_string(), AUTHORITY).at(addr)));
             }
-            let endpoint = endpoint.tcp_nodelay(true).connect_timeout(CONNECT);
+            let endpoint = configure(endpoint).tcp_nodelay(true).connect_timeout(CONNECT);
             let connected = match &tls {
                 Some(tls) => tls.connect(&endpoint).await,
                 None => endpoint.connect().await,
@@ -114,7 +121,7 @@ impl Session {
             }
         }
         let what = format!("no node can be reached ({})", tried.join("; "));
-        Err(self.explain(Trouble::new(Exit::Unreachable, what, NEXT).at(&self.admin)))
+        Err(self.explain(Trouble::new(Exit::Unreachable, what, NEXT).at(chosen)))
     }
 
     /// Adds what a context has and was not shown, where that may be what is missing.
@@ -178,6 +185,14 @@ impl Session {
 
     pub(crate) async fn members(&self) -> Result<MembersClient<Link>, Trouble> {
         Ok(MembersClient::new(self.channel().await?).max_decoding_message_size(ANSWER_BYTES))
+    }
+
+    /// One of the admin listeners, for a request without a deadline. It fails if the member freezes or vanishes.
+    pub(crate) async fn member_at(&self, addr: &str) -> Result<MembersClient<Link>, Trouble> {
+        let pinged = |endpoint: Endpoint| {
+            endpoint.http2_keep_alive_interval(PING).keep_alive_timeout(PING).keep_alive_while_idle(true)
+        };
+        Ok(MembersClient::new(self.connect(addr, pinged).await?).max_decoding_message_size(ANSWER_BYTES))
     }
 
     /// The answer to a question, or what its absence means.
