@@ -170,7 +170,7 @@ spec:
             - { name: MILLET_NODE_API_LISTEN, value: "0.0.0.0:7401" }
             - { name: MILLET_NODE_API_ADVERTISE, value: "$(POD_NAME).game-millet-peers.play.svc.cluster.local:7401" }
             - { name: MILLET_NODE_ADMIN_LISTEN, value: "0.0.0.0:7402" }
-            - { name: MILLET_NODE_ADMIN_PERMISSION, value: view }
+            - { name: MILLET_NODE_ADMIN_PERMISSION, value: operate }
             - { name: MILLET_NODE_LAME_DUCK_MS, value: "5000" }
             - { name: MILLET_NODE_DRAIN_LIMIT_MS, value: "25000" }
             - { name: MILLET_NODE_LOG, value: "json" }
@@ -254,6 +254,78 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
 ---
+# Source: millet/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: game-millet-backup
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.2
+spec:
+  schedule: "0 3 * * *"
+  timeZone: "Etc/UTC"
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  failedJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: 3600
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/component: backup
+            app.kubernetes.io/instance: game
+            app.kubernetes.io/name: millet
+        spec:
+          automountServiceAccountToken: false
+          containers:
+          - command:
+            - milletctl
+            - --admin
+            - game-millet-0.game-millet-peers.play.svc.cluster.local:7402
+            - meta
+            - backup
+            - /backups
+            - --keep
+            - "7"
+            image: millet-realm:0.1.2
+            imagePullPolicy: IfNotPresent
+            name: backup
+            resources:
+              limits:
+                memory: 256Mi
+              requests:
+                cpu: 100m
+                memory: 64Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            volumeMounts:
+            - mountPath: /backups
+              name: backups
+          enableServiceLinks: false
+          restartPolicy: Never
+          securityContext:
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          volumes:
+          - name: backups
+            persistentVolumeClaim:
+              claimName: own
+---
 # Source: millet/templates/tests/call.yaml
 # Calls a grain, which activates it; ends its activation, where it may do that; calls again.
 apiVersion: v1
@@ -308,6 +380,28 @@ spec:
     image: millet-realm:0.1.2
     imagePullPolicy: IfNotPresent
     name: before-0
+    resources:
+      limits:
+        memory: 128Mi
+      requests:
+        cpu: 50m
+        memory: 64Mi
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop:
+        - ALL
+      readOnlyRootFilesystem: true
+  - command:
+    - milletctl
+    - --admin
+    - game-millet-admin.play.svc.cluster.local:7402
+    - grain
+    - deactivate
+    - realm.Player/1
+    image: millet-realm:0.1.2
+    imagePullPolicy: IfNotPresent
+    name: before-1
     resources:
       limits:
         memory: 128Mi

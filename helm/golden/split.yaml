@@ -84,6 +84,22 @@ data:
   game-millet.data.json: "{\"graphTooltip\":1,\"links\":[{\"includeVars\":true,\"keepTime\":true,\"tags\":[\"millet-486d501b4960\"],\"title\":\"Boards\",\"type\":\"dashboards\"}],\"panels\":[{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":0,\"y\":0},\"id\":1,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_state_saves_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Saves\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":4,\"y\":0},\"id\":2,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_transactions_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\",outcome=\\\"committed\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Transactions committed\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"text\",\"value\":null}]},\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":8,\"y\":0},\"id\":3,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(rate(millet_messages_sent_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Sends\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Within the chosen time range.\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":12,\"y\":0},\"id\":4,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"round(sum(increase(millet_state_save_failures_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__range])))\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Failed saves\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":1}]},\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":16,\"y\":0},\"id\":5,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"sum(max by (type) (millet_inbox_parked_messages{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})) or vector(0)\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Parked messages\",\"type\":\"stat\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"color\":{\"mode\":\"thresholds\"},\"noValue\":\"No data\",\"thresholds\":{\"mode\":\"absolute\",\"steps\":[{\"color\":\"green\",\"value\":null},{\"color\":\"red\",\"value\":0.8}]},\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":4,\"w\":4,\"x\":20,\"y\":0},\"id\":6,\"options\":{\"colorMode\":\"value\",\"graphMode\":\"none\",\"reduceOptions\":{\"calcs\":[\"lastNotNull\"]}},\"targets\":[{\"expr\":\"max(millet_store_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"} / millet_store_quota_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"instant\":true,\"refId\":\"A\"}],\"title\":\"Built-in store, quota used\",\"type\":\"stat\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":4},\"id\":100,\"panels\":[],\"title\":\"Saves and transactions\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":5},\"id\":101,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"rate(millet_state_saves_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval])\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Saves by node\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":5},\"id\":102,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_state_dirty_dropped_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"dropped\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_state_save_failures_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"failed or unknown\",\"refId\":\"B\"},{\"expr\":\"sum(rate(millet_store_quota_refusals_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"over the quota\",\"refId\":\"C\"}],\"title\":\"Changes not saved\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":13},\"id\":103,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (outcome) (rate(millet_transactions_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"{{outcome}}\",\"refId\":\"A\"}],\"title\":\"Transactions\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Transactions repeat mostly because a grain is busy. A repeated request gets its stored answer.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":13},\"id\":104,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_transaction_repeats_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"attempts of transactions\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_requests_replayed_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"requests with an id\",\"refId\":\"B\"}],\"title\":\"Repeats\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":21},\"id\":200,\"panels\":[],\"title\":\"Inboxes\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"Inboxes grow while more are sent than taken. Timed messages wait until they are due.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":22},\"id\":201,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_messages_sent_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"sent\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_messages_taken_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"taken\",\"refId\":\"B\"}],\"title\":\"Messages\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":22},\"id\":202,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum by (cause) (rate(millet_inbox_missed_wakes_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"not woken by a {{cause}}\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_messages_parked_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"parked\",\"refId\":\"B\"},{\"expr\":\"sum(rate(millet_message_failures_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"turn failed\",\"refId\":\"C\"}],\"title\":\"Failed deliveries\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"They wait for milletctl inbox retry or drop.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"noValue\":\"None\",\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":22},\"id\":203,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (type) (millet_inbox_parked_messages{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{type}}\",\"refId\":\"A\"}],\"title\":\"Parked messages by receiver\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":30},\"id\":300,\"panels\":[],\"title\":\"Built-in store\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"After compression.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":31},\"id\":301,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_store_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Values, table rows and messages\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"percentunit\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":31},\"id\":302,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_store_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"} / millet_store_quota_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Quota used\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The largest of any member.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"bytes\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":31},\"id\":303,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max by (group) (millet_raft_log_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{group}} log\",\"refId\":\"A\"},{\"expr\":\"max by (group) (millet_raft_snapshot_bytes{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"{{group}} snapshot\",\"refId\":\"B\"}],\"title\":\"Logs and snapshots\",\"type\":\"timeseries\"},{\"collapsed\":false,\"gridPos\":{\"h\":1,\"w\":24,\"x\":0,\"y\":39},\"id\":400,\"panels\":[],\"title\":\"PostgreSQL\",\"type\":\"row\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":0,\"y\":40},\"id\":401,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(millet_database_up{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"can use it\",\"refId\":\"A\"},{\"expr\":\"sum by (phase) (millet_database_phase{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}) \\u003e 0\",\"legendFormat\":\"move {{phase}}\",\"refId\":\"B\"}],\"title\":\"Nodes\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"One statement carries the operations of many grains.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":8,\"y\":40},\"id\":402,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_database_operations_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"operations\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_database_repeats_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"sent again alone\",\"refId\":\"B\"},{\"expr\":\"sum(rate(millet_database_statements_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"statements\",\"refId\":\"C\"}],\"title\":\"Operations and statements\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":8,\"x\":16,\"y\":40},\"id\":403,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"millet_database_connections{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}\",\"legendFormat\":\"{{pod}}\",\"refId\":\"A\"}],\"title\":\"Connections\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"ops\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":0,\"y\":48},\"id\":404,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"sum(rate(millet_database_failures_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"failed\",\"refId\":\"A\"},{\"expr\":\"sum(rate(millet_database_unknown_outcomes_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"}[$__rate_interval]))\",\"legendFormat\":\"outcome unknown\",\"refId\":\"B\"}],\"title\":\"Failed statements\",\"type\":\"timeseries\"},{\"datasource\":{\"type\":\"prometheus\",\"uid\":\"${datasource}\"},\"description\":\"The highest count of any node since its start.\",\"fieldConfig\":{\"defaults\":{\"custom\":{\"fillOpacity\":10},\"min\":0,\"unit\":\"short\"},\"overrides\":[]},\"gridPos\":{\"h\":8,\"w\":12,\"x\":12,\"y\":48},\"id\":405,\"options\":{\"tooltip\":{\"mode\":\"multi\",\"sort\":\"desc\"}},\"targets\":[{\"expr\":\"max(millet_database_losses_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"acknowledged commits lost\",\"refId\":\"A\"},{\"expr\":\"max(millet_database_resets_total{namespace=\\\"play\\\",service=\\\"game-millet-admin\\\"})\",\"legendFormat\":\"all activations dropped\",\"refId\":\"B\"}],\"title\":\"Failovers and losses\",\"type\":\"timeseries\"}],\"refresh\":\"10s\",\"schemaVersion\":39,\"tags\":[\"millet-486d501b4960\"],\"templating\":{\"list\":[{\"name\":\"datasource\",\"query\":\"prometheus\",\"type\":\"datasource\"}]},\"time\":{\"from\":\"now-1h\",\"to\":\"now\"},\"title\":\"Millet: game-millet - Data and commits\",\"uid\":\"millet-486d501b4960-data\"}"
 
 ---
+# Source: millet/templates/backup.yaml
+# Outlives the release. It lacks the label app.kubernetes.io/instance, by which a restore deletes the members' volumes.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: game-millet-backup
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/managed-by: Helm
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  resources: { requests: { storage: 20Gi } }
+---
 # Source: millet/templates/services.yaml
 # Gives every node a name of its own, also before it is ready: they find one another by it.
 apiVersion: v1
@@ -488,6 +504,84 @@ spec:
               path: ca.crt
             secretName: db-ca
 ---
+# Source: millet/templates/backup.yaml
+# Only mounts the volume. Many storage classes bind a claim when a pod first uses it, and `helm --wait` waits for that.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: game-millet-backup-bind-f9f926aa
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.2
+spec:
+  backoffLimit: 3
+  activeDeadlineSeconds: 3600
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: backup-bind
+        app.kubernetes.io/instance: game
+        app.kubernetes.io/name: millet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - command:
+        - milletctl
+        - --version
+        image: millet-realm:0.1.2
+        imagePullPolicy: IfNotPresent
+        name: backup-bind
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 100m
+            memory: 64Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /tls
+          name: tls
+          readOnly: true
+        - mountPath: /token
+          name: token
+          readOnly: true
+        - mountPath: /backups
+          name: backups
+      enableServiceLinks: false
+      restartPolicy: Never
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      volumes:
+      - name: tls
+        secret:
+          defaultMode: 288
+          items:
+          - key: ca.crt
+            path: ca.crt
+          secretName: game-millet-tls
+      - name: token
+        secret:
+          defaultMode: 288
+          secretName: tools
+      - name: backups
+        persistentVolumeClaim:
+          claimName: game-millet-backup
+
+---
 # Source: millet/templates/init.yaml
 # Makes the cluster, once. Its name follows from what it does, since a Job cannot be changed; whenever it runs again
 # it finds the cluster and ends.
@@ -542,6 +636,99 @@ spec:
       volumes:
         - name: tls
           secret: { secretName: game-millet-tls, defaultMode: 0440 }
+---
+# Source: millet/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: game-millet-backup
+  labels:
+    app.kubernetes.io/name: millet
+    app.kubernetes.io/instance: game
+    app.kubernetes.io/version: "0.1.2"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: millet-0.1.2
+spec:
+  schedule: "0 3 * * *"
+  timeZone: "Etc/UTC"
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  failedJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: 3600
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/component: backup
+            app.kubernetes.io/instance: game
+            app.kubernetes.io/name: millet
+        spec:
+          automountServiceAccountToken: false
+          containers:
+          - command:
+            - milletctl
+            - --ca
+            - /tls/ca.crt
+            - --token-file
+            - /token/token
+            - --admin
+            - game-millet-0.game-millet-peers.play.svc.cluster.local:7402,game-millet-1.game-millet-peers.play.svc.cluster.local:7402,game-millet-2.game-millet-peers.play.svc.cluster.local:7402,game-millet-3.game-millet-peers.play.svc.cluster.local:7402,game-millet-4.game-millet-peers.play.svc.cluster.local:7402
+            - meta
+            - backup
+            - /backups
+            - --keep
+            - "7"
+            image: millet-realm:0.1.2
+            imagePullPolicy: IfNotPresent
+            name: backup
+            resources:
+              limits:
+                memory: 256Mi
+              requests:
+                cpu: 100m
+                memory: 64Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            volumeMounts:
+            - mountPath: /tls
+              name: tls
+              readOnly: true
+            - mountPath: /token
+              name: token
+              readOnly: true
+            - mountPath: /backups
+              name: backups
+          enableServiceLinks: false
+          restartPolicy: Never
+          securityContext:
+            fsGroup: 10001
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
+          volumes:
+          - name: tls
+            secret:
+              defaultMode: 288
+              items:
+              - key: ca.crt
+                path: ca.crt
+              secretName: game-millet-tls
+          - name: token
+            secret:
+              defaultMode: 288
+              secretName: tools
+          - name: backups
+            persistentVolumeClaim:
+              claimName: game-millet-backup
 ---
 # Source: millet/templates/certificate.yaml
 apiVersion: cert-manager.io/v1
@@ -820,6 +1007,13 @@ spec:
           annotations:
             summary: "Confirmed pushes were dropped because an outbox is full."
             runbook_url: docs/operate/alerts.md#confirmed-pushes-were-dropped
+        - alert: MilletBackupTooOld
+          expr: "time() - (max(kube_cronjob_status_last_successful_time{namespace=\"play\",cronjob=\"game-millet-backup\"}) or max(kube_cronjob_created{namespace=\"play\",cronjob=\"game-millet-backup\"}) or vector(0)) \u003e 26 * 3600"
+          for: 15m
+          labels: { severity: warning, namespace: "play", service: game-millet-admin }
+          annotations:
+            summary: "No backup is known to have succeeded in the last 26 h."
+            runbook_url: docs/operate/backups.md#the-last-backup-is-too-old
 ---
 # Source: millet/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

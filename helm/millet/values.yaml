@@ -111,6 +111,30 @@ persistence:
   # Empty: the cluster's default. Every acknowledged write waits for its fdatasync.
   storageClass: ""
 
+backup:
+  # A CronJob that writes checked backups of the built-in store to a volume (docs/operate/backups.md). It needs the permission `operate`.
+  enabled: false
+  # When, in cron's five fields.
+  schedule: "0 3 * * *"
+  # The schedule's time zone.
+  timeZone: Etc/UTC
+  # How many backups stay. Older ones are deleted after a new one has passed its check.
+  keep: 7
+  # With `monitoring.rules`, an alert fires after so long without a backup: the schedule's longest gap, plus time for a run. It needs kube-state-metrics.
+  maxAgeHours: 26
+  # A run is ended after so long, retries included.
+  timeoutMinutes: 60
+  # The volume's size, with its unit: room for `keep` + 1 files. The volume outlives the release.
+  size: 20Gi
+  # Its storage class. Empty: the cluster's default.
+  storageClass: ""
+  # Your own PersistentVolumeClaim, instead of that volume.
+  existingClaim: ""
+  # CPU and memory of a run.
+  resources:
+    requests: { cpu: 100m, memory: 64Mi }
+    limits: { memory: 256Mi }
+
 postgres:
   # The database for all grain state (docs/operate/postgres.md): `postgres://USER@HOST/DATABASE`, without a password. Empty: the members keep the state.
   url: ""
@@ -161,7 +185,7 @@ auth:
   jwtAudience: ""
   # Tokens without that claim count as well: while `jwtAudience` is introduced.
   jwtAudienceOptional: false
-  # Where callers need tokens: a secret whose key `token` is one with the role `operate`. The check before an upgrade and `helm test` show it.
+  # Where callers need tokens: a secret whose key `token` is one with the role `operate`. The check before an upgrade, backups and `helm test` show it.
   toolsSecret: ""
   # What callers of the admin port may do without a token: `none`, `metrics`, `view`, `operate` or `destroy`.
   adminPermission: view

@@ -265,3 +265,14 @@
   says: "Confirmed pushes were dropped because an outbox is full."
   page: alerts
   section: confirmed-pushes-were-dropped
+
+# Backups. BACKUP_JOB selects the CronJob in kube-state-metrics, and BACKUP_HOURS is backup.maxAgeHours.
+# Before the first success the age counts from the CronJob's creation, and without either metric from 1970.
+- alert: MilletBackupTooOld
+  needs: backup
+  expr: time() - (max(kube_cronjob_status_last_successful_time{BACKUP_JOB}) or max(kube_cronjob_created{BACKUP_JOB}) or vector(0)) > BACKUP_HOURS * 3600
+  for: 15m
+  severity: warning
+  says: No backup is known to have succeeded in the last BACKUP_HOURS h.
+  page: backups
+  section: the-last-backup-is-too-old

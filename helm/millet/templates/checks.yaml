@@ -84,6 +84,31 @@
 {{- fail "postgres.url has a password, which every reader of the pods would see; use postgres.passwordSecret or postgres.urlSecret" }}
 {{- end }}
 {{- end }}
+{{- with include "millet.backup" . | fromJson }}
+{{- if or $v.auth.tokensSecret $v.auth.jwtSecret }}
+{{- if not $v.auth.toolsSecret }}
+{{- fail "backups need a token, and auth.toolsSecret is empty; name a secret whose key `token` is one with the role operate" }}
+{{- end }}
+{{- else if not (has $v.auth.adminPermission (list "operate" "destroy")) }}
+{{- fail "backups need the permission operate; set auth.tokensSecret and auth.toolsSecret, or give it to everybody who reaches the admin port with auth.adminPermission=operate" }}
+{{- else if and $v.auth.toolsSecret (not $v.tls.enabled) }}
+{{- fail "backups would fail, since milletctl sends no token in plaintext; set tls.enabled=true, or no auth.toolsSecret" }}
+{{- end }}
+{{- range $key, $value := pick . "keep" "maxAgeHours" "timeoutMinutes" }}
+{{- if lt (int $value) 1 }}
+{{- fail (printf "backup.%s is %v; set 1 or more, or backup.enabled=false" $key $value) }}
+{{- end }}
+{{- end }}
+{{- if not (regexMatch `^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[0-9*?][^ ]*( +[^ ]+){4})$` .schedule) }}
+{{- fail (printf "backup.schedule is %q; write cron's five fields, such as \"0 3 * * *\", and the zone in backup.timeZone" .schedule) }}
+{{- end }}
+{{- if not (regexMatch "[MGTPE]i?$" (toString .size)) }}
+{{- fail (printf "backup.size is %v; write a unit of Mi or more, 20Gi for example" .size) }}
+{{- end }}
+{{- if and .existingClaim .storageClass }}
+{{- fail "backup.existingClaim is set, so backup.storageClass would not be used; set one of them" }}
+{{- end }}
+{{- end }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "millet.fullname" .) }}
 {{- if and $installed (not $v.allowShrink) }}
 {{- if lt (int $v.replicas) (int $installed.spec.replicas) }}

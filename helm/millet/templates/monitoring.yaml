@@ -7,10 +7,12 @@
 {{- end }}
 {{- with $gateway }}{{ $nodes = add $nodes (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled) }}{{ end }}
 {{- $postgres := .Values.postgres | default dict }}
-{{- $features := dict "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
+{{- $backup := include "millet.backup" . | fromJson }}
+{{- $cronJob := printf "namespace=%q,cronjob=%q" .Release.Namespace (printf "%s-backup" $name) }}
+{{- $features := dict "backup" $backup "gateway" $gateway "postgres" (or $postgres.url $postgres.urlSecret) }}
 {{- $files := dict }}
 {{- range $path, $_ := .Files.Glob "files/**.yaml" }}
-{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "SEL" $select | set $files $path }}
+{{- $_ := $.Files.Get $path | replace "NODES" (toString $nodes) | replace "MEMBERS" (toString $.Values.replicas) | replace "BACKUP_HOURS" (int $backup.maxAgeHours | toString) | replace "BACKUP_JOB" $cronJob | replace "SEL" $select | set $files $path }}
 {{- end }}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}

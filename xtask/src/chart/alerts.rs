@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     Chart,
-    queries::{Metrics, SELECTOR},
+    queries::{Metrics, SELECTOR, selector},
     render,
 };
 
@@ -77,7 +77,8 @@ fn tests_of(case: &str, alerts: &[Alert<'_>]) -> Result<[Value; 2]> {
     let (mut quiet, mut firing) = (Vec::new(), Vec::new());
     for line in lines {
         let [series, quiet_values, firing_values] = cells(line)?;
-        let series = series.replace('{', &format!("{{{SELECTOR},"));
+        let (metric, rest) = series.split_once('{').with_context(|| format!("{series} lacks braces"))?;
+        let series = format!("{metric}{{{},{rest}", selector(metric));
         quiet.push(json!({ "series": series, "values": quiet_values }));
         firing.push(json!({ "series": series, "values": firing_values }));
     }

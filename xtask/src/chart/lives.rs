@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{release::Release, sets::templates};
+use super::{release::Release, render::BACKUP, sets::templates};
 use crate::{control_plane::Cluster, skew};
 
 /// What the autoscaler or a controller does is done by then.
@@ -18,13 +18,14 @@ type Life = (&'static str, fn(&Release<'_>, &str) -> Result<()>);
 
 /// Names of those that need the published chart begin so.
 const PUBLISHED: &str = "published";
-const LIVES: [Life; 8] = [
+const LIVES: [Life; 9] = [
     ("scaler", an_autoscaler_that_is_turned_on_ends_no_worker),
     ("born-scaled", a_rollback_leaves_the_number_to_the_autoscaler),
     ("certificate", a_rollback_leaves_the_certificate),
     ("shrink", members_that_may_vote_are_not_lost),
     ("by-hand", a_change_by_hand_can_be_overruled),
     ("to-tls", the_check_speaks_plaintext_to_nodes_without_tls),
+    ("backups", the_volume_of_backups_outlives_a_restore),
     (PUBLISHED, a_release_of_the_published_chart_goes_on),
     ("published-values", values_of_the_published_chart_are_reused),
 ];
@@ -158,21 +159,39 @@ fn the_check_speaks_plaintext_to_nodes_without_tls(release: &Release<'_>, _: &st
     Ok(())
 }
 
+/// docs/operate/restore.md uninstalls, deletes the release's volumes by their label, and installs again.
+fn the_volume_of_backups_outlives_a_restore(release: &Release<'_>, _: &str) -> Result<()> {
+    let install = || -> Result<Value> {
+        release.helm(&["install", "game", "helm/millet", "--set", BACKUP])?;
+        Ok(release.get(&["pvc", "game-millet-backup"])?["metadata"].take())
+    };
+    let first = install()?;
+    release.helm(&["uninstall", "game"])?;
+    release.kubectl(&["delete", "pvc", "-l", "app.kubernetes.io/instance=game", "--wait=false"])?;
+    let second = install()?;
+    let is_kept = second["uid"] == first["uid"] && second["deletionTimestamp"].is_null();
+    ensure!(is_kept, "a restore deletes the backups");
+    Ok(())
+}
+
 /// With `--reuse-values` helm reads no default of the new chart.
 fn values_of_the_published_chart_are_reused(release: &Release<'_>, old: &str) -> Result<()> {
-    let reuse = |values| upgrade_with(release, &["--reuse-values"], values);
+    let reuse = |values: &str| upgrade_with(release, &["--reuse-values"], values);
     release.helm(&["install", "game", old])?;
     reuse("")?;
     let members = templates(release)?;
     reuse("gateway.enabled=true")?;
     ensure!(replicas(release, "game-millet-gateway")? == 2, "there are not two gateways");
     ensure!(templates(release)?.starts_with(&members), "turning gateways on restarts the members");
-    let values = "gateway.enabled=true,gateway.autoscaling.enabled=true,gateway.service.type=NodePort";
-    reuse(values)?;
+    let values = format!(
+        "{BACKUP},monitoring.rules=true,gateway.enabled=true,gateway.autoscaling.enabled=true,\
+         gateway.service.type=NodePort"
+    );
+    reuse(&values)?;
     let reused = release.helm(&["get", "manifest", "game"])?;
-    upgrade(release, values)?;
+    upgrade(release, &values)?;
     let is_same = release.helm(&["get", "manifest", "game"])? == reused;
-    ensure!(is_same, "values.yaml has a default that reused values lack; see templates/_gateway.tpl");
+    ensure!(is_same, "values.yaml has a default that reused values lack; see _gateway.tpl and _backup.tpl");
     Ok(())
 }
 

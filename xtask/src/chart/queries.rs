@@ -10,6 +10,10 @@ use super::Chart;
 
 /// What `SEL` becomes in the gate's renders.
 pub const SELECTOR: &str = r#"namespace="play",service="game-millet-admin""#;
+/// What `BACKUP_JOB` becomes.
+const BACKUP_SELECTOR: &str = r#"namespace="play",cronjob="game-millet-backup""#;
+/// The series of kube-state-metrics that queries may name.
+const CRON_JOB_SERIES: [&str; 2] = ["kube_cronjob_created", "kube_cronjob_status_last_successful_time"];
 /// Words that a list of labels follows.
 const GROUPINGS: [&str; 4] = ["by", "without", "on", "ignoring"];
 const AGGREGATIONS: [&str; 5] = ["sum", "min", "max", "avg", "count"];
@@ -18,6 +22,7 @@ const OPERATORS: [&str; 7] = ["and", "or", "unless", "bool", "offset", "group_le
 /// The series that a node has, by name.
 pub struct Metrics(BTreeMap<String, Series>);
 
+#[derive(Default)]
 struct Series {
     labels: BTreeSet<String>,
     /// The words of its description, which include the values of its labels.
@@ -34,6 +39,7 @@ impl Metrics {
             reasons.context("protocol.md has no reasons")?.lines().filter(|line| line.starts_with("| `"));
         let refusals = metrics.0.get_mut("millet_client_refusals_total").context("no metric of refusals")?;
         refusals.words = rows.filter_map(|row| words(row).next()).collect();
+        metrics.0.extend(CRON_JOB_SERIES.map(|name| (name.to_owned(), Series::default())));
         Ok(metrics)
     }
 
@@ -93,7 +99,8 @@ impl Metrics {
 impl Series {
     /// Checks the braces at the start of `text`, and returns what follows them.
     fn check_selector<'a>(&self, name: &str, text: &'a str) -> Result<&'a str> {
-        let inside = text.strip_prefix('{').and_then(|text| text.strip_prefix(SELECTOR)?.split_once('}'));
+        let inside =
+            text.strip_prefix('{').and_then(|text| text.strip_prefix(selector(name))?.split_once('}'));
         let (matchers, rest) =
             inside.with_context(|| format!("{name} lacks SEL, so it reads every cluster"))?;
         for matcher in matchers.split(',').skip(1) {
@@ -106,6 +113,11 @@ impl Series {
         }
         Ok(rest)
     }
+}
+
+/// The labels that select this release's series of a metric.
+pub fn selector(metric: &str) -> &'static str {
+    if CRON_JOB_SERIES.contains(&metric) { BACKUP_SELECTOR } else { SELECTOR }
 }
 
 fn is_word(c: char) -> bool {

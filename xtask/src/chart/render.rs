@@ -7,6 +7,9 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 
+/// Turns backups on where there are no tokens.
+pub const BACKUP: &str = "backup.enabled=true,auth.adminPermission=operate";
+
 /// Names of renders, and the values that differ from the defaults. The CA that helm makes differs every time, so that
 /// certificates come from elsewhere here.
 pub const MATRIX: &[(&str, &[&str])] = &[
@@ -23,6 +26,7 @@ pub const MATRIX: &[(&str, &[&str])] = &[
             "auth.jwtAudience=game",
             "auth.toolsSecret=tools",
             "buildCheck={my-game,check}",
+            "backup.enabled=true",
             "postgres.url=postgres://millet@db/game",
             "postgres.passwordSecret=db-app",
             "postgres.caSecret=db-ca",
@@ -33,7 +37,17 @@ pub const MATRIX: &[(&str, &[&str])] = &[
             "monitoring.dashboard=true",
         ],
     ),
-    ("dev", &["dev=true", "replicas=1", "persistence.enabled=false", "tls.enabled=false"]),
+    (
+        "dev",
+        &[
+            "dev=true",
+            "replicas=1",
+            "persistence.enabled=false",
+            "tls.enabled=false",
+            BACKUP,
+            "backup.existingClaim=own",
+        ],
+    ),
     (
         "gateway",
         &[
@@ -59,6 +73,8 @@ pub const MONITORED: &[&str] = &[
     "tls.source=secret,tls.secretName=own",
     "gateway.enabled=true,gateway.jwtSecret=players,gateway.jwtAudience=game",
     "monitoring.rules=true,monitoring.dashboard=true",
+    BACKUP,
+    "backup.maxAgeHours=1",
 ];
 
 /// Values that would end badly, and words of the reason that must be given.
@@ -75,6 +91,13 @@ const REFUSED: &[(&[&str], &str)] = &[
     (&["postgres.url=postgres://me@db/game", "postgres.urlSecret=db"], "both name the database"),
     (&["postgres.passwordSecret=db"], "the members would keep the state"),
     (&["buildCheck={my-game,check}"], "needs the permission operate"),
+    (&["backup.enabled=true"], "backups need the permission operate"),
+    (&[BACKUP, "auth.tokensSecret=tokens", "preUpgradeCheck=false"], "backups need a token"),
+    (&[BACKUP, "auth.toolsSecret=tools", "tls.enabled=false"], "no token in plaintext"),
+    (&[BACKUP, "backup.keep=0"], "backup.keep is 0; set 1 or more"),
+    (&[BACKUP, "backup.schedule=0 0 3 * * *"], "five fields"),
+    (&[BACKUP, "backup.size=20"], "backup.size is 20; write a unit"),
+    (&[BACKUP, "backup.existingClaim=own", "backup.storageClass=cold"], "set one of them"),
     (&["pod.uid=0"], "uid"),
     (&["auth.tokensSecret=tokens"], "auth.toolsSecret is empty"),
     (

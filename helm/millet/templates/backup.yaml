@@ -1,0 +1,54 @@
+{{- with include "millet.backup" . | fromJson }}
+{{- $name := printf "%s-backup" (include "millet.fullname" $) }}
+{{- /* Not the admin service: it also leads to workers and gateways, which make no backups. */}}
+{{- $members := include "millet.members" $ | replace (printf ":%s" (include "millet.port" "peer")) (printf ":%s" (include "millet.port" "admin")) }}
+{{- $command := concat (include "millet.ctl" $ | fromJsonArray) (list "--admin" $members "meta" "backup" "/backups" "--keep" (int .keep | toString)) }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}
+  labels: {{- include "millet.labels" $ | nindent 4 }}
+spec:
+  schedule: {{ quote .schedule }}
+  timeZone: {{ quote .timeZone }}
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1
+  failedJobsHistoryLimit: 1
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: {{ mul .timeoutMinutes 60 }}
+      template: {{- include "millet.backup.pod" (dict "root" $ "component" "backup" "command" $command) | nindent 8 }}
+{{- if not .existingClaim }}
+---
+# Outlives the release. It lacks the label app.kubernetes.io/instance, by which a restore deletes the members' volumes.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $name }}
+  labels:
+    app.kubernetes.io/name: {{ $.Chart.Name }}
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/managed-by: {{ $.Release.Service }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with .storageClass }}
+  storageClassName: {{ quote . }}
+  {{- end }}
+  resources: { requests: { storage: {{ .size }} } }
+---
+{{- $template := include "millet.backup.pod" (dict "root" $ "component" "backup-bind" "command" (list "milletctl" "--version")) }}
+# Only mounts the volume. Many storage classes bind a claim when a pod first uses it, and `helm --wait` waits for that.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-bind-{{ sha256sum $template | trunc 8 }}
+  labels: {{- include "millet.labels" $ | nindent 4 }}
+spec:
+  backoffLimit: 3
+  activeDeadlineSeconds: 3600
+  template: {{- $template | nindent 4 }}
+{{- end }}
+{{- end }}
