@@ -19,6 +19,7 @@ mod postgres;
 mod rank;
 mod ranking;
 mod reach;
+mod rewards;
 mod seasons;
 mod tokens;
 #[expect(dead_code, reason = "the manual shows it as a program, with its `main`")]

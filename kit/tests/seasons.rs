@@ -107,7 +107,7 @@ async fn a_removal_between_two_steps_of_rewards_skips_nobody() {
     board.import((1..=102).map(|n| (n.to_string(), -n)).collect()).await.unwrap();
     board.reset(1).await.unwrap();
     let rewarded = eventually(async || judge.matches().await.ok().filter(|all| all.len() >= 3)).await;
-    assert_eq!(rewarded, ["100 as 100", "101 as 100", "102 as 101"]);
+    assert_eq!(rewarded, ["100 as 100", "101 as 101", "102 as 102"]);
 }
 
 #[tokio::test(start_paused = true)]
