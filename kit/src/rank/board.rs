@@ -34,7 +34,7 @@ pub struct Winner {
     pub season: u64,
     /// When, in milliseconds since 1970. A scheduled end is the same on every key of the board, unlike `season`.
     pub ended_ms: u64,
-    /// The user's place in it.
+    /// The user's place in it. The rank also counts winners who were removed after their reward, so no two get the same.
     pub place: Place,
 }
 

@@ -7,6 +7,10 @@ use super::{
     tree::{Position, Root},
 };
 
+/// Places that one step rewards. They share the 4 MiB of a turn's sends. [`Season::rewards_sent`] needs the same number
+/// in every build.
+pub(super) const REWARD_PLACES: u64 = 10;
+
 /// A part of a season. Each entry is in one, and all in memory are ahead of all in the tree.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Home {
@@ -22,6 +26,9 @@ pub(super) struct Season {
     pub ended_ms: Option<u64>,
     /// The index of the next entry to reward; `None` when all rewards are sent.
     pub next_reward: Option<u64>,
+    /// Users who were removed after their reward, while others still waited. Their ranks stay paid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    removed_winner_count: Option<u64>,
     /// Null while `packed` has it. So 0.1.1, which would see only the tree, fails to activate the board.
     update_count: Option<u64>,
     /// It falls behind when 0.1.1 makes an update, which the index does not hear of.
@@ -38,6 +45,7 @@ impl Season {
             is_lowest_first,
             ended_ms: None,
             next_reward: Some(0),
+            removed_winner_count: None,
             update_count: Some(0),
             tracked_count: 0,
             packed: None,
@@ -75,6 +83,20 @@ impl Season {
             (_, Some(head)) if head.is_retired => false,
             (Home::Memory, _) => self.root.entry_count() == 0,
             (Home::Tree, packed) => packed.is_none(),
+        }
+    }
+
+    /// How many ranks are paid, if the entry at the index `next` waits for its reward.
+    pub fn rewards_sent(&self, next: u64) -> u64 {
+        // 0.1.1 does not count the winners that it removes. Only the last step is short, so rounding up finds up to nine.
+        (next + self.removed_winner_count.unwrap_or_default()).next_multiple_of(REWARD_PLACES)
+    }
+
+    /// The entries behind `index` have moved up. The rewards must neither skip one of them nor repeat a rank.
+    pub fn record_removal(&mut self, index: u64) {
+        if let Some(next) = self.next_reward.filter(|next| index < *next) {
+            self.next_reward = Some(next - 1);
+            *self.removed_winner_count.get_or_insert(0) += 1;
         }
     }
 

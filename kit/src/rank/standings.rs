@@ -173,8 +173,7 @@ impl Standings {
             self.packed.remove(number, head, user);
         }
         self.finish(season);
-        // Those behind move up, and the rewards must not skip one of them.
-        season.next_reward = season.next_reward.map(|next| next - u64::from(index < next));
+        season.record_removal(index);
         Ok(true)
     }
 

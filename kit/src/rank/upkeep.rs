@@ -6,9 +6,10 @@ use futures::future::try_join_all;
 use millet::{prelude::*, reminders::Schedule};
 
 use super::{
-    Rank, RankService, Winner,
+    Place, Rank, RankService, Winner,
     calendar::{Cron, Indexed},
     declared, index, rank,
+    season::REWARD_PLACES,
 };
 use crate::{
     KitError,
@@ -16,8 +17,6 @@ use crate::{
 };
 
 const REMINDER: &str = "reset";
-/// Places that one step rewards. They share the 4 MiB of a turn's sends.
-const REWARD_PLACES: u64 = 10;
 /// Entries that one step adds to the index.
 const INDEX_ENTRIES: usize = 2_000;
 /// A repair that has failed is retried after this time.
@@ -93,8 +92,9 @@ impl Rank {
             .find_map(|(number, season)| Some((*number, season.next_reward?)));
         let Some((number, next)) = owing else { return Ok(false) };
         let season = self.seasons.get_mut(&number).expect("it was just found");
-        let limit = board.rewarded_places.saturating_sub(next).min(REWARD_PLACES);
-        let places = self.standings.places(season, next, limit as usize).await?;
+        let sent = season.rewards_sent(next);
+        let owed = board.rewarded_places.saturating_sub(sent);
+        let places = self.standings.places(season, next, owed.min(REWARD_PLACES) as usize).await?;
         let users = Vec::from_iter(places.iter().map(|place| ctx.user(&place.user)));
         let statuses = try_join_all(users.iter().map(|user| user.status())).await?;
         if let Some(banned) = statuses.iter().position(|status| status.ban.is_some()) {
@@ -103,11 +103,11 @@ impl Rank {
             index::remove(ctx, vec![(number, places[banned].user.clone())])?;
             return Ok(true);
         }
-        season.next_reward = places.last().map(|last| last.rank).filter(|rank| *rank < board.rewarded_places);
+        season.next_reward = places.last().map(|last| last.rank).filter(|_| owed > REWARD_PLACES);
         let ended_ms = season.ended_ms.unwrap_or_default();
-        places
-            .into_iter()
-            .try_for_each(|place| (board.reward)(ctx, Winner { season: number, ended_ms, place }))?;
+        for (place, rank) in places.into_iter().zip(sent + 1..) {
+            (board.reward)(ctx, Winner { season: number, ended_ms, place: Place { rank, ..place } })?;
+        }
         Ok(true)
     }
 
