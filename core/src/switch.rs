@@ -218,11 +218,27 @@ pub enum Rule {
     Q11,
     /// They also stay until every read that began earlier has returned.
     Q11Reads,
+    /// A checkpoint's rows and checksums are synced before it is named.
+    S1,
+    /// The log is purged only up to a checkpoint.
+    S1Purge,
+    /// What the engine reads is checked against stored checksums.
+    S2,
+    /// A pinned view keeps the old values of rows that change.
+    S3,
+    /// A second engine replaces the first only when it is whole.
+    S3Switch,
+    /// A lone member keeps a snapshot file.
+    S4,
+    /// Snapshot files stay until the feature level of checkpoints.
+    S5,
+    /// A patch is applied only to the value that it was made for.
+    PatchBase,
 }
 
 impl Rule {
     /// Every rule that can be switched off.
-    pub const ALL: [Rule; 106] = [
+    pub const ALL: [Rule; 114] = [
         Rule::R1,
         Rule::R2,
         Rule::R3,
@@ -329,6 +345,14 @@ impl Rule {
         Rule::Q10Calls,
         Rule::Q11,
         Rule::Q11Reads,
+        Rule::S1,
+        Rule::S1Purge,
+        Rule::S2,
+        Rule::S3,
+        Rule::S3Switch,
+        Rule::S4,
+        Rule::S5,
+        Rule::PatchBase,
     ];
 
     /// The name that `MILLET_RULE_OFF` uses.

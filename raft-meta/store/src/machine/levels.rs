@@ -25,5 +25,8 @@ pub const RESHARD_LEVEL: u32 = 9;
 /// From this feature level on, a commit of several grains may have `limits::TRANSACTION_PARTS` parts.
 pub const WIDE_COMMIT_LEVEL: u32 = 9;
 
+/// From this feature level on, a member on redb keeps no snapshot file of the `state` group (S5).
+pub const CHECKPOINT_LEVEL: u32 = 10;
+
 /// The highest feature level this build can apply. A member that meets a higher one stops (R24).
-pub const FEATURE_LEVEL: u32 = RESHARD_LEVEL;
+pub const FEATURE_LEVEL: u32 = CHECKPOINT_LEVEL;
