@@ -45,6 +45,11 @@ pub trait GroupMachine: Send + 'static {
 
     /// Replaces everything by a snapshot's content.
     fn restore(&mut self, applied: Applied, content: Box<dyn io::Read + Send>) -> io::Result<()>;
+
+    /// Goes on from what its storage holds, after that was replaced.
+    fn reopen(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// A snapshot of a machine, ready to be written out.

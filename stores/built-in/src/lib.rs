@@ -2,7 +2,7 @@
 //! `state`. Grains reach every store through the trait `millet_core::store::StateStore`.
 //!
 //! - `group`: what a Raft group needs of the deterministic machine that it replicates.
-//! - `engine`: sled and redb, as caches of snapshot and log.
+//! - `engine`: sled, a cache of snapshot and log, and redb, which has checkpoints.
 //! - `state`: the machine. It checks floors and versions, and writes to an engine.
 
 pub mod engine;

@@ -1,4 +1,4 @@
-//! Copies a closed engine's folder for reading. Opening the original would remove its seal.
+//! Copies the folder of an engine that does not run. Opening the original would change it.
 
 use std::{
     io::{self, ErrorKind},
@@ -14,8 +14,8 @@ const FOLDERS: [&str; 3] = ["", "db", "db/blobs"];
 /// Bytes copied at once.
 const CHUNK: usize = 256 * 1024;
 
-/// Copies every file of a closed engine into the empty folder `to`. Nothing is synced: the copy serves only this
-/// process, and is checked against its seal when it is opened.
+/// Copies every file of an engine into the empty folder `to`. Nothing is synced: the copy serves only this
+/// process, and is checked as the original would be.
 pub fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     for folder in FOLDERS {
         let (from, to) = (from.join(folder), to.join(folder));
@@ -36,7 +36,7 @@ pub fn remove_copy(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn names(disk: &dyn Disk, folder: &Path) -> io::Result<Option<Vec<String>>> {
+pub(super) fn names(disk: &dyn Disk, folder: &Path) -> io::Result<Option<Vec<String>>> {
     match disk.list(folder) {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
         names => names.map(Some),

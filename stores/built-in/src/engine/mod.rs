@@ -1,13 +1,15 @@
-//! The key-value engines of the `state` group: sled and redb, chosen by a setting and tested by one suite. An engine is
-//! a cache of snapshot file and log (R19). Its content is reused only if it is unchanged since a clean close. Otherwise
-//! the engine starts empty, without a mark, and is rebuilt. A member puts a `memtable` in front of it.
+//! The key-value engines of the `state` group: sled and redb, chosen by a setting and tested by one suite. A member
+//! puts a write buffer in front of either.
+//!
+//! - sled is a cache of snapshot file and log (R19). Unless it is unchanged since a clean close, it starts empty.
+//! - redb has checkpoints (S1–S3). It starts from the last one, after a crash too, unless it is damaged.in front of it.
 //!
 //! Not here: what keys and values mean (`state`), and how a member recovers (`snapshot`).
 
 #![cfg_attr(not(feature = "engines"), allow(unused, reason = "the engines use it"))]
 
-#[cfg(feature = "engines")]
-mod blocks;
+mod changes;
+mod checkpointing;
 mod copy;
 #[cfg(feature = "engines")]
 mod extents;
@@ -23,7 +25,7 @@ mod values;
 use std::{io, path::Path, str::FromStr, sync::Arc};
 
 use bytes::Bytes;
-use millet_core::world::Disk;
+use millet_core::world::{Disk, Threads};
 
 pub use self::{
     copy::{copy, remove_copy},
@@ -62,12 +64,46 @@ pub trait Engine: Send + Sync + 'static {
     }
     /// The mark of the last `apply` that had one.
     fn mark(&self) -> io::Result<Option<Bytes>>;
-    /// Makes everything so far durable. That alone does not make a later process use it: see [`Engine::close`].
+    /// Makes everything so far durable. Without checkpoints, a later process uses it only after [`Engine::close`].
     fn guard(&self) -> io::Result<()>;
     /// Removes everything, the mark included.
     fn wipe(&self) -> io::Result<()>;
-    /// Makes everything durable and writes the seal, so that the next process reuses it. Must be the last call.
+    /// Makes everything durable, so that the next process reuses it. Must be the last call.
     fn close(&self) -> io::Result<()>;
+    /// Its checkpoints, if it survives a crash.
+    fn checkpoints(&self) -> Option<Arc<dyn Checkpoints>> {
+        None
+    }
+}
+
+/// The durable part of an engine that survives a crash. It lacks what is still in a write buffer.
+pub trait Checkpoints: Send + Sync {
+    /// Fails if the files have failed or were found damaged, on whichever thread.
+    fn check(&self) -> io::Result<()>;
+    /// The bytes of all keys and values.
+    fn bytes(&self) -> u64;
+    /// A view of the newest checkpoint.
+    fn pin(&self) -> io::Result<Box<dyn View>>;
+    /// An empty second engine in the same folder.
+    fn stage(self: Arc<Self>) -> io::Result<Box<dyn Staged>>;
+    /// Ends all writing, as a crash would, so that the folder can be opened again.
+    fn release(&self);
+}
+
+/// The rows of one checkpoint, whatever changes later (S3).
+pub trait View: Send {
+    /// The checkpoint's mark.
+    fn mark(&self) -> Option<Bytes>;
+    /// The next rows in key order, which may be none. `None` at the end.
+    fn next_page(&mut self) -> io::Result<Option<Vec<(Bytes, Bytes)>>>;
+}
+
+/// A second engine that is being filled (S3). Dropping it removes its files.
+pub trait Staged: Send {
+    /// Adds rows.
+    fn put(&mut self, puts: &[Put]) -> io::Result<()>;
+    /// Replaces the first engine, atomically and durably. A write buffer in front of that must be empty.
+    fn switch(self: Box<Self>, mark: Option<&[u8]>) -> io::Result<()>;
 }
 
 /// Which engine; a node's setting.
@@ -81,6 +117,21 @@ pub enum EngineKind {
     Redb,
 }
 
+impl EngineKind {
+    /// The engine that the folder has files of, or else this one.
+    pub fn or_found(self, disk: &dyn Disk, dir: &Path) -> io::Result<Self> {
+        let names = |dir: &Path| copy::names(disk, dir).map(Option::unwrap_or_default);
+        let (own, has_sled) = (names(dir)?, !names(&dir.join("db"))?.is_empty());
+        let has = |prefix| own.iter().any(|name| name.starts_with(prefix));
+        // Builds without checkpoints followed the setting, and left the other engine's files.
+        Ok(match (has("rows-"), has("state.redb"), has_sled) {
+            (true, _, _) | (false, true, false) => Self::Redb,
+            (false, false, true) => Self::Sled,
+            (false, true, true) | (false, false, false) => self,
+        })
+    }
+}
+
 impl FromStr for EngineKind {
     type Err = String;
     fn from_str(s: &str) -> Result<Self, String> {
@@ -92,8 +143,8 @@ impl FromStr for EngineKind {
     }
 }
 
-/// Opens the engine in `dir` (a folder of its own), which caches up to `cache_bytes` in memory. Content that was not
-/// closed, or is not what was closed, is removed with a warning: the engine is then empty and has no mark.
+/// Opens the engine in `dir` (a folder of its own), which caches up to `cache_bytes` in memory. Content that cannot be
+/// trusted is given up with a warning: the engine is then empty and has no mark.no mark.
 #[cfg(feature = "engines")]
 pub fn open(
     kind: EngineKind,
@@ -107,7 +158,15 @@ pub fn open(
     })
 }
 
-/// Whether the folder was left by a clean close, of whichever engine: [`open`] may find rows in it. Changes nothing.
+/// Puts the write buffer that suits the engine in front of it. It holds about `limit` bytes of changes.
+pub fn buffered(engine: Arc<dyn Engine>, limit: usize, threads: Arc<dyn Threads>) -> Arc<dyn Engine> {
+    match engine.checkpoints() {
+        Some(checkpoints) => Arc::new(checkpointing::Checkpointing::over(engine, checkpoints, limit, threads)),
+        None => Arc::new(Memtable::over(engine, limit)),
+    }
+}
+
+/// Whether sled's folder was left by a clean close: [`open`] may find rows in it. Changes nothing.
 pub fn was_closed(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
     Ok(seal::read(disk, dir)?.is_some())
 }

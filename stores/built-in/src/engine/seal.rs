@@ -1,8 +1,8 @@
-//! The marker file `life`, which only a clean close writes. It holds a seal: a digest of the closed content. Opening
+//! sled's marker file `life`, which only a clean close writes. It holds a seal: a digest of the closed content. Opening
 //! removes the marker before any change, so a kill, a power cut, a failed sync or a full disk leaves none. An engine
 //! without a matching marker is rebuilt from snapshot and log (R19).
 //!
-//! Each engine defines its own seal. Markers of the first format have no seal and never match.
+//! Markers of the first format have no seal and never match.
 
 use std::{
     io::{self, ErrorKind},
@@ -12,7 +12,6 @@ use std::{
 use millet_core::world::Disk;
 
 const MARKER: &str = "life";
-const TEMPORARY: &str = "life.tmp";
 /// Names format and version; the seal follows.
 const CLEAN: &str = "clean/2 ";
 
@@ -35,12 +34,17 @@ pub(super) fn clear(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
 
 /// Writes the marker. Everything that the seal covers must be durable already.
 pub(super) fn write(disk: &dyn Disk, dir: &Path, seal: &str) -> io::Result<()> {
-    let temporary = dir.join(TEMPORARY);
+    replace_file(disk, dir, MARKER, format!("{CLEAN}{seal}\n").as_bytes())
+}
+
+/// Replaces a small file, atomically and durably.
+pub(super) fn replace_file(disk: &dyn Disk, dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    let temporary = dir.join(format!("{name}.tmp"));
     remove_file(disk, &temporary)?;
     let file = disk.create(&temporary, 0)?;
-    file.write_at(0, format!("{CLEAN}{seal}\n").as_bytes())?;
+    file.write_at(0, bytes)?;
     file.sync_data()?;
-    disk.rename(&temporary, &dir.join(MARKER))?;
+    disk.rename(&temporary, &dir.join(name))?;
     disk.sync_dir(dir)
 }
 

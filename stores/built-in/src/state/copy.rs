@@ -29,8 +29,8 @@ const OLD_VALUES_MEMORY_DIVISOR: u64 = 4;
 /// The memory counted for each key in `Copy::done`.
 const KEY_BYTES: usize = 128;
 /// Bytes put into an engine at once when it is filled.
-const FILL_BYTES: usize = 4 << 20;
-const END: u32 = u32::MAX;
+pub(super) const FILL_BYTES: usize = 4 << 20;
+pub(super) const END: u32 = u32::MAX;
 /// No fault of the disk: see [`SnapshotSource::write_to`].
 const SUPERSEDED: io::ErrorKind = io::ErrorKind::ResourceBusy;
 
@@ -41,7 +41,7 @@ pub(super) struct Copied {
     before_bytes: usize,
     /// Copies under way.
     copies: Mutex<BTreeMap<u64, Copy>>,
-    /// Whether the engine is half filled, and so would report existing state as missing. Write-locked during `fill`,
+    /// Whether the engine is half filled, and so would report existing state as missing. Write-locked during `replace`,
     /// and stays true if that fails.
     half: RwLock<bool>,
 }
@@ -99,7 +99,7 @@ impl Copied {
         Ok(Source { of: self.clone(), id, applied })
     }
 
-    /// Blocks `fill` while the guard is held. Waits for a running `fill`, and fails if the last one failed.
+    /// Blocks `replace` while the guard is held. Waits for a running one, and fails if the last one failed.
     pub fn whole(&self) -> io::Result<RwLockReadGuard<'_, bool>> {
         let half = self.half.read();
         if *half {
@@ -110,9 +110,8 @@ impl Copied {
         Ok(half)
     }
 
-    /// Replaces everything by a copy's content. The content is read to its end, where its file's checksum is verified.
-    /// The mark is written last, so a half filled engine has none.
-    pub fn fill(&self, mark: &[u8], content: &mut dyn Read) -> io::Result<()> {
+    /// Runs `work`, which replaces all rows, while nobody reads.
+    pub fn replace(&self, work: impl FnOnce(&dyn Engine) -> io::Result<()>) -> io::Result<()> {io::Result<()> {
         for copy in self.copies.lock().values_mut() {
             *copy = Copy {
                 broken: Some("the state was replaced while the snapshot was written"),
@@ -121,24 +120,30 @@ impl Copied {
         }
         let mut half = self.half.write();
         *half = true;
-        self.engine.wipe()?;
-        let (mut puts, mut bytes) = (Vec::new(), 0);
-        while let Some((key, value)) = read_row(content)? {
-            bytes += key.len() + value.len();
-            puts.push((key, Some(value)));
-            if bytes >= FILL_BYTES {
-                self.engine.apply(&puts, None)?;
-                (puts, bytes) = (Vec::new(), 0);
-            }
-        }
-        if io::copy(content, &mut io::sink())? > 0 {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "the snapshot goes on behind its last row",
-            ));
-        }
-        self.engine.apply(&puts, Some(mark))?;
+        work(&*self.engine)?;
         *half = false;
+        Ok(())
+    }
+}
+
+/// Replaces everything in an engine without checkpoints. The content is read to its end, where its file's checksum is
+/// verified. The mark is written last, so a half filled engine has none.
+pub(super) fn fill(engine: &dyn Engine, mark: &[u8], content: &mut dyn Read) -> io::Result<()> {
+    engine.wipe()?;
+    let (mut puts, mut bytes) = (Vec::new(), 0);
+    while let Some((key, value)) = read_row(content)? {
+        bytes += key.len() + value.len();
+        puts.push((key, Some(value)));
+        if bytes >= FILL_BYTES {
+            engine.apply(&puts, None)?;
+            (puts, bytes) = (Vec::new(), 0);
+        }
+    }
+    if io::copy(content, &mut io::sink())? > 0 {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot goes on behind its last row"));
+    }
+    engine.apply(&puts, Some(mark))
+}
         Ok(())
     }
 }

@@ -5,6 +5,7 @@
 //! It knows nothing of Raft, clocks or the network.
 
 mod apply;
+mod checkpoints;
 mod command;
 mod copy;
 mod draft;
@@ -37,6 +38,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 pub use self::{
     apply::decide,
+    checkpoints::{Checkpointer, Staging},
     command::{StateCommand, StateReply, StateResult, Unreadable},
     draft::is_over_quota,
     packed::PackedOp,
@@ -95,6 +97,11 @@ impl StateGroup {
     /// The engine, to guard or close it.
     pub fn engine(&self) -> Arc<dyn Engine> {
         self.rows.engine.clone()
+    }
+
+    /// The engine's checkpoints, if it has any.
+    pub fn checkpointer(&self) -> Option<Checkpointer> {
+        Some(Checkpointer { rows: self.rows.clone(), checkpoints: self.rows.engine.checkpoints()? })
     }
 
     /// Writes the changes so far and the mark of the last entry to the engine, atomically.
@@ -178,8 +185,18 @@ impl GroupMachine for StateGroup {
     }
 
     fn restore(&mut self, applied: Applied, mut content: Box<dyn Read + Send>) -> io::Result<()> {
-        self.rows.fill(&encode_mark(&applied), &mut content)?;
-        self.applied = applied;
+        if let Some(checkpointer) = self.checkpointer() {
+            let mut staging = checkpointer.stage()?;
+            io::copy(&mut content, &mut staging)?;
+            staging.switch(&applied)?;
+        } else {
+            self.rows.replace(|engine| copy::fill(engine, &encode_mark(&applied), &mut content))?;
+        }
+        self.reopen()
+    }
+
+    fn reopen(&mut self) -> io::Result<()> {
+        self.applied = applied(&*self.rows.engine)?;
         Ok(())
     }
 }
