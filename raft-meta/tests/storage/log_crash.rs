@@ -31,6 +31,11 @@ pub fn small() -> WalOptions {
     }
 }
 
+/// Segments of three blocks, so that a reused one holds old records behind the block being written.
+pub fn three_blocks() -> WalOptions {
+    WalOptions { first_segment_bytes: 12 << 10, segment_bytes: 12 << 10, ..small() }
+}
+
 pub fn wait(op: impl FnOnce(Done)) -> io::Result<()> {
     let (tell, told) = sync_channel(1);
     op(Box::new(move |r| tell.send(r).expect("the test waits")));
@@ -52,10 +57,11 @@ pub enum Step {
     Purge(u32, u64),
     Vote(u32),
     Committed(u32),
+    Roll,
     /// Closed and opened again.
     Restart,
 }
-use Step::{Append, Committed, Purge, Restart, Truncate, Vote};
+use Step::{Append, Committed, Purge, Restart, Roll, Truncate, Vote};
 
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct Kept {
@@ -107,6 +113,7 @@ pub fn carry_out(wal: &Wal, groups: &mut Groups, step: &Step, n: u64) -> io::Res
             wait(|d| wal.save_vote(GroupId(group), payload(n, 18), d))
         }
         Committed(group) => wait(|d| wal.save_committed(GroupId(group), payload(n, 25), d)),
+        Roll => wait(|d| wal.roll(d)),
         Restart => Ok(()),
     }
 }
@@ -153,6 +160,22 @@ pub fn script(sizes: &[usize]) -> Vec<Step> {
         Append(0, vec![size(3)]),
     ]);
     steps
+}
+
+/// With [`three_blocks`], these steps end in the first block of a reused file that is full of old records.
+pub fn until_reuse() -> Vec<Step> {
+    let full = Append(0, vec![960; 12]);
+    vec![full.clone(), full, Purge(0, 0), Append(0, vec![400]), Vote(0)]
+}
+
+/// Reused segments end in every way: by a batch that does not fit, full, by a roll, and by a restart.
+pub fn reuse_script() -> Vec<Step> {
+    let endings = [
+        vec![Append(0, vec![2_000; 2]), Truncate(0, 1), Append(0, vec![3_000; 3]), Purge(0, 0)],
+        vec![Roll],
+        vec![Restart],
+    ];
+    endings.into_iter().flat_map(|ending| until_reuse().into_iter().chain(ending)).collect()
 }
 
 /// A kind of log under test.
@@ -278,6 +301,15 @@ fn r20_the_log_keeps_what_it_acknowledged_when_the_power_goes_at_any_write() {
     let (crashes, wrong) = log.crash_everywhere(8);
     assert!(wrong.is_empty(), "{} of {crashes}: {:#?}", wrong.len(), &wrong[..wrong.len().min(5)]);
     assert!(crashes > 150, "every change of the disk: {crashes}");
+}
+
+#[test]
+fn r20_reused_segments_keep_what_was_acknowledged_when_the_power_goes_at_any_write() {
+    let steps = reuse_script();
+    let log = Subject { steps: &steps, options: &three_blocks, disk: &|d| Arc::new(d) };
+    let (crashes, wrong) = log.crash_everywhere(6);
+    assert!(wrong.is_empty(), "{} of {crashes}: {:#?}", wrong.len(), &wrong[..wrong.len().min(5)]);
+    assert!(crashes > 80, "every change of the disk: {crashes}");
 }
 
 #[test]

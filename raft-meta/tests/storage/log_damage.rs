@@ -5,11 +5,14 @@ use std::{path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
 use millet_core::world::Disk;
-use millet_raft_meta::log::{GroupId, LogEntry, LogError, LogStore, Wal};
+use millet_raft_meta::log::{GroupId, LogEntry, LogError, LogStore, Wal, WalOptions};
 use millet_testkit::{Cut, SimDisk, StdThreads};
 use parking_lot::Mutex;
 
-use crate::log_crash::{Groups, Step, carry_out, dir, found, payload, script, small, wait};
+use crate::log_crash::{
+    Groups, Step, carry_out, dir, found, payload, reuse_script, script, small, three_blocks, until_reuse,
+    wait,
+};
 
 fn open(disk: &SimDisk) -> Result<Wal, LogError> {
     Wal::open(Arc::new(disk.clone()), &StdThreads, dir(), small())
@@ -152,10 +155,53 @@ fn r20_a_tail_torn_at_any_byte_is_cut_and_nothing_before_it_is_lost() {
     }
 }
 
+#[test]
+fn r20_a_reused_segment_tells_old_records_from_a_torn_tail_and_from_damage() {
+    let (disk, mut groups) = (SimDisk::new(), Groups::new());
+    let wal = Wal::open(Arc::new(disk.clone()), &StdThreads, dir(), three_blocks()).unwrap();
+    for (n, step) in (1..).zip(&until_reuse()) {
+        carry_out(&wal, &mut groups, step, n).unwrap();
+    }
+    let file = segments(&disk).pop().unwrap();
+    let bytes = disk.read(&file).unwrap();
+    assert!(bytes[4096..].iter().any(|b| *b != 0), "old records follow");
+    let killed = open(&disk.fork()).unwrap();
+    assert_eq!(killed.torn_tail(), None);
+    assert_eq!(found(&killed).unwrap(), groups);
+
+    let records = records(&bytes);
+    let (.., last_batch) = *records.last().unwrap();
+    for (_, from, to, batch) in records {
+        for byte in from..to {
+            let bad = disk.fork();
+            bad.flip_bit(&file, byte as u64, (byte % 8) as u8);
+            let opened = open(&bad);
+            if batch == last_batch {
+                assert_eq!(opened.unwrap().torn_tail().map(|t| t.offset), Some(from as u64), "byte {byte}");
+            } else {
+                assert!(matches!(opened, Err(LogError::Damaged { .. })), "byte {byte}");
+            }
+        }
+    }
+
+    // The disk loses an acknowledged write, so the end mark is back in front of a later batch.
+    for n in [10, 11] {
+        carry_out(&wal, &mut groups, &Step::Append(0, vec![900]), n).unwrap();
+    }
+    let bad = disk.fork();
+    bad.open(&file).unwrap().write_at(0, &bytes[..1024]).unwrap();
+    assert!(matches!(open(&bad), Err(LogError::Damaged { .. })));
+}
+
 /// Every write meets a full disk once, every sync a failing one: the log stops, says which file and why,
 /// writes nothing more, and has everything acknowledged when there is space again.
 fn stops_at_every(fail: impl Fn(&SimDisk, u64), errno: &str) -> u64 {
-    let steps = script(&[1, 40, 130, 300, 511, 900]);
+    let reusing = stops_in(&reuse_script(), three_blocks, &fail, errno);
+    assert!(reusing > 25, "{reusing} failures with reused segments");
+    stops_in(&script(&[1, 40, 130, 300, 511, 900]), small, &fail, errno)
+}
+
+fn stops_in(steps: &[Step], sizes: fn() -> WalOptions, fail: &dyn Fn(&SimDisk, u64), errno: &str) -> u64 {
     for k in 0..100_000 {
         let disk = SimDisk::new();
         fail(&disk, k);
@@ -165,7 +211,7 @@ fn stops_at_every(fail: impl Fn(&SimDisk, u64), errno: &str) -> u64 {
             let tell = move |path: &std::path::Path, e: &std::io::Error| {
                 told.lock().push(format!("{}: {e}", path.display()))
             };
-            millet_raft_meta::log::WalOptions { on_fatal: Some(Arc::new(tell)), ..small() }
+            WalOptions { on_fatal: Some(Arc::new(tell)), ..sizes() }
         };
         let opened = || Wal::open(Arc::new(disk.clone()), &StdThreads, dir(), options());
         let names_it =
@@ -177,7 +223,7 @@ fn stops_at_every(fail: impl Fn(&SimDisk, u64), errno: &str) -> u64 {
                 failed = true;
             }
             Ok(mut wal) => {
-                for (n, step) in (1..).zip(&steps) {
+                for (n, step) in (1..).zip(steps) {
                     if matches!(step, Step::Restart) {
                         drop(wal);
                         if let Some(why) = told.lock().first() {

@@ -1,5 +1,6 @@
 //! The durable Raft log. All groups of a member share one log, so that one `fdatasync` commits for all of them.
 
+mod current;
 mod error;
 mod index;
 mod options;
@@ -73,7 +74,8 @@ pub trait LogStore: Send + Sync + 'static {
     fn bytes(&self, group: GroupId, range: Range<u64>) -> u64 {
         self.read(group, range).iter().flatten().map(|entry| entry.payload.len() as u64).sum()
     }
-    /// Begins a new file, so that purging all entries so far removes their bytes from the disk.
+    /// Begins a new file, so that purging all entries so far removes their bytes from the disk. No earlier file is
+    /// kept for reuse.
     fn roll(&self, done: Done) {
         done(Ok(()));
     }

@@ -4,6 +4,8 @@
 //! sync form a batch; batches are numbered without gaps over all segments. Every record's checksum
 //! (xxh3-64) covers its batch number and is seeded with the segment's incarnation. This detects both stale data in
 //! reused blocks and a lost batch (R20).
+//!
+//! Only the newest segment may end otherwise: in a reused file, an end mark and old bytes follow the records.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -105,12 +107,23 @@ pub(super) fn decode(from: &[u8], incarnation: u64) -> Option<Record<'_>> {
     })
 }
 
+/// The bytes at `offset` of a reused file that say that its records end there. They tell old bytes from a torn tail.
+pub(super) fn end_mark(incarnation: u64, offset: u64) -> [u8; 8] {
+    xxh3_64_with_seed(&offset.to_le_bytes(), incarnation).to_le_bytes()
+}
+
 /// Looks at every possible start in `from` (a multiple of 8) for a valid record of a batch above `batch`.
 pub(super) fn find_later(from: &[u8], incarnation: u64, batch: u64) -> Option<usize> {
+    let most_records = (from.len() / RECORD_HEADER) as u64;
     (0..from.len().saturating_sub(RECORD_HEADER - 1)).step_by(8).find(|&at| {
-        // The number is looked at first: a checksum over every false start would take minutes.
-        let found = u64_at(&from[at..], 16);
-        found > batch && found - batch < 1 << 32 && decode(&from[at..], incarnation).is_some()
+        // The fields are looked at first: a checksum over every false start would take minutes.
+        let start = &from[at..];
+        let found = u64_at(start, 16);
+        found > batch
+            && found - batch <= most_records
+            && u64::from(u32_at(start, 12)) < most_records
+            && matches!(start[37..RECORD_HEADER], [0 | 1, 0, 0])
+            && decode(start, incarnation).is_some()
     })
 }
 

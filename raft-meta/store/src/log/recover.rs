@@ -67,7 +67,7 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path, cache_limit: usize) -> Result
         if newest == Some(sequence) {
             make_durable(&*file, &bytes, &read).map_err(LogError::io(&path))?;
         }
-        segments.push(Segment::new(&read.header, path, file));
+        segments.push(Segment::new(&read.header, path, file.into()));
         (next_sequence, next_batch) = (sequence + 1, replay.batch.unwrap_or(1));
     }
     let torn = replay.torn.take();
@@ -166,6 +166,11 @@ impl Replay {
         let Some(used) = rest.iter().rposition(|b| *b != 0) else { return Ok(read) };
         if !newest {
             return Err(damaged(bad, format!("batch {batch} is unreadable, and later segments follow")));
+        }
+        if rest.starts_with(&record::end_mark(header.incarnation, read.end))
+            && record::find_later(rest, header.incarnation, batch.saturating_sub(1)).is_none()
+        {
+            return Ok(read); // the old bytes of a reused file
         }
         if let Some(later) = record::find_later(rest, header.incarnation, batch) {
             return Err(damaged(

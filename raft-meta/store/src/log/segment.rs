@@ -1,5 +1,5 @@
-//! Segment files: their names, how one is created, how a record is read. A segment appears under its name only
-//! when its header and first batch are durable, so that an unreadable header is always damage.
+//! Segment files: their names, how one is created or reused, how a record is read. A segment appears under its name
+//! only when its header and first batch are durable, so that an unreadable header is always damage.
 
 use std::{
     io,
@@ -15,12 +15,19 @@ use millet_core::world::{Disk, DiskFile, Threads};
 
 use super::{
     LogError,
+    current::Current,
     index::Location,
     record::{self, Header},
 };
 
-/// The suffix of unfinished files, which are removed at open.
+/// The suffix of unfinished files and spares, which are removed at open.
 const TEMPORARY: &str = ".tmp";
+/// At most so many purged segments wait for reuse, each with an open file. Further ones are deleted.
+const SPARE_COUNT: u64 = 16;
+/// The limit of all spares together: twice what a purge of a small store frees.
+const SPARE_BYTES: u64 = 128 << 20;
+/// With less free space than this, a purge returns its space to the file system.
+const FREE_BYTES: u64 = 1 << 30;
 
 /// The file of segment `sequence`.
 pub(super) fn path(dir: &Path, sequence: u64) -> PathBuf {
@@ -31,7 +38,7 @@ fn parse(name: &str) -> Option<u64> {
     u64::from_str_radix(name.strip_prefix("wal-")?.strip_suffix(".log")?, 16).ok()
 }
 
-/// The segments in `dir`, oldest first. Removes unfinished files.
+/// The segments in `dir`, oldest first. Removes unfinished files and spares.
 pub(super) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, LogError> {
     let mut found = Vec::new();
     for name in disk.list(dir).map_err(LogError::io(dir))? {
@@ -68,8 +75,8 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    pub fn new(header: &Header, path: PathBuf, file: Box<dyn DiskFile>) -> Self {
-        Self { sequence: header.sequence, incarnation: header.incarnation, path, file: file.into(), live: 0 }
+    pub fn new(header: &Header, path: PathBuf, file: Arc<dyn DiskFile>) -> Self {
+        Self { sequence: header.sequence, incarnation: header.incarnation, path, file, live: 0 }
     }
 }
 
@@ -79,7 +86,8 @@ pub(super) type Fatal = (PathBuf, io::Error);
 /// An empty file under its temporary name.
 type Blank = (PathBuf, Box<dyn DiskFile>);
 
-/// Creates empty files of the usual size in advance, because filling one with zeros takes longer than many commits.
+/// Provides the files of new segments. It reuses purged ones. Otherwise it creates empty files of the usual size in
+/// advance, because filling one with zeros takes longer than many commits.
 pub(super) struct Maker {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -87,6 +95,10 @@ pub(super) struct Maker {
     size: u64,
     incarnation: u64,
     made: u64,
+    /// Purged segments of the usual size, under temporary names.
+    spares: Vec<(PathBuf, Arc<dyn DiskFile>)>,
+    /// The first segment that may become a spare.
+    reuse_from: u64,
 }
 
 impl Maker {
@@ -123,24 +135,68 @@ impl Maker {
                 Some(take)
             }
         };
-        Ok(Self { disk, dir, ahead, size, incarnation, made: 0 })
+        Ok(Self { disk, dir, ahead, size, incarnation, made: 0, spares: Vec::new(), reuse_from: u64::MAX })
     }
 
     /// A new segment of at least `size` bytes that starts with `first`, already encoded for `header`.
     /// It is durable under its name when this returns, in the place of an earlier one of its sequence number.
-    pub fn make(&mut self, header: Header, first: &[u8], size: u64) -> Result<(Segment, u64), Fatal> {
-        let ((temporary, file), size) = self.blank(size)?;
-        let path = path(&self.dir, header.sequence);
-        let fill = || {
+    pub fn make(&mut self, header: Header, first: &[u8], size: u64) -> Result<(Segment, Current), Fatal> {
+        let (temporary, file, size, old_from) = if size <= self.size
+            && let Some((temporary, file)) = self.spares.pop()
+        {
+            (temporary, file, self.size, 0)
+        } else {
+            let ((temporary, file), size) = self.blank(size)?;
+            (temporary, Arc::<dyn DiskFile>::from(file), size, size)
+        };
+        let Header { sequence, incarnation, .. } = header;
+        let path = path(&self.dir, sequence);
+        let segment = Segment::new(&header, path.clone(), file.clone());
+        let mut current = Current { sequence, incarnation, path, file, used: 0, size, old_from };
+        let mut fill = || {
             let mut start = header.encode().to_vec();
             start.extend_from_slice(first);
-            file.write_at(0, &start)?;
-            file.sync_data()?;
-            self.disk.rename(&temporary, &path)?;
+            current.append(&mut start)?;
+            current.file.sync_data()?;
+            self.disk.rename(&temporary, &segment.path)?;
             self.disk.sync_dir(&self.dir)
         };
-        fill().map_err(|e| (path.clone(), e))?;
-        Ok((Segment::new(&header, path, file), size))
+        fill().map_err(|e| (segment.path.clone(), e))?;
+        Ok((segment, current))
+    }
+
+    /// Keeps a purged segment as a spare, or deletes it. Its name is durably gone before its file is written again.
+    pub fn retire(&mut self, mut segment: Segment) -> io::Result<()> {
+        let has_reader = Arc::get_mut(&mut segment.file).is_none();
+        if !has_reader
+            && segment.sequence >= self.reuse_from
+            && self.has_room_for_spare()
+            && segment.file.len()? == self.size
+        {
+            let spare =
+                self.dir.join(format!("spare-{:x}-{}{TEMPORARY}", self.incarnation, segment.sequence));
+            self.disk.rename(&segment.path, &spare)?;
+            self.spares.push((spare, segment.file));
+        } else {
+            self.disk.remove(&segment.path)?;
+        }
+        self.disk.sync_dir(&self.dir)
+    }
+
+    fn has_room_for_spare(&self) -> bool {
+        let count = self.spares.len() as u64 + 1;
+        count <= SPARE_COUNT
+            && count.saturating_mul(self.size) <= SPARE_BYTES
+            && self.disk.free_bytes(&self.dir).is_none_or(|free| free >= FREE_BYTES)
+    }
+
+    /// Deletes the spares, and reuses no segment before `sequence`. The next [`Self::make`] makes the deletion durable.
+    pub fn reuse_only_from(&mut self, sequence: u64) -> Result<(), Fatal> {
+        self.reuse_from = sequence;
+        for (path, _) in std::mem::take(&mut self.spares) {
+            self.disk.remove(&path).map_err(|e| (path, e))?;
+        }
+        Ok(())
     }
 
     fn blank(&mut self, size: u64) -> Result<(Blank, u64), Fatal> {

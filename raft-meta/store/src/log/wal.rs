@@ -55,10 +55,9 @@ impl Wal {
         let shared =
             Arc::new(Shared::new(found.index, found.segments, options.queue_bytes, options.on_fatal.clone()));
         let ahead = options.prepare_ahead.then_some(threads);
-        let maker =
-            Maker::new(disk.clone(), dir.to_owned(), options.segment_bytes, options.incarnation, ahead)
-                .map_err(LogError::io(dir))?;
-        let mut writer = Writer::new(disk, dir.to_owned(), shared.clone(), maker, options, lock);
+        let maker = Maker::new(disk, dir.to_owned(), options.segment_bytes, options.incarnation, ahead)
+            .map_err(LogError::io(dir))?;
+        let mut writer = Writer::new(shared.clone(), maker, options, lock);
         writer
             .start(found.next_sequence, found.next_batch)
             .map_err(|(path, source)| LogError::Io { path, source })?;

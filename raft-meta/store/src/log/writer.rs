@@ -1,18 +1,19 @@
 //! The writer thread: writes the queued operations as one batch, syncs once and notifies the callers.
 //! Batch n+1 is written only after the sync of batch n returned (R20).
 
-use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use bytes::Bytes;
-use millet_core::{sabotage, world::Disk};
+use millet_core::sabotage;
 
 use super::{
     Done, GroupId,
+    current::Current,
     index::{EntryRef, Freed, Location},
     options::WalOptions,
     queue::{Op, Shared},
     record::{self, Header, Kind, Record, SEGMENT_HEADER},
-    segment::{Fatal, Maker, Segment, read_record},
+    segment::{Fatal, Maker, read_record},
 };
 
 /// With more segments than this, the oldest one is compacted if it is sparse.
@@ -21,8 +22,6 @@ const CROWDED_SEGMENTS: usize = 4;
 const SPARSE_BYTES: u64 = 4 << 20;
 
 pub(super) struct Writer {
-    disk: Arc<dyn Disk>,
-    dir: PathBuf,
     shared: Arc<Shared>,
     maker: Maker,
     options: WalOptions,
@@ -46,16 +45,6 @@ struct Marks {
     committed: Option<Bytes>,
 }
 
-/// The segment being written.
-struct Current {
-    sequence: u64,
-    incarnation: u64,
-    path: PathBuf,
-    file: Arc<dyn millet_core::world::DiskFile>,
-    used: u64,
-    size: u64,
-}
-
 /// One record of a batch, before it is encoded.
 struct Line<'a> {
     kind: Kind,
@@ -75,14 +64,7 @@ impl<'a> Line<'a> {
 }
 
 impl Writer {
-    pub fn new(
-        disk: Arc<dyn Disk>,
-        dir: PathBuf,
-        shared: Arc<Shared>,
-        maker: Maker,
-        options: WalOptions,
-        lock: Box<dyn Send + Sync>,
-    ) -> Self {
+    pub fn new(shared: Arc<Shared>, maker: Maker, options: WalOptions, lock: Box<dyn Send + Sync>) -> Self {
         let durable = shared.with(|m| {
             m.index
                 .groups
@@ -100,8 +82,6 @@ impl Writer {
                 .collect()
         });
         Self {
-            disk,
-            dir,
             shared,
             maker,
             options,
@@ -118,6 +98,8 @@ impl Writer {
     /// Begins a new segment; recovered ones are never appended to. At this point everything in the index is durable.
     pub fn start(&mut self, sequence: u64, batch: u64) -> Result<(), Fatal> {
         self.next_batch = batch;
+        // Within one opening, incarnations differ and batch numbers rise, so no old record passes for a new one (R20).
+        self.maker.reuse_only_from(sequence)?;
         self.roll(sequence, self.options.first_segment_bytes, 0)?;
         self.reclaim_segments()
     }
@@ -155,7 +137,7 @@ impl Writer {
         }
         // Without a final batch, damage in the last acknowledged one would look like a torn tail.
         if self.shared.check().is_ok()
-            && let Err(fatal) = self.close()
+            && let Err(fatal) = self.close().and_then(|()| self.erase_purged())
         {
             self.stop(&fatal);
         }
@@ -211,11 +193,22 @@ impl Writer {
             }
         });
         if ops.iter().any(|op| matches!(op, Op::Roll)) {
+            self.erase_purged()?;
             self.roll(self.next_sequence(), self.options.segment_bytes, 0)?;
             // Moving the oldest entries now would carry them into the new segment.
             self.rolled = false;
         }
         Ok(())
+    }
+
+    /// Ends the current segment, and removes the purged entries that it and the spares still hold. The segments so far
+    /// will be deleted, so that reuse does not delay erasure.
+    fn erase_purged(&mut self) -> Result<(), Fatal> {
+        if let Some(current) = &mut self.current {
+            current.cut_old_bytes().map_err(|e| (current.path.clone(), e))?;
+        }
+        let next = self.next_sequence();
+        self.maker.reuse_only_from(next)
     }
 
     fn next_sequence(&self) -> u64 {
@@ -236,7 +229,7 @@ impl Writer {
         self.buffer.clear();
         encode(&mut self.buffer, current.incarnation, self.next_batch, lines);
         let began = self.options.syncs.as_ref().map(|syncs| syncs.clock.monotonic());
-        let written = current.file.write_at(at, &self.buffer);
+        let written = current.append(&mut self.buffer);
         let durable = written.and_then(|()| {
             sabotage!(LogSync, return Ok(()));
             current.file.sync_data()
@@ -245,7 +238,6 @@ impl Writer {
         if let (Some(syncs), Some(began)) = (&self.options.syncs, began) {
             syncs.times.record(syncs.clock.monotonic().saturating_sub(began));
         }
-        current.used += self.buffer.len() as u64;
         self.next_batch += 1;
         let segment = current.sequence;
         // One huge batch must not keep its memory for ever.
@@ -279,24 +271,19 @@ impl Writer {
     /// Goes on in a new segment of `size` bytes, or of more if the next batch needs it. It starts with everything that
     /// older segments hold besides entries, so that they can go.
     fn roll(&mut self, sequence: u64, size: u64, batch_bytes: usize) -> Result<(), Fatal> {
+        if let Some(full) = &mut self.current {
+            full.zero_old_bytes().map_err(|e| (full.path.clone(), e))?;
+        }
         let incarnation = self.options.incarnation.wrapping_add(sequence);
         let header = Header { sequence, incarnation, first_batch: self.next_batch };
         let mut first = Vec::new();
         self.encode_carried(&mut first, incarnation);
         let size = size.max((SEGMENT_HEADER + first.len() + batch_bytes) as u64);
-        let (segment, size) = self.maker.make(header, &first, size)?;
+        let (segment, current) = self.maker.make(header, &first, size)?;
         if !first.is_empty() {
             self.next_batch += 1;
         }
-        let (path, file) = (segment.path.clone(), segment.file.clone());
-        self.current = Some(Current {
-            sequence,
-            incarnation,
-            path,
-            file,
-            used: (SEGMENT_HEADER + first.len()) as u64,
-            size,
-        });
+        self.current = Some(current);
         self.shared.with(|m| m.segments.insert(sequence, segment));
         self.rolled = true;
         Ok(())
@@ -315,7 +302,7 @@ impl Writer {
         encode(to, incarnation, self.next_batch, &lines);
     }
 
-    /// Deletes segments without live entries, and compacts the oldest one if it is sparse.
+    /// Retires segments without live entries, and compacts the oldest one if it is sparse.
     fn reclaim_segments(&mut self) -> Result<(), Fatal> {
         self.remove_empty_segments()?;
         if std::mem::take(&mut self.rolled) {
@@ -329,12 +316,13 @@ impl Writer {
     /// Removes empty segments oldest first, each durably before the next, so that a crash leaves no gap.
     fn remove_empty_segments(&mut self) -> Result<(), Fatal> {
         let current = self.current.as_ref().map_or(0, |c| c.sequence);
-        while let Some(path) = self.shared.with(|m| {
+        while let Some(segment) = self.shared.with(|m| {
             let (sequence, _) = m.segments.first_key_value().filter(|(n, s)| **n < current && s.live == 0)?;
             let sequence = *sequence;
-            m.segments.remove(&sequence).map(|s: Segment| s.path)
+            m.segments.remove(&sequence)
         }) {
-            self.disk.remove(&path).and_then(|()| self.disk.sync_dir(&self.dir)).map_err(|e| (path, e))?;
+            let path = segment.path.clone();
+            self.maker.retire(segment).map_err(|e| (path, e))?;
         }
         Ok(())
     }
@@ -382,7 +370,8 @@ impl Writer {
             return Ok(());
         }
         // A full segment grows by this one batch.
-        let written = current.file.write_at(current.used, &carried).and_then(|()| current.file.sync_data());
+        let current = self.current.as_mut().expect("checked above");
+        let written = current.append(&mut carried).and_then(|()| current.file.sync_data());
         written.map_err(|e| (current.path.clone(), e))
     }
 }

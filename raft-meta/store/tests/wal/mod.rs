@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod model;
+mod reuse;
 
 use std::{
     io,
