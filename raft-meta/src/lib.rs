@@ -5,6 +5,7 @@
 //! - `headers`, `status`: definitions that `service` and `client` share, beside the wire types.
 //! - `raft`: the only module that names openraft.
 //! - `backup`: verifies backups, and recovers a cluster.
+//! - `stall`: detects that a change of members makes no progress.
 //! - `member`, `service`, `client`: a member's life cycle, its gRPC services, and the nodes' clients.
 
 #![cfg_attr(not(feature = "member"), allow(dead_code, reason = "the whole crate uses it"))]
@@ -27,6 +28,9 @@ pub mod opaque;
 mod raft;
 #[cfg(feature = "member")]
 mod service;
+#[cfg(feature = "member")]
+#[doc(hidden)]
+pub mod stall;
 #[cfg(feature = "member")]
 mod status;
 mod timing;

@@ -32,9 +32,17 @@ pub use signs::{Signs, pulse};
 use tonic::service::Routes;
 use tower::Layer as _;
 
-/// The one call without a server-side time limit: its duration grows with the snapshot, and its sender has a limit.
+/// The calls without a default deadline. They copy the store or wait for a change of members, under their own limits.
 #[doc(hidden)]
-pub const SNAPSHOT: &str = "/millet.v1.Raft/Snapshot";
+pub const UNHURRIED: &[&str] = &[
+    "/millet.v1.Raft/Snapshot",
+    "/millet.v1.Raft/Fetch",
+    "/millet.v1.Members/Add",
+    "/millet.v1.Members/Replace",
+    "/millet.v1.Members/Remove",
+    "/millet.v1.Members/Cancel",
+    "/millet.v1.Members/Backup",
+];
 
 /// Where a node listens; for clients, see `Node::client_address`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -75,7 +83,7 @@ pub async fn bind(
 
 /// Puts the routes for calls between nodes behind a [`Repair`]. The API's routes have their own.
 pub fn inner(routes: Routes) -> Repaired<Routes> {
-    Repair::inner(SNAPSHOT).layer(routes.prepare())
+    Repair::inner(UNHURRIED).layer(routes.prepare())
 }
 
 /// The connection limit that the table of ports gives for this protocol.

@@ -316,9 +316,9 @@ impl Running {
         )))
     }
 
-    /// Waits until the end of a change is applied here, and returns whether it was cancelled. Returns `None` after
-    /// `limit`, or when this member stops.
-    pub(crate) async fn change_ended(&self, id: u64, limit: Duration) -> Option<bool> {
+    /// Waits until the end of a change is applied here, and returns whether it was cancelled. Returns `None` when
+    /// `limit` completes, or when this member stops.
+    pub(crate) async fn change_ended(&self, id: u64, limit: impl Future<Output = ()>) -> Option<bool> {
         let mut progress = self.progress.clone();
         let ended = async {
             loop {
@@ -333,7 +333,8 @@ impl Running {
         };
         tokio::select! {
             biased;
-            ended = tokio::time::timeout(limit, ended) => ended.ok(),
+            given_up = ended => Some(given_up),
+            () = limit => None,
             () = self.stopped() => None,
         }
     }
@@ -395,6 +396,7 @@ mod tests {
             leaving: false,
             matched: 1,
             answers: true,
+            ..Default::default()
         };
         let nodes = voters.iter().map(|id| node(id, true)).chain(learners.iter().map(|id| node(id, false)));
         GroupView { nodes: nodes.collect(), settled: true, ..GroupView::default() }

@@ -211,6 +211,11 @@ async fn add_learner(
         let end = seen.ends.insert(group.0, view.last_log);
         let Some(node) = view.node(id) else { return Err("the new member is not in the group yet".into()) };
         if needed && (node.matched == 0 || end.is_none_or(|end| node.matched < end)) {
+            if node.snapshot_bytes != 0 {
+                // Without figures: each new stage is logged, and a copy takes minutes.
+                waits = Some(format!("member {id} catches up: it copies group {}", group_name(group)));
+                continue;
+            }
             let text = format!(
                 "member {id} catches up: group {} at entry {} of {}",
                 group_name(group),

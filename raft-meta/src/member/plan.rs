@@ -116,6 +116,7 @@ mod tests {
             leaving: false,
             matched: 1,
             answers: *answers,
+            ..Default::default()
         };
         GroupView { leader, nodes: voters.iter().map(node).collect(), settled: true, ..GroupView::default() }
     }

@@ -117,6 +117,7 @@ impl Roster for Group {
             let own = *id == self.member;
             let heard = m.heartbeat.as_ref().and_then(|h| h.get(id).copied().flatten());
             let matched = m.replication.as_ref().and_then(|r| r.get(id).copied().flatten());
+            let (sent_bytes, snapshot_bytes) = self.inbound.snapshots.sending(*id);
             GroupNode {
                 id: *id,
                 addr: now(&self.book, *id, &node.addr),
@@ -124,6 +125,8 @@ impl Roster for Group {
                 leaving: !votes(*id) && configs.iter().any(|set| set.contains(id)),
                 matched: if own { last_log } else { matched.map_or(0, |id| ours(id.index)) },
                 answers: own || heard.is_some_and(|at| at.elapsed() < self.inbound.contacts.silence),
+                sent_bytes,
+                snapshot_bytes,
             }
         };
         GroupView {

@@ -16,10 +16,13 @@ use super::{
     running,
     transfer::{Move, transfer},
 };
-use crate::member::{ChangeRequest, GROUPS, LAST_RESORT, META, Running, Shared, Step, view_to_wire};
+use crate::{
+    member::{ChangeRequest, GROUPS, LAST_RESORT, META, Running, Shared, Step, view_to_wire},
+    stall,
+};
 
-/// How long a request waits for the end of a change by default. A large state takes minutes to copy.
-const LIMIT: Duration = Duration::from_secs(600);
+/// How long a request waits without progress by default. The admin port, which watches too, must give up first.
+const STALL_LIMIT: Duration = stall::LIMIT.saturating_add(Duration::from_secs(30));
 
 /// Serves `Members`, which administrators call.
 pub(super) struct Service(pub(super) Arc<Shared>);
@@ -50,7 +53,6 @@ async fn change(
     request: impl IntoChangeRequest,
 ) -> Result<Response<wire::MemberChanged>, Status> {
     let (cluster, limit_ms, wish) = request.into_parts();
-    let limit = if limit_ms == 0 { LIMIT } else { Duration::from_millis(limit_ms) };
     let running = any(shared, &cluster)?;
     let (cancel, is_own) = (wish.cancel, wish.remove == Some(running.member));
     let begun = begin(shared, &running, wish).await.map_err(|status| match status.code() {
@@ -64,7 +66,7 @@ async fn change(
     if begun.change == 0 {
         return answer(true, "every group has it already".into());
     }
-    match running.change_ended(begun.change, limit).await {
+    match running.change_ended(begun.change, time_out(&running, limit_ms)).await {
         Some(given_up) if given_up != cancel => Err(Status::aborted(format!(
             "change {} of members was given up: member {} is in no group",
             begun.change, begun.member
@@ -77,6 +79,14 @@ async fn change(
         // A removed member is notified after the change has ended, and may never apply that end.
         None if is_own && shared.has_left() => answer(true, "every group has it".into()),
         None => answer(false, format!("change {} goes on; ask for the status", begun.change)),
+    }
+}
+
+/// Returns after the time that a request names, or else when the change has stalled.
+async fn time_out(running: &Running, limit_ms: u64) {
+    match limit_ms {
+        0 => stall::stalled(STALL_LIMIT, move || async move { Some(status(running).await) }).await,
+        _ => tokio::time::sleep(Duration::from_millis(limit_ms)).await,
     }
 }
 

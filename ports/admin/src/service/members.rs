@@ -1,6 +1,6 @@
 //! Forwards `Members` requests to this node's metadata member. Writes are deduplicated and audited like all others.
 
-use std::{fmt::Debug, future::Future, sync::Arc};
+use std::{fmt::Debug, future::Future, sync::Arc, time::Duration};
 
 use millet_proto::{
     admin::WriteOptions,
@@ -10,14 +10,14 @@ use millet_proto::{
         TransferLeadershipRequest, TransferredLeadership, members_server::Members,
     },
 };
+use millet_raft_meta::stall;
 use prost::Message;
 use tonic::{Request, Response, Status};
 
 use super::{Admin, Answer, write::WriteRequest};
 
-/// The default wait for a membership change. Copying a large state takes minutes.
-const LIMIT_MS: u64 = 600_000;
 /// How long a change with an operation id is awaited, so that a repeated request gets its outcome.
+/// No request waits longer.
 const OUTCOME_WAIT_MS: u64 = 6 * 3_600_000;
 /// This service enforces a request's timeout. The member waits this much longer.
 const SLACK_MS: u64 = 1_000;
@@ -57,11 +57,11 @@ impl<M: Members> Service<M> {
         Ok((id, answer.map_err(|e| Status::internal(format!("what was kept of operation: {e}")))?))
     }
 
-    /// Starts a membership change and waits for it until the request's timeout.
+    /// Starts a membership change and waits for it until the request's timeout. Without one, until it has stalled.
     async fn change<Q, F>(
         &self,
         message: Q,
-        asking: WriteRequest,
+        mut asking: WriteRequest,
         act: impl FnOnce(Arc<M>, Q) -> F,
     ) -> Answer<MemberChanged>
     where
@@ -76,13 +76,27 @@ impl<M: Members> Service<M> {
                 }
             }
         };
-        let (operation_id, changed) = self.once(asking, message, act).await?;
+        let (operation_id, has_timeout) = (self.admin.name(&mut asking), asking.options.timeout_ms != 0);
+        asking.max_timeout = Duration::from_millis(OUTCOME_WAIT_MS - SLACK_MS);
+        if !has_timeout {
+            asking.options.timeout_ms = OUTCOME_WAIT_MS;
+        }
+        // The write runs in a task of its own, so it goes on when this wait is dropped.
+        let changed = tokio::select! {
+            biased;
+            ended = self.once(asking, message, act) => ended?.1,
+            () = stall::stalled(stall::LIMIT, || status_of(self.members.clone())), if !has_timeout => None,
+        };
         let changed = changed.unwrap_or_else(|| MemberChanged {
             text: "under way still: the same operation id waits on".into(),
             ..MemberChanged::default()
         });
         Ok(Response::new(MemberChanged { operation_id, ..changed }))
     }
+}
+
+async fn status_of<M: Members>(members: Arc<M>) -> Option<MembersStatus> {
+    members.status(Request::new(MembersRequest::default())).await.ok().map(Response::into_inner)
 }
 
 /// Handles a transfer that names neither source nor target. It moves leadership away from the leaders at the first
@@ -134,13 +148,15 @@ fn split<Q: Message + Debug>(
 ) -> (Q, WriteRequest) {
     let (mut message, asking) = WriteRequest::new(method, request, |message| {
         let (id, limit_ms) = options(message);
-        let timeout_ms = if *limit_ms == 0 { LIMIT_MS } else { *limit_ms };
-        *limit_ms = 0;
+        let timeout_ms = std::mem::take(limit_ms);
         Some(WriteOptions { operation_id: std::mem::take(id), timeout_ms, ..WriteOptions::default() })
     });
     // A caller that gave no operation id will not ask for the outcome again.
     let is_named = !asking.options.operation_id.is_empty();
-    let own = asking.options.timeout_ms.saturating_add(SLACK_MS);
+    let own = match asking.options.timeout_ms {
+        0 => 0,
+        ms => ms.saturating_add(SLACK_MS),
+    };
     *options(&mut message).1 = if is_named { OUTCOME_WAIT_MS } else { own };
     (message, asking)
 }

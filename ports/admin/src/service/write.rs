@@ -31,6 +31,8 @@ pub(super) struct WriteRequest {
     /// The write carries user data, which an error may quote. Only the error's code is recorded and logged.
     is_private: bool,
     pub(super) options: WriteOptions,
+    /// Caps the timeout in `options`.
+    pub(super) max_timeout: Duration,
 }
 
 impl WriteRequest {
@@ -73,13 +75,17 @@ impl WriteRequest {
             let middle = request.floor_char_boundary(kept)..request.ceil_char_boundary(request.len() - kept);
             request.replace_range(middle, "…");
         }
-        (message, data, Self { method, request, digest, from, is_private: false, options })
+        (
+            message,
+            data,
+            Self { method, request, digest, from, is_private: false, options, max_timeout: MAX_TIMEOUT },
+        )
     }
 
     pub(super) fn limit(&self) -> Duration {
         match self.options.timeout_ms {
             0 => DEFAULT_TIMEOUT,
-            ms => Duration::from_millis(ms).min(MAX_TIMEOUT),
+            ms => Duration::from_millis(ms).min(self.max_timeout),
         }
     }
 }

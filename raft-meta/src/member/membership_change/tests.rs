@@ -181,6 +181,7 @@ async fn r34_a_voter_counts_only_if_it_answers_as_itself() {
         leaving: false,
         matched: 1,
         answers: true,
+        ..Default::default()
     };
     let nodes = vec![heard(1, OWN), heard(2, &addr), heard(3, "127.0.0.1:3")];
     let mut views = vec![(META, GroupView { nodes, ..GroupView::default() })];
