@@ -19,6 +19,7 @@ use crate::{
     exit::{Exit, Trouble},
     input::address,
     output::{Answer, Column, col, tell},
+    progress::{copied, watching},
     session::Session,
     text::{clean, millis, parse_span, yes},
     write::{Confirmation, Once, again, planned},
@@ -124,7 +125,7 @@ pub enum Command {
 /// How long to wait for the end of a change.
 #[derive(Args, Clone)]
 pub struct Limit {
-    /// Wait at most this long; the change goes on by itself [default: 10m].
+    /// Wait at most this long; the change goes on by itself [default: until 10m pass without progress].
     #[arg(long, value_name = "SPAN", value_parser = parse_span)]
     timeout: Option<Duration>,
 }
@@ -267,20 +268,22 @@ async fn write(session: &Session, once: &Once, subject: &str, asked: Asked) -> R
         let text = planned(&plan.steps, subject, plan.revision);
         return Ok(Answer::one(&plan, text, plan.steps.clone()));
     }
+    let look = move || async move { progress_line(&status(session).await.ok()?) };
     let (id, changed) = match asked {
         Asked::Add(ask) => {
             let add = async || members.clone().add(ask.clone()).await;
-            (ask.operation_id.clone(), once_it_answers(ask.limit_ms, add).await)
+            (ask.operation_id.clone(), watching(once_it_answers(ask.limit_ms, add), look).await)
         }
         Asked::Replace(ask) => {
             let replace = async || members.clone().replace(ask.clone()).await;
-            (ask.operation_id.clone(), once_it_answers(ask.limit_ms, replace).await)
+            (ask.operation_id.clone(), watching(once_it_answers(ask.limit_ms, replace), look).await)
         }
-        Asked::Remove(ask) => (ask.operation_id.clone(), members.remove(ask).await),
+        Asked::Remove(ask) => (ask.operation_id.clone(), watching(members.remove(ask), look).await),
         // Whoever asks again has to name it.
-        Asked::Cancel(ask) => {
-            (format!("{} and change {}", ask.operation_id, ask.change), members.cancel(ask).await)
-        }
+        Asked::Cancel(ask) => (
+            format!("{} and change {}", ask.operation_id, ask.change),
+            watching(members.cancel(ask), look).await,
+        ),
         Asked::Transfer(ask) => {
             let id = ask.operation_id.clone();
             return transferred(&sent(session, &id, members.transfer(ask).await)?);
@@ -354,6 +357,20 @@ fn nodes(status: &wire::MembersStatus) -> Vec<wire::GroupNode> {
     found
 }
 
+/// The end of a line about a member that receives a snapshot.
+fn copy_of(node: &wire::GroupNode) -> Option<String> {
+    (node.snapshot_bytes != 0).then(|| format!(", has {}", copied(node.sent_bytes, node.snapshot_bytes)))
+}
+
+/// What the change under way waits for.
+fn progress_line(status: &wire::MembersStatus) -> Option<String> {
+    let change = status.change.as_ref().filter(|_| !status.stage.is_empty())?;
+    // The stage names the last group that is being copied.
+    let nodes = status.groups.iter().rev().flat_map(|group| &group.nodes);
+    let copy = nodes.filter(|node| node.id == change.add).find_map(copy_of);
+    Some(format!("{}{}", status.stage, copy.unwrap_or_default()))
+}
+
 fn table(status: &wire::MembersStatus) -> String {
     let mut text = format!("cluster {}, as member {} sees it\n", clean(&status.cluster), status.member);
     for g in &status.groups {
@@ -370,7 +387,8 @@ fn table(status: &wire::MembersStatus) -> String {
             };
             let answers = if n.answers { "answers" } else { "silent" };
             let addr = clean(&n.addr);
-            let _ = writeln!(text, "  {:>4}  {addr:<24} {role:<8} {answers:<8} at {}", n.id, n.matched);
+            let copy = copy_of(n).unwrap_or_default();
+            let _ = writeln!(text, "  {:>4}  {addr:<24} {role:<8} {answers:<8} at {}{copy}", n.id, n.matched);
         }
     }
     if let Some(c) = &status.change {
@@ -389,6 +407,23 @@ fn table(status: &wire::MembersStatus) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_copy_is_shown_with_its_estimate_until_that_is_exceeded() {
+        for (sent_bytes, snapshot_bytes, end) in
+            [(0, 0, ""), (5, 9, ", has 5B of about 9B"), (12, 9, ", has 12B")]
+        {
+            let node = wire::GroupNode { id: 4, sent_bytes, snapshot_bytes, ..Default::default() };
+            let status = wire::MembersStatus {
+                groups: vec![wire::GroupLook { nodes: vec![node], ..Default::default() }],
+                change: Some(wire::MemberChange { add: 4, ..Default::default() }),
+                stage: "it copies".into(),
+                ..Default::default()
+            };
+            assert_eq!(progress_line(&status), Some(format!("it copies{end}")));
+            assert!(table(&status).contains(&format!(" at 0{end}\n")));
+        }
+    }
 
     #[test]
     fn what_a_member_says_moves_no_cursor() {

@@ -1,4 +1,4 @@
-//! For commands of many requests: a progress line, and patience with errors that pass.
+//! For long commands: a progress line, and patience with errors that pass.
 
 use std::{
     io::{self, IsTerminal as _, Write as _},
@@ -8,12 +8,19 @@ use std::{
 use millet_core::{limits, wait::Backoff};
 use tonic::{Code, Response, Status};
 
-use crate::{exit::one_line, output::tell, text::clean};
+use crate::{
+    exit::one_line,
+    output::tell,
+    text::{clean, size},
+};
 
 /// A log gets a line so often. A terminal gets every one, in the place of the last.
 const LOG_EVERY: Duration = Duration::from_secs(5);
+/// A command that is mostly short waits so much longer before it logs its first line.
+const QUIET: Duration = Duration::from_secs(10);
 /// Longer than the failover of a store.
 const PATIENCE: Duration = Duration::from_secs(120);
+const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A node ends a request earlier.
 const ANSWER_WITHIN: Duration = limits::MAX_DEADLINE.saturating_add(Duration::from_secs(5));
 
@@ -27,6 +34,11 @@ impl Progress {
         Self { logged: Instant::now() }
     }
 
+    /// For a command that is short unless the store is large.
+    pub fn begin_quietly() -> Self {
+        Self { logged: Instant::now() + QUIET }
+    }
+
     pub fn show(&mut self, line: &str) {
         if !replace_line(line) && self.logged.elapsed() >= LOG_EVERY {
             tell(&clean(line));
@@ -38,6 +50,33 @@ impl Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         replace_line("");
+    }
+}
+
+/// How much is copied. An estimate that is exceeded, or 0, is left out.
+pub fn copied(bytes: u64, estimate: u64) -> String {
+    if bytes < estimate { format!("{} of about {}", size(bytes), size(estimate)) } else { size(bytes) }
+}
+
+/// Runs `work`. Every two seconds, shows the line that `look` returns, if any.
+pub async fn watching<T, F>(work: impl Future<Output = T>, look: impl Fn() -> F) -> T
+where
+    F: Future<Output = Option<String>>,
+{
+    let (mut work, mut progress) = (std::pin::pin!(work), Progress::begin_quietly());
+    loop {
+        let next = async {
+            tokio::time::sleep(LOOK_EVERY).await;
+            look().await
+        };
+        let line = tokio::select! {
+            biased;
+            done = &mut work => return done,
+            line = next => line,
+        };
+        if let Some(line) = line {
+            progress.show(&line);
+        }
     }
 }
 

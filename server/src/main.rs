@@ -2,6 +2,7 @@
 //! make a cluster of such nodes, or a new one of what is left of an old one.
 
 mod export;
+mod metered;
 mod offline;
 
 use std::{ffi::OsString, path::PathBuf, process::ExitCode};

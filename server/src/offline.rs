@@ -12,6 +12,8 @@ use millet_raft_meta::{
     backup::{NewMember, Recovered, force_new_cluster, restore, verify},
 };
 
+use crate::metered;
+
 /// The longest wait for an unused generation. Beyond it the operator must choose one.
 const PATIENCE: Duration = Duration::from_secs(3);
 
@@ -84,7 +86,7 @@ pub async fn run(command: Meta) -> anyhow::Result<()> {
     let world = World::here();
     match command {
         Meta::Verify { file } => {
-            let found = verify(&*world.disk, &file)?;
+            let found = verify(&*metered::reading(&world, &file, 1), &file)?;
             let (head, state, meta) = (&found.header, &found.state, &found.meta);
             println!("{}: a whole backup of {} bytes", file.display(), found.bytes);
             println!("cluster:    {}", head.cluster);
@@ -108,13 +110,13 @@ pub async fn run(command: Meta) -> anyhow::Result<()> {
             Ok(())
         }
         Meta::Restore { file, new } => {
-            let new = new.member(&world)?;
+            let new = NewMember { disk: metered::reading(&world, &file, 2), ..new.member(&world)? };
             let recovered = patiently(&world, || restore(&file, &new)).await?;
             made(&world, &recovered, &new).await;
             Ok(())
         }
         Meta::ForceNewCluster { from, confirm, new } => {
-            let new = new.member(&world)?;
+            let new = NewMember { disk: metered::disk(&world, 0), ..new.member(&world)? };
             let recovered = patiently(&world, || force_new_cluster(&from, &confirm, &new)).await?;
             made(&world, &recovered, &new).await;
             Ok(())

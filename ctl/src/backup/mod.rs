@@ -7,11 +7,13 @@ mod retention;
 use std::{
     fmt::Write as _,
     fs::File,
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, Read as _, Write as _},
     num::NonZeroUsize,
     path::Path,
+    time::Duration,
 };
 
+use futures::{Stream, StreamExt as _};
 use millet_proto::{backup::Reader, wire};
 use serde_json::json;
 use tonic::{Status, Streaming};
@@ -21,11 +23,17 @@ use crate::{
     input,
     new_file::NewFile,
     output::{Answer, tell},
+    progress::{Progress, copied, watching},
     session::Session,
     store,
-    text::clean,
+    text::{clean, size},
 };
 use folder::Folder;
+
+/// The longest wait for the next piece.
+const STALL_LIMIT: Duration = Duration::from_secs(600);
+/// How much is checked between two lines of progress.
+const CHECK_STEP_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Writes a backup to the file `path`, or with `keep` into the folder `path`.
 pub(crate) async fn backup(
@@ -82,9 +90,11 @@ async fn take(
     disk: impl Fn(io::Error) -> Trouble + Copy,
 ) -> Result<(NewFile, Checked), Trouble> {
     let (part, mut out) = NewFile::create(file).map_err(disk)?;
-    fetch(session, &mut out).await?.map_err(disk)?;
+    let (addr, pieces) = start(session).await?;
+    let mut progress = Progress::begin_quietly();
+    fetch(addr, pieces, &mut out, &mut progress).await?.map_err(disk)?;
     out.sync_all().map_err(disk)?;
-    let checked = check(&part.0)
+    let checked = check(&part.0, &mut progress)
         .map_err(|e| Trouble::new(Exit::Failed, format!("what was written: {e}"), "take the backup again"))?;
     Ok((part, checked))
 }
@@ -115,7 +125,8 @@ async fn start(session: &Session) -> Result<(&str, Streaming<wire::BackupPiece>)
             let request = wire::BackupRequest { cluster: String::new() };
             session.member_at(addr).await?.backup(request).await.map_err(|status| lost(&status, addr))
         };
-        match ask.await {
+        let look = || std::future::ready(Some(format!("waiting for {addr} to prepare the backup")));
+        match watching(ask, look).await {
             Ok(pieces) => return Ok((addr, pieces.into_inner())),
             Err(e) if addresses.peek().is_none() || matches!(e.exit, Exit::Usage | Exit::NotAllowed) => {
                 return Err(e);
@@ -133,35 +144,63 @@ fn lost(status: &Status, addr: &str) -> Trouble {
     trouble
 }
 
-/// Takes the pieces as they come; on a terminal, says how many bytes there are.
-async fn fetch(session: &Session, out: &mut File) -> Result<io::Result<()>, Trouble> {
-    let (addr, mut pieces) = start(session).await?;
-    let is_terminal = io::stderr().is_terminal();
-    let mut bytes = 0;
-    while let Some(piece) = pieces.message().await.map_err(|status| lost(&status, addr))? {
-        bytes += piece.data.len() as u64;
+/// Takes the pieces as they come, for as long as they come.
+async fn fetch(
+    addr: &str,
+    mut pieces: impl Stream<Item = Result<wire::BackupPiece, Status>> + Unpin,
+    out: &mut File,
+    progress: &mut Progress,
+) -> Result<io::Result<()>, Trouble> {
+    let (mut bytes, mut estimate) = (0_u64, 0_u64);
+    loop {
+        let Ok(next) = tokio::time::timeout(STALL_LIMIT, pieces.next()).await else {
+            let what = format!("the member has sent nothing for {} s", STALL_LIMIT.as_secs());
+            return Err(Trouble::new(Exit::Failed, what, "read its log, or ask another member").at(addr));
+        };
+        let Some(piece) = next else { return Ok(Ok(())) };
+        let piece = piece.map_err(|status| lost(&status, addr))?;
         if let Err(e) = out.write_all(&piece.data) {
             return Ok(Err(e));
         }
-        if is_terminal {
-            let _ = write!(io::stderr(), "\r{}  ", crate::text::size(bytes));
-        }
+        bytes += piece.data.len() as u64;
+        estimate = estimate.max(piece.total_bytes);
+        progress.show(&format!("received {}", copied(bytes, estimate)));
     }
-    if is_terminal {
-        tell("");
-    }
-    Ok(Ok(()))
 }
 
 /// Reads the file back: what the disk has is what counts.
-fn check(file: &Path) -> io::Result<Checked> {
+fn check(file: &Path, progress: &mut Progress) -> io::Result<Checked> {
+    let total = size(file.metadata()?.len());
     let mut backup = Reader::new(io::BufReader::new(File::open(file)?))?;
     let mut text = format!("cluster {}", backup.header().cluster);
     while let Some(section) = backup.next_section()? {
-        let bytes = io::copy(&mut backup, &mut io::sink())?;
+        let mut bytes = 0;
+        while let step @ 1.. = io::copy(&mut (&mut backup).take(CHECK_STEP_BYTES), &mut io::sink())? {
+            bytes += step;
+            progress.show(&format!("checked {} of {total}", size(backup.offset())));
+        }
         // Writing to a String does not fail.
         let _ = write!(text, ", {} up to entry {} in {bytes} bytes", section.name, section.index);
     }
     let _ = write!(text, "; {} bytes, checked", backup.offset());
     Ok(Checked { header: backup.header().clone(), bytes: backup.offset(), summary: text })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_backup_goes_on_until_its_pieces_stop() {
+        let slow = stream::iter(0..5_u8).then(|byte| async move {
+            tokio::time::sleep(STALL_LIMIT / 2).await;
+            Ok::<_, Status>(wire::BackupPiece { data: vec![byte].into(), total_bytes: 0 })
+        });
+        let (pieces, mut out) = (Box::pin(slow.chain(stream::pending())), tempfile::tempfile().unwrap());
+        let trouble = fetch("a:1", pieces, &mut out, &mut Progress::begin_quietly()).await.unwrap_err();
+        assert!(trouble.what.contains("has sent nothing"), "{}", trouble.what);
+        assert_eq!(out.metadata().unwrap().len(), 5);
+    }
 }

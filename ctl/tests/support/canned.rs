@@ -310,6 +310,7 @@ pub fn members() -> wire::MembersStatus {
             leaving: false,
             matched: 88_214 - id,
             answers: id != 3,
+            ..Default::default()
         };
         wire::GroupLook {
             group,

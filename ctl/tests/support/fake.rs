@@ -391,7 +391,7 @@ impl Members for Fake {
     type BackupStream = Told<wire::BackupPiece>;
     async fn backup(&self, _: Request<wire::BackupRequest>) -> Answer<Self::BackupStream> {
         let file = backup().map_err(|e| Status::internal(e.to_string()))?;
-        let piece = |bytes: &[u8]| Ok(wire::BackupPiece { data: bytes.to_vec().into() });
+        let piece = |bytes: &[u8]| Ok(wire::BackupPiece { data: bytes.to_vec().into(), total_bytes: 0 });
         ok(Box::pin(tokio_stream::iter(file.chunks(50).map(piece).collect::<Vec<_>>())))
     }
 }
