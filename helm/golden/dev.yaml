@@ -179,7 +179,7 @@ spec:
             httpGet: { path: /startupz, port: admin, scheme: HTTP }
             periodSeconds: 1
             timeoutSeconds: 3
-            failureThreshold: 3600
+            failureThreshold: 86400
           readinessProbe:
             httpGet: { path: /readyz, port: admin, scheme: HTTP }
             periodSeconds: 2
@@ -274,7 +274,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
-      activeDeadlineSeconds: 3600
+      activeDeadlineSeconds: 43200
       template:
         metadata:
           labels:

@@ -203,7 +203,7 @@ spec:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1
             timeoutSeconds: 3
-            failureThreshold: 3600
+            failureThreshold: 86400
           readinessProbe:
             httpGet: { path: /readyz, port: admin, scheme: HTTPS }
             periodSeconds: 2

@@ -285,7 +285,7 @@ spec:
             httpGet: { path: /startupz, port: admin, scheme: HTTPS }
             periodSeconds: 1
             timeoutSeconds: 3
-            failureThreshold: 3600
+            failureThreshold: 86400
           readinessProbe:
             httpGet: { path: /readyz, port: admin, scheme: HTTPS }
             periodSeconds: 2
@@ -657,7 +657,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
-      activeDeadlineSeconds: 3600
+      activeDeadlineSeconds: 43200
       template:
         metadata:
           labels:

@@ -122,8 +122,8 @@ backup:
   keep: 7
   # With `monitoring.rules`, an alert fires after so long without a backup: the schedule's longest gap, plus time for a run. It needs kube-state-metrics.
   maxAgeHours: 26
-  # A run is ended after so long, retries included.
-  timeoutMinutes: 60
+  # A run is ended after so long, retries included. This is for a pod that never starts: a transfer that stalls ends by itself.
+  timeoutMinutes: 720
   # The volume's size, with its unit: room for `keep` + 1 files. The volume outlives the release.
   size: 20Gi
   # Its storage class. Empty: the cluster's default.

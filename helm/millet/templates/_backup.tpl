@@ -10,7 +10,7 @@ schedule: "0 3 * * *"
 timeZone: Etc/UTC
 keep: 7
 maxAgeHours: 26
-timeoutMinutes: 60
+timeoutMinutes: 720
 size: 20Gi
 resources: { requests: { cpu: 100m, memory: 64Mi }, limits: { memory: 256Mi } }
 {{- end }}
