@@ -11,6 +11,9 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use millet_testkit::process::Process;
 
+/// Names and values of environment variables.
+pub type Variables = &'static [(&'static str, &'static str)];
+
 /// A child; ended when dropped.
 pub struct Child {
     process: Process,
@@ -29,8 +32,13 @@ impl Child {
 
     /// Starts this program with these words.
     pub fn spawn(words: &[&str]) -> Result<Self> {
+        Self::spawn_with(words, &[])
+    }
+
+    /// Starts this program with these words and further environment variables.
+    pub fn spawn_with(words: &[&str], variables: Variables) -> Result<Self> {
         let program = std::env::current_exe().context("finding this program's own file")?;
-        Self::of(Command::new(program).args(words))
+        Self::of(Command::new(program).args(words).envs(variables.iter().copied()))
     }
 
     /// Starts any program.

@@ -14,10 +14,11 @@ use anyhow::{Context, Error, Result, bail};
 use millet::{Node, NodeBuilder, config::Config};
 use millet_runtime::commit::Counter;
 use millet_testkit::process::said;
+use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use crate::{
-    child::{self, Child},
+    child::{self, Child, Variables},
     counter::Count,
     drive,
     echo::Echoing,
@@ -86,8 +87,8 @@ fn host(dir: &str, peer: &str, members: &str, first: bool, store: &str) -> Resul
 }
 
 /// Runs a node until the parent ends. When it is ready it says its address, and a member also its cluster. Told
-/// `leave`, it leaves in order. Told `taken` or `repeated`, it says that counter. Told anything else, it says how often
-/// it has synced its log.
+/// `leave`, it leaves in order. Told `taken` or `repeated`, it says that counter. Told `status`, it says its
+/// [`MemberStatus`]. Told anything else, it says how often it has synced its log.
 fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
     let told = child::end_with_parent();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
@@ -107,6 +108,11 @@ fn serve(builder: NodeBuilder, forms: bool) -> Result<()> {
         if line == "leave" {
             runtime.block_on(node.shutdown());
             return child::say_ready("");
+        }
+        if line == "status" {
+            let status = MemberStatus::of(&node).context("a member that runs")?;
+            child::say_ready(&serde_json::to_string(&status)?)?;
+            continue;
         }
         let count = match line.as_str() {
             "taken" => node.runtime().commits().read(Counter::Taken),
@@ -164,15 +170,53 @@ fn joining(dir: &Path, members: &[String], store: &str) -> NodeBuilder {
 }
 
 /// Of a node without the ports `api` and `admin`. Variables such as `MILLET_CLUSTER_SESSION_TTL_MS` set the timings.
+/// `MILLET_NODE_STATE_ENGINE` and `MILLET_NODE_STATE_QUOTA_BYTES` count too.
 pub fn settings(dir: &Path, peer: &str, members: &[String]) -> Config {
-    let cluster = Config::from_env().unwrap_or_else(|error| panic!("{error}")).cluster;
-    let mut config = Config { cluster, ..Config::default() };
+    let given = Config::from_env().unwrap_or_else(|error| panic!("{error}"));
+    let mut config = Config { cluster: given.cluster, ..Config::default() };
+    config.node.state_engine = given.node.state_engine;
+    config.node.state_quota_bytes = given.node.state_quota_bytes;
     config.node.data_dir = dir.display().to_string();
     config.node.peer_listen = peer.to_owned();
     config.node.api_listen = String::new();
     config.node.admin_listen = String::new();
     config.node.members = members.to_vec();
     config
+}
+
+/// The Raft group of grain state.
+const STATE_GROUP: u32 = 1;
+
+/// What a member says of itself and of its `state` group.
+#[derive(Serialize, Deserialize)]
+pub struct MemberStatus {
+    pub id: u64,
+    /// The groups that it does not lead.
+    pub followed_groups: Vec<u32>,
+    pub applied: u64,
+    pub log_bytes: u64,
+    /// Snapshots or checkpoints since its start.
+    pub snapshots: u64,
+    /// Keys and compressed values. The member updates this figure every second.
+    pub stored_bytes: u64,
+}
+
+impl MemberStatus {
+    fn of(node: &Node) -> Option<Self> {
+        let member = node.member()?;
+        let status = member.status()?;
+        let size = member.sizes().into_iter().find(|size| size.group == STATE_GROUP)?;
+        let applied = status.groups.iter().find(|group| group.group == STATE_GROUP)?.applied;
+        let followed = status.groups.iter().filter(|group| group.leader != status.member);
+        Some(Self {
+            id: status.member,
+            followed_groups: followed.map(|group| group.group).collect(),
+            applied,
+            log_bytes: size.log_bytes,
+            snapshots: size.snapshots,
+            stored_bytes: member.state_usage().stored_bytes,
+        })
+    }
 }
 
 /// Member processes of one cluster, with their folders.
@@ -182,6 +226,7 @@ pub struct Members {
     folder: TempDir,
     /// The setting `node.state_store`.
     store: String,
+    variables: Variables,
 }
 
 impl Members {
@@ -191,7 +236,13 @@ impl Members {
         let dir = folder.path().join("m0").display().to_string();
         let child = Child::start(&["child", NODE, &dir, "127.0.0.1:0", "", "first", ""])?;
         let address = child.said.first().context("it says its address")?.clone();
-        Ok(Self { children: vec![child], addresses: vec![address], folder, store: String::new() })
+        Ok(Self {
+            children: vec![child],
+            addresses: vec![address],
+            folder,
+            store: String::new(),
+            variables: &[],
+        })
     }
 
     /// Three, each with a disk folder of its own.
@@ -201,6 +252,11 @@ impl Members {
 
     /// Three whose cluster keeps its state at this URL; empty: in the built-in store.
     pub fn three_on(store: &str) -> Result<Self> {
+        Self::three_with(store, &[])
+    }
+
+    /// As [`three_on`](Self::three_on), with variables that [`settings`] reads.
+    pub fn three_with(store: &str, variables: Variables) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let addresses = free_ports(3)?;
         let all = addresses.join(",");
@@ -208,10 +264,10 @@ impl Members {
         for (n, address) in addresses.iter().enumerate() {
             let dir = folder.path().join(format!("m{n}")).display().to_string();
             let first = if n == 0 { "first" } else { "other" };
-            children.push(Child::spawn(&["child", NODE, &dir, address, &all, first, store])?);
+            children.push(Child::spawn_with(&["child", NODE, &dir, address, &all, first, store], variables)?);
         }
         let children = children.into_iter().map(Child::ready).collect::<Result<_>>()?;
-        Ok(Self { children, addresses, folder, store: store.into() })
+        Ok(Self { children, addresses, folder, store: store.into(), variables })
     }
 
     /// A node that joins them and only hosts grains or only calls.
@@ -254,6 +310,13 @@ impl Members {
         self.children.iter_mut().map(syncs).sum()
     }
 
+    /// Asks a running member for its status.
+    pub fn status(&mut self, member: usize) -> Result<MemberStatus> {
+        let child = &mut self.children[member];
+        child.tell("status")?;
+        Ok(serde_json::from_str(&child.hears()?.concat())?)
+    }
+
     /// Lets the last member leave in order, and waits for that.
     pub fn stop_last(&mut self) -> Result<()> {
         let mut child = self.children.pop().context("a member")?;
@@ -280,8 +343,10 @@ impl Members {
             self.addresses.extend(free_ports(1)?);
         }
         let (dir, address) = (self.dir(n).display().to_string(), &self.addresses[n]);
-        let child =
-            Child::spawn(&["child", NODE, &dir, address, &self.addresses.join(","), "other", &self.store])?;
+        let child = Child::spawn_with(
+            &["child", NODE, &dir, address, &self.addresses.join(","), "other", &self.store],
+            self.variables,
+        )?;
         meanwhile(address)?;
         self.children.push(child.ready()?);
         Ok(())

@@ -23,6 +23,7 @@ pub const SWEEPS: &[Sweep] = &[
     leases::SWEEP,
     data::saves::BUILT_IN,
     data::saves::POSTGRES,
+    data::large::SWEEP,
     data::table::BUILT_IN,
     data::table::POSTGRES,
     data::pgbench::SWEEP,

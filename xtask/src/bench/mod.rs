@@ -54,7 +54,7 @@ pub const USAGE: &str =
   --save     overwrites the results in benches/results and the tables of manual and README; with FILTER only
              those. It refuses a busy machine
   --binary   runs this build of millet-benches, and builds none
-  --callers, --seconds  of the rows commit-*, fair-* and edge-* and the sweeps rank-*, which run for a time
+  --callers, --seconds  of the rows commit-*, fair-* and edge-* and the sweeps rank-* and data-large, which run for a time
   --point    runs the chosen sweeps at this size only
   --smoke    every row and the smallest points of every sweep once in small form: shows that they run,
              measures nothing; and the counts";

@@ -1,7 +1,10 @@
 //! Callers that add 1 to random keys until they are stopped, while the sweep's thread watches.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -22,8 +25,19 @@ pub struct Tally {
     pub failed: u64,
     /// The longest call.
     pub slowest: Duration,
-    error: Option<String>,
+    /// Of all calls, in nanoseconds.
+    latencies: Vec<u32>,
+    /// The last failure.
+    pub error: Option<String>,
     is_stopped: bool,
+}
+
+impl Tally {
+    /// The 99th percentile of all calls, failed ones included. Every load makes at least one call.
+    pub fn p99_ms(&mut self) -> f64 {
+        let rank = (self.latencies.len() - 1) * 99 / 100;
+        f64::from(*self.latencies.select_nth_unstable(rank).1) / 1e6
+    }
 }
 
 /// Running callers.
@@ -36,15 +50,41 @@ impl Load {
     /// Starts callers of the keys `0..keys`.
     pub fn start(target: &impl Target, callers: u64, keys: u64) -> Self {
         let tally = Arc::default();
-        let callers = (0..callers).map(|n| call(target.clone(), n << 32, keys, Arc::clone(&tally))).collect();
+        let callers = (0..callers)
+            .map(|_| keep_calling(target.clone(), next_seed(), keys, Arc::clone(&tally)))
+            .collect();
         Self { tally, callers }
+    }
+
+    /// Starts `per_s` calls a second, however long they take. Each is timed from when it was due.
+    pub fn steady(target: &impl Target, per_s: u32, keys: u64) -> Self {
+        let mut load = Self { tally: Arc::default(), callers: JoinSet::new() };
+        let (target, tally, mut seed) = (target.clone(), load.tally.clone(), next_seed());
+        // On a thread, because tokio's timer would add up to a millisecond to each call.
+        load.callers.spawn_blocking(move || {
+            let (mut calls, mut due) = (JoinSet::new(), Instant::now());
+            loop {
+                let (target, shared, key) = (target.clone(), tally.clone(), drive::draw(&mut seed, keys));
+                calls.spawn(async move { call(&target, key, due, &shared).await });
+                while let Some(ended) = calls.try_join_next() {
+                    ended.expect("a call does not panic");
+                }
+                due += Duration::from_secs(1) / per_s;
+                std::thread::sleep(due.saturating_duration_since(Instant::now())); // tidy: sleep: paces the load
+                if tally.lock().is_stopped {
+                    break;
+                }
+            }
+            wait(calls.join_all());
+        });
+        load
     }
 
     /// Waits for a condition on the number of answers, and returns that number. A failed call is an error.
     pub fn until(&self, mut is_met: impl FnMut(u64) -> Result<bool>) -> Result<u64> {
         loop {
-            let Tally { done, error, .. } = self.tally.lock().clone();
-            if let Some(error) = error {
+            let done = self.tally.lock().done;
+            if let Some(error) = &self.tally.lock().error {
                 bail!("a call failed: {error}");
             }
             if is_met(done)? {
@@ -62,17 +102,31 @@ impl Load {
     }
 }
 
-async fn call(target: impl Target, mut seed: u64, keys: u64, tally: Arc<Mutex<Tally>>) {
-    while !tally.lock().is_stopped {
+/// Each caller has its own seed. Otherwise a load would find the keys of the one before in the caches.
+fn next_seed() -> u64 {
+    static CALLERS: AtomicU64 = AtomicU64::new(0);
+    CALLERS.fetch_add(1, Ordering::Relaxed) << 32
+}
+
+async fn keep_calling(target: impl Target, mut seed: u64, keys: u64, tally: Arc<Mutex<Tally>>) {
+    loop {
         // A call that fails at once would never yield.
         tokio::task::coop::consume_budget().await;
-        let start = Instant::now();
-        let answer = target.ask(drive::draw(&mut seed, keys), 1).await;
-        let mut tally = tally.lock();
-        tally.slowest = tally.slowest.max(start.elapsed());
-        match answer {
-            Ok(_) => tally.done += 1,
-            Err(error) => (tally.failed, tally.error) = (tally.failed + 1, Some(error.to_string())),
+        call(&target, drive::draw(&mut seed, keys), Instant::now(), &tally).await;
+        if tally.lock().is_stopped {
+            break;
         }
+    }
+}
+
+async fn call(target: &impl Target, key: u64, start: Instant, tally: &Mutex<Tally>) {
+    let answer = target.ask(key, 1).await;
+    let took = start.elapsed();
+    let mut tally = tally.lock();
+    tally.slowest = tally.slowest.max(took);
+    tally.latencies.push(drive::nanos(took));
+    match answer {
+        Ok(_) => tally.done += 1,
+        Err(error) => (tally.failed, tally.error) = (tally.failed + 1, Some(error.to_string())),
     }
 }

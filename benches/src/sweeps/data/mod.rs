@@ -1,6 +1,9 @@
-//! Both stores against the amount of data. `saves`, `table`, `rank` and `pgbench` are the sweeps. They share `rig` (the
-//! processes), `load` (the callers), `usage` (what the kernel counts) and `player` (the grain).
+//! Both stores against the amount of data. `saves`, `large`, `table`, `rank` and `pgbench` are the sweeps. They share `rig`
+//! (the processes), `load` (the callers), `usage` (what the kernel counts), `admin` (an operator's requests) and `player`
+//! (the grain).
 
+mod admin;
+pub mod large;
 mod load;
 pub mod pgbench;
 mod player;

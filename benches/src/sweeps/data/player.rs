@@ -8,18 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::drive::Target;
 
+/// The usual size of a profile, as JSON.
+pub const BYTES: u64 = 10_000;
 /// An item has about so many bytes of JSON.
 const ITEM_BYTES: u64 = 62;
 
 /// A player's stored state.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
 pub struct Profile {
     name: String,
-    gold: u64,
+    pub gold: u64,
     items: Vec<Item>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct Item {
     id: u64,
     kind: u16,

@@ -1,7 +1,7 @@
 //! Three member processes, a worker in this process and perhaps a PostgreSQL server; and the cost of a save on them,
 //! with the work that a store does later.
 
-use std::{ffi::OsString, fs, sync::Arc, time::Instant};
+use std::{sync::Arc, time::Instant};
 
 use anyhow::{Context, Result};
 use millet::{NodeBuilder, prelude::*};
@@ -56,6 +56,12 @@ impl Cost {
     }
 }
 
+/// How many seconds `work` takes.
+pub fn seconds(work: impl FnOnce() -> Result<()>) -> Result<f64> {
+    let start = Instant::now();
+    work().map(|()| start.elapsed().as_secs_f64())
+}
+
 /// Waits for a future, on the thread of [`Rig::run`].
 pub fn wait<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Handle::current().block_on(work)
@@ -89,7 +95,7 @@ impl Rig {
 
     /// Measures at least `saves` saves. The built-in store is measured from the end of one snapshot to the end of a
     /// later one, except in the small form. PostgreSQL's CPU time and bytes include a final vacuum and checkpoint.
-    pub fn measure(&self, target: &impl Target, callers: u64, keys: u64, saves: u64) -> Result<Cost> {
+    pub fn measure(&mut self, target: &impl Target, callers: u64, keys: u64, saves: u64) -> Result<Cost> {
         self.settle();
         let log_before = self.log_bytes()?;
         let has_snapshots = self.server.is_none() && !self.size.smoke;
@@ -131,14 +137,9 @@ impl Rig {
         }
     }
 
-    /// Waits until the first member has a new snapshot of the state, and returns the saves so far.
-    fn next_snapshot(&self, load: &Load) -> Result<u64> {
-        let newest = || -> Result<Option<OsString>> {
-            let names =
-                fs::read_dir(self.members.dir(0).join("snapshots"))?.flatten().map(|file| file.file_name());
-            Ok(names.filter(|name| name.to_string_lossy().starts_with("snapshot-1-")).max())
-        };
-        let before = newest()?;
-        load.until(|_| Ok(newest()? > before))
+    /// Waits until the first member has a new snapshot or checkpoint of the state, and returns the saves so far.
+    fn next_snapshot(&mut self, load: &Load) -> Result<u64> {
+        let before = self.members.status(0)?.snapshots;
+        load.until(|_| Ok(self.members.status(0)?.snapshots > before))
     }
 }

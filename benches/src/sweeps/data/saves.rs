@@ -1,14 +1,12 @@
 //! Saves against the number of stored players. For the built-in store also memory, restarts, a backup and a new member.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Result, ensure};
-use millet_proto::wire::{AddMemberRequest, BackupRequest, members_client::MembersClient};
 
 use super::{
+    admin::Admin,
     load::Load,
-    player::{Player, Players},
-    rig::{Rig, Store, wait},
+    player::{BYTES, Player, Players},
+    rig::{Rig, Store, seconds, wait},
     usage::{disk_bytes, peak_bytes},
 };
 use crate::{
@@ -46,7 +44,6 @@ pub const POSTGRES: Sweep = Sweep {
 };
 
 const CALLERS: u64 = 64;
-const BYTES: u64 = 10_000;
 
 fn run(store: Store, players: u64, size: Size) -> Result<Figures> {
     let players = size.of(players, 64);
@@ -86,33 +83,9 @@ fn operate(members: &mut Members, target: &Players, players: u64) -> Result<Figu
     let tally = load.stop();
     figures.extend([("served", tally.done as f64), ("failed", tally.failed as f64)]);
     figures.push(("slowest_s", tally.slowest.as_secs_f64()));
-    let (url, cluster) = (format!("http://{}", members.address()), members.cluster());
-    figures.push(("backup_s", seconds(|| wait(back_up(url.clone(), cluster.clone(), players)))?));
-    figures.push(("join_s", seconds(|| members.start_next(|addr| wait(add(url, cluster, addr.into()))))?));
+    let admin = Admin::of(members);
+    figures.push(("backup_s", seconds(|| admin.back_up(players))?));
+    figures.push(("join_s", seconds(|| members.start_next(|addr| admin.add(addr)))?));
     figures.push(("memory_mb", peak.max(peak_bytes(&members.pids())?) as f64 / 1e6));
     Ok(figures)
-}
-
-async fn back_up(url: String, cluster: String, players: u64) -> Result<()> {
-    let request = BackupRequest { cluster };
-    let (mut pieces, mut bytes) = (MembersClient::connect(url).await?.backup(request).await?.into_inner(), 0);
-    while let Some(piece) = pieces.message().await? {
-        bytes += piece.data.len() as u64;
-    }
-    // Values are compressed.
-    ensure!(bytes >= players * BYTES / 4, "a backup of {players} players has only {bytes} bytes");
-    Ok(())
-}
-
-async fn add(url: String, cluster: String, addr: String) -> Result<()> {
-    let listens = || std::net::TcpStream::connect(&addr).is_ok();
-    millet_testkit::until("the new member listens", listens, Duration::from_secs(60));
-    let request = AddMemberRequest { cluster, addr, ..Default::default() };
-    MembersClient::connect(url).await?.add(request).await?;
-    Ok(())
-}
-
-fn seconds(work: impl FnOnce() -> Result<()>) -> Result<f64> {
-    let start = Instant::now();
-    work().map(|()| start.elapsed().as_secs_f64())
 }

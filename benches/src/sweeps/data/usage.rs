@@ -1,8 +1,9 @@
 //! What the kernel counts of processes and folders.
 
-use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
+use std::{fs, os::unix::fs::MetadataExt as _, path::Path, process::Command};
 
 use anyhow::{Context, Result};
+use millet_testkit::process::said;
 
 use crate::drive::TICK_US;
 
@@ -75,6 +76,15 @@ fn figure(pid: u32, file: &str, name: &str) -> Result<u64> {
     let text = fs::read_to_string(format!("/proc/{pid}/{file}"))?;
     let number = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
     Ok(number.with_context(|| format!("{file} has no {name}"))?.parse()?)
+}
+
+/// The bytes of a folder's files that are in the page cache. It needs `fincore` of util-linux.
+pub fn cached_bytes(path: &Path) -> Result<u64> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.map(|entry| cached_bytes(&entry?.path())).sum();
+    }
+    let bytes = said(Command::new("fincore").args(["--bytes", "--noheadings", "--output", "RES"]).arg(path))?;
+    Ok(bytes.trim().parse()?)
 }
 
 /// The space that a folder takes on its disk.
